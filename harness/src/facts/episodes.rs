@@ -3,7 +3,7 @@
 use super::FaultRef;
 use ordeal_checker::history::Time;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An episode of the plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +37,14 @@ pub(crate) struct EpisodeCount {
 impl EpisodeCoverage {
     pub(crate) fn counted(&self) -> usize {
         self.episodes.iter().map(|it| it.counted).sum()
+    }
+
+    /// Returns the themes of which no episode began a round, in the order of the plan.
+    pub(crate) fn untried(&self) -> Vec<&str> {
+        let begun = self.episodes.iter().filter(|it| it.rounds > 0);
+        let mut seen = BTreeSet::from_iter(begun.map(|it| &*it.theme));
+        let themes = self.episodes.iter().map(|it| &*it.theme);
+        themes.filter(|theme| seen.insert(theme)).collect()
     }
 
     /// Returns the required episodes without a round that counts.

@@ -12,7 +12,7 @@ impl Display for EpisodeCoverage {
         let begun = self.episodes.iter().filter(|it| it.rounds > 0).count();
         let (rounds, begun) = (counted(rounds, "round"), counted(begun, "episode"));
         write!(f, "{} of {rounds} in {begun} counted", self.counted())?;
-        let (tried, untried): (Vec<_>, Vec<_>) = self.missing().partition(|it| it.rounds > 0);
+        let tried = Vec::from_iter(self.missing().filter(|it| it.rounds > 0));
         if !tried.is_empty() || self.counted() == 0 {
             let themes = list(tried.iter().map(|it| &it.theme));
             let place = if tried.is_empty() {
@@ -25,12 +25,9 @@ impl Display for EpisodeCoverage {
                 "; no round{place} had both a confirmed fault and answered operations"
             )?;
         }
+        let untried = self.untried();
         if !untried.is_empty() {
-            write!(
-                f,
-                "; the run ended before {}",
-                list(untried.iter().map(|it| &it.theme))
-            )?;
+            write!(f, "; the run ended before {}", list(untried))?;
         }
         if self.ended_in_outage {
             f.write_str(

@@ -150,7 +150,7 @@ fn operation_findings() {
 fn episode_findings() {
     let mut cases = Cases::default();
     let omitted = [("late-messages".into(), "it needs `--network switch`".into())];
-    for (required, rounds, counted) in [(true, 3, 2), (true, 3, 0), (true, 0, 0), (false, 3, 0)] {
+    for (required, rounds, counted) in [(true, 3, 2), (true, 3, 0), (false, 0, 0), (false, 3, 0)] {
         let episode = EpisodeCount {
             theme: "blackout".into(),
             required,
