@@ -72,8 +72,6 @@ mod finding;
 mod frontier;
 mod meter;
 mod monitor;
-#[cfg(test)]
-mod monitor_check;
 mod object;
 mod open_queue;
 mod portfolio;

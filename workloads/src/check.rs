@@ -108,6 +108,19 @@ pub trait Checker: Send {
     fn finish(self: Box<Self>, budget: &Budget) -> CheckResult;
 }
 
+/// A checker that passes every event unchanged to a checker of files.
+pub(crate) struct Delegated(pub(crate) ordeal_checker::check::Checker);
+
+impl Checker for Delegated {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
+        Ok(self.0.record(line, event)?)
+    }
+
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
+        self.0.finish(budget).finding.into()
+    }
+}
+
 /// A checker that adds the name of its workload to the finding of `inner`.
 struct Labeled {
     workload: &'static str,

@@ -5,7 +5,7 @@
 
 mod consumer;
 
-use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError};
+use crate::check::{Axis, Checker, Delegated, HistoryCheck};
 use crate::form::RequestForm;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
@@ -17,9 +17,7 @@ use crate::worker::{PROBE_WORKER, unique};
 use crate::workload::{Generator, Workload};
 use consumer::Consumer;
 use ordeal_checker::anomaly::Scope;
-use ordeal_checker::budget::Budget;
 use ordeal_checker::check;
-use ordeal_checker::history::Event;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -245,19 +243,7 @@ impl Workload for LogWorkload {
 
 /// Creates a checker that reports either the losses or all other anomalies, depending on `scope`.
 fn checker(scope: Scope) -> Box<dyn Checker> {
-    Box::new(LogChecker(check::Checker::log(scope, |key| {
+    Box::new(Delegated(check::Checker::log(scope, |key| {
         Some(format!("k{key}"))
     })))
-}
-
-struct LogChecker(check::Checker);
-
-impl Checker for LogChecker {
-    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
-        Ok(self.0.record(line, event)?)
-    }
-
-    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
-        self.0.finish(budget).finding.into()
-    }
 }

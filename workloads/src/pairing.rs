@@ -223,23 +223,12 @@ impl<J: OperationChecker> Checker for Paired<J> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::Value;
+    use serde_json::json;
 
     fn event(index: u64, process: u64, kind: EventKind) -> Event {
-        Event {
-            index,
-            process: Process(process),
-            kind,
-            f: "read".into(),
-            key: None,
-            value: Value::Null,
-            time: Time(index),
-            node: None,
-            term: None,
-            log_index: None,
-            error: None,
-            phase: None,
-        }
+        let event = json!({"index": index, "process": process, "type": kind, "f": "read",
+            "time": index});
+        serde_json::from_value(event).unwrap()
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The `queue` workload: an unordered queue with at-least-once delivery. Every acknowledged element
 //! must be dequeued or drained, and every dequeued element must have been enqueued.
 
-use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError};
+use crate::check::{Axis, Checker, Delegated, HistoryCheck};
 use crate::form::RequestForm;
 
 use crate::large_value::MAX_PADDED;
@@ -16,9 +16,7 @@ use crate::window::{PADDING_DEFAULT, Windows};
 use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::anomaly::Scope;
-use ordeal_checker::budget::Budget;
 use ordeal_checker::check;
-use ordeal_checker::history::Event;
 
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -221,19 +219,7 @@ fn elements(state: &mut Value) -> Option<&mut Vec<Value>> {
 
 /// Creates a checker that reports the lost elements or the unexpected ones, depending on `scope`.
 fn checker(scope: Scope) -> Box<dyn Checker> {
-    Box::new(QueueChecker(check::Checker::total_queue(scope)))
-}
-
-struct QueueChecker(check::Checker);
-
-impl Checker for QueueChecker {
-    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
-        Ok(self.0.record(line, event)?)
-    }
-
-    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
-        self.0.finish(budget).finding.into()
-    }
+    Box::new(Delegated(check::Checker::total_queue(scope)))
 }
 
 #[cfg(test)]

@@ -6,14 +6,10 @@
 //! `crash_per_1000` never return. Half of those take effect anyway, and the client continues as a
 //! new process.
 
-#[path = "../../tests/all/support/random.rs"]
-#[allow(dead_code)]
-mod random;
-
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::model::{CasRegister, Keyed, Model, RegisterOp, RegisterRet};
 
-pub(crate) use random::Random;
+use super::Random;
 
 /// One cell's parameters.
 #[derive(Clone, Copy, Debug)]
@@ -194,15 +190,5 @@ fn take_effect(state: &mut Option<i64>, op: RegisterOp) -> RegisterRet {
         RegisterOp::WriteNil | RegisterOp::CasNil { .. } => {
             unreachable!("the generator does not write nil")
         }
-    }
-}
-
-impl Random {
-    fn index(&mut self, bound: usize) -> usize {
-        usize::try_from(self.below(bound as u64)).expect("the value is below a usize bound")
-    }
-
-    fn value(&mut self, values: u64) -> i64 {
-        i64::try_from(self.below(values)).expect("few values")
     }
 }

@@ -12,6 +12,9 @@
 #![allow(missing_docs)]
 
 mod load;
+#[path = "../../tests/all/support/random.rs"]
+#[allow(dead_code)]
+mod random;
 
 use std::env;
 use std::fs;
@@ -22,6 +25,7 @@ use load::Load;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::linearizability::check;
 use ordeal_checker::model::{CasRegister, PerKey};
+use random::Random;
 
 /// The memory limit of a cell. A cell that exceeds it counts as undecided.
 const MEGABYTES_MAX: u64 = 2048;

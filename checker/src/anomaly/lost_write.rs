@@ -420,11 +420,33 @@ mod tests {
     }
 
     #[test]
-    fn set_with_all_elements_is_valid() {
-        let adds = [acknowledged(1), acknowledged(2)];
-        let finding = check(&adds, &[final_read("n1", Some(&[1, 2]))]);
-        assert_eq!(finding.validity, Validity::Valid, "{finding:?}");
-        assert_eq!(finding.statistics["tested"], 2);
+    fn final_reads_decide_the_result() {
+        let [one, two, late] = [1, 2, 70].map(acknowledged);
+        let (unknown, failed) = (add(1, AddOutcome::Unknown), add(2, AddOutcome::Failed));
+        let check = |adds: &[&Add], reads: &[&[i64]]| {
+            let reads = Vec::from_iter(reads.iter().map(|seen| final_read("n1", Some(seen))));
+            check(&Vec::from_iter(adds.iter().copied().cloned()), &reads)
+        };
+        // An element that is acknowledged after the read may be missing.
+        for (other, seen, tested) in [(&two, &[1, 2][..], 2), (&late, &[1], 1)] {
+            let finding = check(&[&one, other], &[seen]);
+            assert_eq!(finding.validity, Validity::Valid, "{finding:?}");
+            assert_eq!(finding.statistics["tested"], tested);
+        }
+        let invented = "unexpected_element unexpected_element duplicate_element";
+        for (finding, expected) in [
+            (check(&[&one], &[&[], &[1]]), "stale_read"),
+            (check(&[&one, &two], &[&[]]), "lost_write lost_write"),
+            (check(&[&one, &late], &[&[1, 70]]), "unexpected_element"),
+            (check(&[&one, &failed], &[&[1, 2, 3, 3]]), invented),
+        ] {
+            assert_eq!(finding.validity, Validity::Invalid);
+            assert_eq!(kinds(&finding).join(" "), expected);
+        }
+        assert_eq!(check(&[&one], &[]).validity, Validity::Unknown);
+        let unacknowledged = check(&[&unknown, &failed], &[&[1]]);
+        assert_eq!(unacknowledged.validity, Validity::Unknown);
+        assert_eq!(unacknowledged.statistics["recovered"], 1);
     }
 
     #[test]
@@ -455,53 +477,6 @@ mod tests {
     }
 
     #[test]
-    fn element_missing_from_one_final_read_is_stale() {
-        let adds = [acknowledged(1)];
-        let reads = [final_read("n1", Some(&[])), final_read("n3", Some(&[1]))];
-        let finding = check(&adds, &reads);
-        assert_eq!(finding.validity, Validity::Invalid);
-        assert_eq!(kinds(&finding), ["stale_read"]);
-    }
-
-    #[test]
-    fn element_acknowledged_after_read_may_be_missing() {
-        let late = acknowledged(61);
-        let finding = check(&[acknowledged(1), late], &[final_read("n1", Some(&[1]))]);
-        assert_eq!(finding.validity, Validity::Valid);
-        assert_eq!(finding.statistics["tested"], 1);
-    }
-
-    #[test]
-    fn unknown_without_successful_final_read() {
-        let finding = check(&[acknowledged(1)], &[final_read("n1", None)]);
-        assert_eq!(finding.validity, Validity::Unknown);
-        assert_eq!(check(&[acknowledged(1)], &[]).validity, Validity::Unknown);
-    }
-
-    #[test]
-    fn unknown_without_acknowledged_add() {
-        let adds = [add(1, AddOutcome::Unknown), add(2, AddOutcome::Failed)];
-        let finding = check(&adds, &[final_read("n1", Some(&[1]))]);
-        assert_eq!(finding.validity, Validity::Unknown);
-        assert_eq!(finding.statistics["recovered"], 1);
-    }
-
-    #[test]
-    fn detects_unexpected_and_duplicate_elements() {
-        let adds = [acknowledged(1), add(2, AddOutcome::Failed)];
-        let finding = check(&adds, &[final_read("n1", Some(&[1, 2, 3, 3]))]);
-        assert_eq!(finding.validity, Validity::Invalid);
-        assert_eq!(
-            kinds(&finding),
-            [
-                "unexpected_element",
-                "unexpected_element",
-                "duplicate_element"
-            ]
-        );
-    }
-
-    #[test]
     fn observed_indeterminate_add_must_persist() {
         let adds = [acknowledged(1), add(7, AddOutcome::Unknown)];
         let first = final_read("n1", Some(&[1, 7]));
@@ -524,20 +499,6 @@ mod tests {
             check(&adds, &[first, overlapping]).validity,
             Validity::Valid
         );
-    }
-
-    #[test]
-    fn element_read_before_its_add_is_unexpected() {
-        let adds = [acknowledged(1), acknowledged(70)];
-        let finding = check(&adds, &[final_read("n1", Some(&[1, 70]))]);
-        assert_eq!(kinds(&finding), ["unexpected_element"]);
-    }
-
-    #[test]
-    fn empty_final_read_loses_all_elements() {
-        let adds = [acknowledged(1), acknowledged(2)];
-        let finding = check(&adds, &[final_read("n1", Some(&[]))]);
-        assert_eq!(kinds(&finding), ["lost_write", "lost_write"]);
     }
 
     #[test]
@@ -590,6 +551,7 @@ mod tests {
                 check(&adds[3..], &[final_read("n1", Some(&[]))]),
             ),
         ] {
+            assert_eq!(finding.validity, Validity::Unknown, "{case}");
             lines.push(format!("{case} => {}", finding.details));
         }
         insta::assert_snapshot!(lines.join("\n"));

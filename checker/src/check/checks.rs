@@ -215,64 +215,29 @@ mod tests {
         checker.finish(&Budget::default()).finding
     }
 
-    fn check(model: ModelName, operations: &[&str]) -> Finding {
-        check_with(
-            Checker::new(model, &CheckOptions::default()).unwrap(),
-            operations,
-        )
-    }
-
-    /// A model, a common prefix, a valid and an invalid last operation, and the expected anomaly.
-    const CASES: [(ModelName, &[&str], [&str; 2], &str); 7] = [
-        (
-            ModelName::Bank,
-            &[":read {1 10, 2 10}"],
-            [":read {1 5, 2 15}", ":read {1 5, 2 10}"],
-            "wrong-total",
-        ),
-        (
-            ModelName::Bank,
-            &[],
-            [":read {1 1, 2 2}", ":read {1 4, 2 -1}"],
-            "negative-balance",
-        ),
-        (
-            ModelName::Bank,
-            &[],
-            [":read {1 1, 2 2}", ":read {1 1, 2 nil}"],
-            "nil-balance",
-        ),
-        (
-            ModelName::LongFork,
-            &[":txn [[:r 1 1] [:r 2 nil]]"],
-            [":txn [[:r 1 1] [:r 2 1]]", ":txn [[:r 1 nil] [:r 2 1]]"],
-            "long-fork",
-        ),
-        (
-            ModelName::TotalQueue,
-            &[":enqueue 1", ":enqueue 2", ":enqueue 3", ":enqueue 4"],
-            [":drain [4 3 2 1]", ":drain [4 3 2]"],
-            "lost-element",
-        ),
-        (
-            ModelName::TotalQueue,
-            &[":enqueue 1"],
-            [":drain [1 1]", ":drain [1 \"a\"]"],
-            "unexpected-element",
-        ),
-        (
-            ModelName::UniqueIds,
-            &[":generate 1"],
-            [":generate 2", ":generate 1"],
-            "duplicate-id",
-        ),
-    ];
+    /// A model and its anomaly, a common prefix, and a valid and an invalid last operation.
+    const CASES: &str = r#"
+        bank wrong-total; :read {1 10, 2 10}; :read {1 5, 2 15}; :read {1 5, 2 10}
+        bank negative-balance; :read {1 1, 2 2}; :read {1 4, 2 -1}
+        bank nil-balance; :read {1 1, 2 2}; :read {1 1, 2 nil}
+        long-fork long-fork; :txn [[:r 1 1] [:r 2 nil]];
+            :txn [[:r 1 1] [:r 2 1]]; :txn [[:r 1 nil] [:r 2 1]]
+        total-queue lost-element; :enqueue 1; :enqueue 2; :enqueue 3; :enqueue 4;
+            :drain [4 3 2 1]; :drain [4 3 2]
+        total-queue unexpected-element; :enqueue 1; :drain [1 1]; :drain [1 "a"]
+        unique-ids duplicate-id; :generate 1; :generate 2; :generate 1"#;
 
     #[test]
     fn each_check_finds_its_anomaly() {
         let mut wording = Vec::new();
-        for (model, prefix, last, kind) in CASES {
-            let [valid, invalid] = last.map(|last| check(model, &[prefix, &[last]].concat()));
+        for row in CASES.trim().replace(";\n", ";").lines() {
+            let row = Vec::from_iter(row.split(';').map(str::trim));
+            let (model, kind) = row[0].split_once(' ').unwrap();
+            let (prefix, last) = row[1..].split_last_chunk::<2>().unwrap();
+            let (_, model) = *ModelName::ALL.iter().find(|it| it.0 == model).unwrap();
+            let checker = || Checker::new(model, &CheckOptions::default()).unwrap();
+            let [valid, invalid] =
+                last.map(|last| check_with(checker(), &[prefix, &[last]].concat()));
             assert_eq!(valid.validity, Valid, "{model}");
             assert_eq!(invalid.validity, Invalid, "{model}");
             assert_eq!(invalid.anomalies[0].kind, kind);

@@ -199,48 +199,18 @@ mod tests {
     }
 
     #[test]
-    fn process_retires_after_info() {
-        let mut history = builder();
-        let p = Process(1);
-        history.invoke(p, Time(1), "write").unwrap();
-        history
-            .complete(p, Time(2), Outcome::Info(Reason("timed out".into())))
-            .unwrap();
-        assert_eq!(
-            history.invoke(p, Time(3), "read"),
-            Err(MalformedHistory::Retired(p, Time(3)))
-        );
-    }
-
-    #[test]
-    fn rejects_second_pending_operation() {
-        let mut history = builder();
-        let p = Process(1);
-        history.invoke(p, Time(1), "write").unwrap();
-        assert_eq!(
-            history.invoke(p, Time(3), "read"),
-            Err(MalformedHistory::StillOpen(p, Time(3)))
-        );
-    }
-
-    #[test]
-    fn rejects_completion_without_invocation() {
-        let mut history = builder();
-        assert_eq!(
-            history.complete(Process(1), Time(3), Outcome::Ok(1)),
-            Err(MalformedHistory::NotOpen(Process(1), Time(3)))
-        );
-    }
-
-    #[test]
-    fn rejects_decreasing_time_within_process() {
-        let mut history = builder();
-        let p = Process(1);
-        history.invoke(p, Time(5), "write").unwrap();
-        assert_eq!(
-            history.complete(p, Time(4), Outcome::Ok(1)),
-            Err(MalformedHistory::Backwards(p, Time(4), Time(5)))
-        );
+    fn events_of_a_process_must_alternate_in_time_order() {
+        use MalformedHistory::{Backwards, NotOpen, Retired, StillOpen};
+        let (mut history, p, at) = (builder(), Process(1), Time(5));
+        let ok = Outcome::Ok(1);
+        assert_eq!(history.complete(p, at, ok.clone()), Err(NotOpen(p, at)));
+        history.invoke(p, at, "write").unwrap();
+        assert_eq!(history.invoke(p, at, "read"), Err(StillOpen(p, at)));
+        let early = history.complete(p, Time(4), ok);
+        assert_eq!(early, Err(Backwards(p, Time(4), at)));
+        let info = Outcome::Info(Reason("timed out".into()));
+        history.complete(p, at, info).unwrap();
+        assert_eq!(history.invoke(p, at, "read"), Err(Retired(p, at)));
     }
 
     #[test]

@@ -173,7 +173,8 @@ fn enough(mut adds: Vec<(i64, u32)>, missing: i64) -> Option<Vec<u32>> {
 mod tests {
     use crate::budget::Budget;
     use crate::finding::Validity;
-    use crate::history::{History, HistoryBuilder, Outcome, Process, Time};
+    use crate::history::{History, HistoryBuilder, Outcome};
+    use crate::linearizability::differential::support::{Record, sequential};
     use crate::linearizability::{Decision, Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
 
@@ -182,12 +183,8 @@ mod tests {
         let (mut builder, mut now, mut sum) = (HistoryBuilder::new(), 0, 0);
         let mut call = |op, ret| {
             now += 10;
-            let process = Process(now / 10 % 3);
-            builder
-                .invoke(process, Time(now), op)
-                .expect("the process is idle");
-            let end = builder.complete(process, Time(now + 5), Outcome::Ok(ret));
-            end.expect("the process has an open operation");
+            builder.begin(now / 10 % 3, now, op);
+            builder.end(now / 10 % 3, now + 5, Outcome::Ok(ret));
         };
         for number in 1..=800 {
             sum += by;
@@ -236,20 +233,13 @@ mod tests {
     #[test]
     fn extreme_read_results_are_invalid() {
         for seen in [i64::MIN, i64::MIN + 1, i64::MAX] {
-            let mut builder = HistoryBuilder::new();
-            let op = [
+            let history = sequential(&[
                 (CounterOp::Add(-2), CounterRet::Added),
                 (CounterOp::Add(3), CounterRet::Added),
                 (CounterOp::Read, CounterRet::Value(seen)),
                 (CounterOp::Read, CounterRet::Value(1)),
-            ];
-            for (at, (op, ret)) in (0..).zip(op) {
-                let pending = builder.invoke(Process(1), Time(10 * at), op);
-                pending.expect("the process is idle");
-                let end = builder.complete(Process(1), Time(10 * at + 5), Outcome::Ok(ret));
-                end.expect("the process has an open operation");
-            }
-            let verdict = check(&Counter, &builder.finish(), &Budget::default());
+            ]);
+            let verdict = check(&Counter, &history, &Budget::default());
             assert_eq!(verdict.validity(), Validity::Invalid, "{seen}");
             let text = verdict.explain().expect("a violation has an explanation");
             assert!(text.contains(&seen.to_string()), "{text}");

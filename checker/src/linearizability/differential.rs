@@ -4,9 +4,9 @@
 // Shared with the integration tests, which use more of it.
 #[path = "../../tests/all/support/mod.rs"]
 #[allow(dead_code, unused_imports)]
-mod support;
+pub(super) mod support;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use super::class::Classes;
@@ -23,11 +23,10 @@ use super::sum;
 use super::tighten::tightened;
 use super::{backtrack, counter, queue, set, zone};
 use crate::budget::Budget;
-use crate::history::{History, HistoryBuilder, Operation, Process};
+use crate::history::{History, HistoryBuilder, Operation};
 use crate::model::Model;
-use support::generator::{HistoryGenerator, NAMES, Visit, random_history, visit};
-use support::{exhaustive, exhaustive_on};
-pub(super) use support::{seeds, size};
+use support::generator::{HistoryGenerator, each_generator, object, random_history};
+use support::{Record, TestModel, exhaustive, exhaustive_on, seeds};
 
 /// For each algorithm, the number of valid and invalid verdicts.
 type AlgorithmCounts = BTreeMap<&'static str, [u64; 2]>;
@@ -46,14 +45,9 @@ struct Case<'h, M: Model> {
     tally: &'h mut AlgorithmCounts,
 }
 
-impl<M: Model> Case<'_, M>
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
-    /// Asserts that the algorithm's verdict, if it has one, is correct, and counts it.
-    fn verdict(&mut self, algorithm: &'static str, is_valid: Option<bool>) {
-        let Some(is_valid) = is_valid else { return };
+impl<M: TestModel> Case<'_, M> {
+    /// Asserts that the algorithm's verdict is correct, and counts it.
+    fn verdict(&mut self, algorithm: &'static str, is_valid: bool) {
         let label = self.label;
         assert_eq!(is_valid, self.is_valid, "{algorithm}: {label}");
         self.tally.entry(algorithm).or_default()[usize::from(!is_valid)] += 1;
@@ -65,28 +59,41 @@ where
             self.problem.replays(order),
             "{algorithm}: {order:?} of {label}"
         );
-        self.verdict(algorithm, Some(true));
+        self.verdict(algorithm, true);
     }
 
     /// Asserts that the operations in `core` are not linearizable by themselves.
     fn core(&mut self, algorithm: &'static str, core: &[u32]) {
-        self.verdict(algorithm, Some(false));
+        self.verdict(algorithm, false);
         let mut core = core.to_vec();
         core.sort_unstable();
         core.dedup();
         let mut alone = HistoryBuilder::new();
         for (process, index) in (0..).zip(core) {
             let operation = self.operations[index as usize];
-            let process = Process(process);
-            let (op, at) = (operation.op().clone(), operation.invoked());
-            alone.invoke(process, at, op).unwrap();
+            alone.begin(process, operation.invoked().0, operation.op().clone());
             if let Some(at) = operation.returned() {
-                let outcome = operation.outcome().clone();
-                alone.complete(process, at, outcome).unwrap();
+                alone.end(process, at.0, operation.outcome().clone());
             }
         }
         let is_explained = exhaustive(self.model, &alone.finish());
         assert!(!is_explained, "{algorithm}: the core of {}", self.label);
+    }
+
+    fn outcome(&mut self, algorithm: &'static str, outcome: &MonitorOutcome) {
+        match outcome {
+            MonitorOutcome::Order(order) => self.order(algorithm, order),
+            MonitorOutcome::Contradiction(core) => self.core(algorithm, core),
+            MonitorOutcome::Undecided => {}
+        }
+    }
+
+    fn answer(&mut self, algorithm: &'static str, answer: Option<Answer>) {
+        match answer {
+            Some(Answer::Order(order)) => self.order(algorithm, &order),
+            Some(Answer::Refuted { .. }) => self.verdict(algorithm, false),
+            Some(Answer::Spent { .. }) | None => {}
+        }
     }
 
     fn monitors(&mut self) {
@@ -100,19 +107,7 @@ where
             ("set", set::decide(problem, &mut meter())),
             ("bounds", counter::decide(problem, &mut meter())),
         ] {
-            match outcome {
-                MonitorOutcome::Order(order) => self.order(name, &order),
-                MonitorOutcome::Contradiction(core) => self.core(name, &core),
-                MonitorOutcome::Undecided => {}
-            }
-        }
-    }
-
-    fn sums(&mut self) {
-        match sum::decide(self.problem, &mut meter()) {
-            Some(Answer::Order(order)) => self.order("sums", &order),
-            Some(Answer::Refuted { .. }) => self.verdict("sums", Some(false)),
-            Some(Answer::Spent { .. }) | None => {}
+            self.outcome(name, &outcome);
         }
     }
 
@@ -127,7 +122,7 @@ where
             match DepthFirstSearch::new(self.problem, &mut classes, cuts).run(&mut meter()) {
                 SearchOutcome::Order(order) => self.order(name, &order),
                 _ if name == "narrow" => {}
-                SearchOutcome::Exhausted { .. } => self.verdict(name, Some(false)),
+                SearchOutcome::Exhausted { .. } => self.verdict(name, false),
                 SearchOutcome::Spent { .. } => {
                     panic!("{name} exhausted its budget: {}", self.label)
                 }
@@ -163,7 +158,7 @@ where
                         self.order(name, &end_states.path(rank).order);
                     }
                 }
-                Some(FrontierOutcome::Refuted(_)) => self.verdict(name, Some(false)),
+                Some(FrontierOutcome::Refuted(_)) => self.verdict(name, false),
                 _ => assert!(is_relaxed, "{name} exhausted its budget: {}", self.label),
             }
         }
@@ -178,17 +173,7 @@ where
                 (!states.is_empty()).then_some(scope)
             };
             if let Some(FrontierOutcome::Refuted(_)) = self.frontier(window) {
-                self.verdict("windows", Some(false));
-            }
-        }
-    }
-
-    fn pieces(&mut self) {
-        for piece_min in 1..4 {
-            match cut::decide(self.problem, piece_min, &mut meter(), 5_000) {
-                Some(Answer::Order(order)) => self.order("pieces", &order),
-                Some(Answer::Refuted { .. }) => self.verdict("pieces", Some(false)),
-                Some(Answer::Spent { .. }) | None => {}
+                self.verdict("windows", false);
             }
         }
     }
@@ -215,91 +200,101 @@ where
             let events = self.problem.events.iter().copied();
             match compact_frontier.run(self.problem, &mut classes, &events, &mut meter()) {
                 CompactOutcome::Order(order) => self.order(name, &order),
-                CompactOutcome::Refuted(_) => self.verdict(name, Some(false)),
+                CompactOutcome::Refuted(_) => self.verdict(name, false),
                 CompactOutcome::Undecided => {}
             }
         }
     }
 
     fn all(&mut self) {
-        self.sums();
+        self.answer("sums", sum::decide(self.problem, &mut meter()));
         self.compact_frontiers();
         self.searches();
         self.frontiers();
-        self.pieces();
+        for piece_min in 1..4 {
+            let answer = cut::decide(self.problem, piece_min, &mut meter(), 5_000);
+            self.answer("pieces", answer);
+        }
         self.impossible();
         match portfolio::decide(self.problem, &mut meter()) {
             Answer::Order(order) => self.order("portfolio", &order),
-            Answer::Refuted { .. } => self.verdict("portfolio", Some(false)),
+            Answer::Refuted { .. } => self.verdict("portfolio", false),
             Answer::Spent { .. } => panic!("the budget is exhausted: {}", self.label),
         }
     }
 }
 
-impl Visit for AlgorithmCounts {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone,
-    {
-        for seed in seeds(0..1_000) {
-            let history = random_history(generator, seed);
-            let mut keys: BTreeMap<M::Key, Vec<_>> = BTreeMap::new();
-            for operation in history.operations() {
-                if counts(&generator.model, operation) {
-                    let key = generator.model.key(operation.op());
-                    keys.entry(key).or_default().push(operation);
-                }
-            }
-            for (key, operations) in keys {
-                check_key(generator, &history, &key, &operations, self, seed);
-            }
+/// Calls `test` with the case of the operations on `key`.
+fn with_case<M: TestModel>(
+    model: &M,
+    (history, key): (&History<M::Op, M::Ret>, &M::Key),
+    tally: &mut AlgorithmCounts,
+    test: impl FnOnce(Case<'_, M>),
+) {
+    let is_own = |one: &&Operation<_, _>| counts(model, one) && model.key(one.op()) == *key;
+    let operations = &Vec::from_iter(history.operations().iter().filter(is_own));
+    let object = Modelled::new(model, operations);
+    test(Case {
+        model,
+        operations,
+        problem: &Problem::new(&object),
+        is_valid: exhaustive_on(model, history, key),
+        label: &format!("{operations:?}"),
+        tally,
+    });
+}
+
+fn check_every_algorithm<M: TestModel>(mut case: Case<'_, M>) {
+    case.monitors();
+    case.all();
+    match tightened(case.problem) {
+        Err(core) => case.core("tightening", &core),
+        Ok(None) => {}
+        Ok(Some(tight)) => {
+            let (problem, label) = (&tight, &format!("tight, {}", case.label));
+            let mut case = Case {
+                problem,
+                label,
+                ..case
+            };
+            case.verdict("tight", case.is_valid);
+            case.all();
         }
     }
 }
 
-fn check_key<M: Model>(
-    generator: &HistoryGenerator<M>,
+/// An algorithm for one model.
+type DecideFn = fn(&Problem<'_>, &mut Meter) -> MonitorOutcome;
+
+/// Runs the algorithm `decide` on `history`, which has one key.
+pub(super) fn outcome<M: Model>(
+    model: &M,
+    decide: DecideFn,
     history: &History<M::Op, M::Ret>,
-    key: &M::Key,
-    operations: &[&Operation<M::Op, M::Ret>],
-    tally: &mut AlgorithmCounts,
-    seed: u64,
-) where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
-    let label = format!("seed {seed}: {operations:?}");
-    let object = Modelled::new(&generator.model, operations);
-    let problem = Problem::new(&object);
-    let mut case = Case {
-        model: &generator.model,
-        operations,
-        problem: &problem,
-        is_valid: exhaustive_on(&generator.model, history, key),
-        label: &label,
-        tally,
-    };
-    case.monitors();
-    case.all();
-    match tightened(&problem) {
-        Err(core) => case.core("tightening", &core),
-        Ok(None) => {}
-        Ok(Some(tight)) => {
-            let label = format!("tight, {label}");
-            let is_valid = case.is_valid;
-            let mut case = Case {
-                model: &generator.model,
-                operations,
-                problem: &tight,
-                is_valid,
-                label: &label,
-                tally,
-            };
-            case.verdict("tight", Some(is_valid));
-            case.all();
-        }
+) -> MonitorOutcome {
+    let operations = Vec::from_iter(history.operations().iter().filter(|op| counts(model, op)));
+    let mut meter = Meter::new(Budget::default(), Instant::now());
+    decide(
+        &Problem::new(&Modelled::new(model, &operations)),
+        &mut meter,
+    )
+}
+
+/// Verifies the results of the algorithm `decide` on `histories`. Returns the numbers of those that
+/// it found valid, found invalid, and left undecided.
+pub(super) fn verify<M: TestModel<Key = ()>>(
+    model: &M,
+    decide: DecideFn,
+    histories: &[History<M::Op, M::Ret>],
+) -> [u64; 3] {
+    let mut tally = AlgorithmCounts::from([("alone", [0; 2])]);
+    for history in histories {
+        with_case(model, (history, &()), &mut tally, |mut case| {
+            case.outcome("alone", &outcome(model, decide, history));
+        });
     }
+    let [valid, invalid] = tally["alone"];
+    [valid, invalid, histories.len() as u64 - valid - invalid]
 }
 
 /// For a model and an algorithm, the minimum numbers of valid and invalid verdicts per 600
@@ -328,10 +323,15 @@ const EXPECTED: [(&str, &str, [u64; 2]); 18] = [
 /// For a longer run, set `ORDEAL_SEEDS=0..100000` and use a release build.
 #[test]
 fn every_algorithm_alone_agrees_with_exhaustive_search() {
-    let mut silent = Vec::new();
-    for name in NAMES {
-        let mut tally = AlgorithmCounts::new();
-        visit(name, &mut tally);
+    fn test<M: TestModel>(name: &str, generator: &HistoryGenerator<M>) {
+        let (model, mut tally) = (&generator.model, AlgorithmCounts::new());
+        for seed in seeds(0..1_000) {
+            let history = random_history(generator, seed);
+            let operations = history.operations().iter().filter(|op| counts(model, op));
+            for key in BTreeSet::from_iter(operations.map(|one| model.key(one.op()))) {
+                with_case(model, (&history, &key), &mut tally, check_every_algorithm);
+            }
+        }
         println!("{name}: {tally:?}");
         let [valid, invalid] = tally["portfolio"];
         let all = valid + invalid;
@@ -342,10 +342,9 @@ fn every_algorithm_alone_agrees_with_exhaustive_search() {
         for (_, algorithm, least) in EXPECTED.iter().filter(|(of, ..)| *of == name) {
             let decided = tally.get(algorithm).copied().unwrap_or_default();
             // The `+ 1` allows a small sample to miss an algorithm that rarely applies.
-            if (0..2).any(|at| (decided[at] + 1) * 600 < least[at] * all) {
-                silent.push(format!("{name}: {algorithm} decided {decided:?} of {all}"));
-            }
+            let is_silent = (0..2).any(|at| (decided[at] + 1) * 600 < least[at] * all);
+            assert!(!is_silent, "{name}: {algorithm}: {decided:?} of {all}");
         }
     }
-    assert!(silent.is_empty(), "{silent:#?}");
+    each_generator!(test);
 }

@@ -362,7 +362,8 @@ impl<'p> CounterFrontier<'p> {
 mod tests {
     use crate::budget::Budget;
     use crate::finding::Validity;
-    use crate::history::{History, HistoryBuilder, Outcome, Process, Time};
+    use crate::history::{History, HistoryBuilder, Outcome};
+    use crate::linearizability::differential::support::Record;
     use crate::linearizability::{Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
 
@@ -372,10 +373,7 @@ mod tests {
         let (mut builder, mut now, mut sum) = (HistoryBuilder::new(), 0, 0);
         let open: Vec<i64> = (0..40).map(|number| 1_000_000 + 7_919 * number).collect();
         for (process, by) in (100..).zip(&open) {
-            let add = CounterOp::Add(*by);
-            builder
-                .invoke(Process(process), Time(0), add)
-                .expect("a new process");
+            builder.begin(process, 0, CounterOp::Add(*by));
         }
         for (at, by) in open.iter().enumerate() {
             let by = if at % 4 == 0 { *by } else { 0 };
@@ -386,11 +384,8 @@ mod tests {
                 (CounterOp::Read, CounterRet::Value(seen)),
             ] {
                 now += 10;
-                builder
-                    .invoke(Process(1), Time(now), op)
-                    .expect("the process is idle");
-                let end = builder.complete(Process(1), Time(now + 5), Outcome::Ok(ret));
-                end.expect("the process has an open operation");
+                builder.begin(1, now, op);
+                builder.end(1, now + 5, Outcome::Ok(ret));
             }
         }
         builder.finish()

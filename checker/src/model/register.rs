@@ -195,63 +195,39 @@ pub(super) fn register_marks(
 mod tests {
     use super::*;
 
-    fn step(state: Option<i64>, op: RegisterOp, ret: RegisterRet) -> Option<Option<i64>> {
-        CasRegister.step(&state, &op, Some(&ret))
-    }
-
     #[test]
-    fn nil_is_checked_like_any_value() {
-        let nil = RegisterRet::Value(None);
-        assert_eq!(step(None, RegisterOp::Read, nil), Some(None));
-        assert_eq!(step(Some(1), RegisterOp::Read, nil), None);
-        let from_nil = RegisterOp::Cas {
-            expect: None,
-            new: 4,
-        };
-        let swapped = RegisterRet::Swapped(true);
-        assert_eq!(step(None, from_nil, swapped), Some(Some(4)));
-        assert_eq!(step(Some(1), from_nil, swapped), None);
-    }
-
-    #[test]
-    fn nil_can_be_written_and_swapped_in() {
-        let written = RegisterRet::Written;
-        assert_eq!(step(Some(1), RegisterOp::write(None), written), Some(None));
-        let to_nil = RegisterOp::cas(Some(1), None);
-        let [swapped, other] = [true, false].map(RegisterRet::Swapped);
-        assert_eq!(step(Some(1), to_nil, swapped), Some(None));
-        assert_eq!(step(None, to_nil, swapped), None);
-        assert_eq!(step(Some(2), to_nil, other), Some(Some(2)));
-        assert_eq!(step(Some(1), to_nil, other), None);
-        assert_eq!(CasRegister.step(&Some(1), &to_nil, None), Some(None));
-        assert_eq!(CasRegister.step(&Some(2), &to_nil, None), Some(Some(2)));
+    fn step_checks_the_result_and_treats_nil_like_any_value() {
+        use RegisterRet::{Swapped, Value, Written};
+        let (read, empty) = (RegisterOp::Read, RegisterOp::write(None));
+        let (from_nil, to_nil) = (
+            RegisterOp::cas(None, Some(4)),
+            RegisterOp::cas(Some(1), None),
+        );
+        let cas = RegisterOp::cas(Some(1), Some(2));
+        for (state, op, ret, next) in [
+            (None, read, Some(Value(None)), Some(None)),
+            (Some(1), read, Some(Value(None)), None),
+            (None, read, Some(Written), None),
+            (Some(1), empty, Some(Written), Some(None)),
+            (None, from_nil, Some(Swapped(true)), Some(Some(4))),
+            (Some(1), from_nil, Some(Swapped(true)), None),
+            (Some(1), to_nil, Some(Swapped(true)), Some(None)),
+            (None, to_nil, Some(Swapped(true)), None),
+            // An unswapped compare-and-set requires a different value.
+            (Some(2), to_nil, Some(Swapped(false)), Some(Some(2))),
+            (Some(1), to_nil, Some(Swapped(false)), None),
+            (Some(3), cas, Some(Swapped(false)), Some(Some(3))),
+            (Some(1), cas, Some(Swapped(false)), None),
+            // An indeterminate one swaps only on a match.
+            (Some(1), to_nil, None, Some(None)),
+            (Some(2), to_nil, None, Some(Some(2))),
+            (Some(1), cas, None, Some(Some(2))),
+            (Some(3), cas, None, Some(Some(3))),
+        ] {
+            let actual = CasRegister.step(&state, &op, ret.as_ref());
+            assert_eq!(actual, next, "{state:?} {op:?} {ret:?}");
+        }
         let nil_to_nil = RegisterOp::cas(None, None);
         assert!(CasRegister.is_read(&nil_to_nil, None) && !CasRegister.is_read(&to_nil, None));
-    }
-
-    #[test]
-    fn unswapped_cas_requires_a_different_value() {
-        let cas = RegisterOp::Cas {
-            expect: Some(1),
-            new: 2,
-        };
-        let other = RegisterRet::Swapped(false);
-        assert_eq!(step(Some(1), cas, other), None);
-        assert_eq!(step(Some(3), cas, other), Some(Some(3)));
-    }
-
-    #[test]
-    fn indeterminate_cas_swaps_only_on_match() {
-        let cas = RegisterOp::Cas {
-            expect: Some(1),
-            new: 2,
-        };
-        assert_eq!(CasRegister.step(&Some(1), &cas, None), Some(Some(2)));
-        assert_eq!(CasRegister.step(&Some(3), &cas, None), Some(Some(3)));
-    }
-
-    #[test]
-    fn mismatched_result_type_is_rejected() {
-        assert_eq!(step(None, RegisterOp::Read, RegisterRet::Written), None);
     }
 }

@@ -1,18 +1,9 @@
 //! Tests that completions are matched with their invocations, and that keys keep their types.
 
 use ordeal_checker::check::ModelName;
-use ordeal_checker::finding::Validity;
 
-use crate::history_file::{check_as, check_bytes, check_text, error_message, invalid_line};
-
-/// Returns an invocation at the time `at` and its completion, in EDN.
-fn operation(f: &str, argument: &str, kind: &str, result: &str, at: u64) -> String {
-    format!(
-        "{{:process 0, :type :invoke, :f :{f}, :value {argument}, :time {at}}}\n\
-         {{:process 0, :type :{kind}, :f :{f}, :value {result}, :time {}}}\n",
-        at + 1
-    )
-}
+use crate::cases::assert_cases;
+use crate::history_file::{check_bytes, error_message, invalid_line, script};
 
 #[test]
 fn mismatched_completion_is_rejected_with_its_line() {
@@ -28,7 +19,7 @@ fn mismatched_completion_is_rejected_with_its_line() {
         ("txn", "[[:append 1 2]]", "[[:append 1 3]]", ListAppend),
         ("txn", "[[:w 1 2]]", "[[:w 1 2] [:r 1 2]]", RwRegister),
     ] {
-        let text = operation(f, argument, "ok", result, 1);
+        let text = script(&format!("0 {f} {argument} → {result}"));
         let error = check_bytes(text.as_bytes(), Some(model), "").unwrap_err();
         assert_eq!(invalid_line(&error), 2, "{text}");
         messages += &format!("{f} {argument} → {result} => {}\n", error_message(&error));
@@ -38,41 +29,27 @@ fn mismatched_completion_is_rejected_with_its_line() {
 
 #[test]
 fn completion_need_not_repeat_the_arguments() {
-    for (f, argument, result) in [
-        ("write", "3", "nil"),
-        ("write", "[7 3]", "[7 3]"),
-        ("cas", "[nil 3]", "true"),
-        ("cas", "[nil 3]", "[nil 3]"),
-        ("cas", "[7 [nil 3]]", "[7 true]"),
-    ] {
-        let finding = check_text(&operation(f, argument, "ok", result, 1)).finding;
-        assert_eq!(finding.validity, Validity::Valid, "{f} {argument}");
-    }
+    assert_cases(
+        "0 write 3 → nil => valid
+        0 write [7 3] → [7 3] => valid
+        0 cas [nil 3] → true => valid
+        0 cas [nil 3] → [nil 3] => valid
+        0 cas [7 [nil 3]] → [7 true] => valid",
+    );
 }
 
 #[test]
 fn number_and_string_are_different_keys() {
-    let text = operation("write", "[\"1\" 3]", "ok", "[\"1\" 3]", 1)
-        + &operation("read", "[1 nil]", "ok", "[1 nil]", 3)
-        + &operation("read", "[\"a\" nil]", "ok", "[\"a\" nil]", 5);
-    let finding = check_text(&text).finding;
-    assert_eq!(finding.validity, Validity::Valid);
-    assert_eq!(finding.statistics["keys"], 3);
-    let stale = text + &operation("read", "[\"1\" nil]", "ok", "[\"1\" nil]", 7);
-    let finding = check_text(&stale).finding;
-    assert_eq!(finding.anomalies[0].key.as_deref(), Some("\"1\""));
-}
-
-#[test]
-fn history_of_failed_operations_is_unknown() {
-    let finding = check_text(&operation("dequeue", "nil", "fail", "nil", 1)).finding;
-    assert_eq!(finding.validity, Validity::Unknown);
-    assert_eq!(finding.details["type"], "no_completed_operations");
+    assert_cases(
+        r#"given 0 write ["1" 3] → ["1" 3]; 0 read [1 nil] → [1 nil]
+        0 read ["a" nil] → ["a" nil] => valid; statistics/keys = 3
+        0 read ["1" nil] → ["1" nil] => invalid; anomalies/0/key = "\"1\"""#,
+    );
 }
 
 #[test]
 fn impossible_result_is_reported_as_unexplained() {
-    let text = operation("add", "1", "ok", "1", 1) + &operation("read", "nil", "ok", "2", 3);
-    let result = check_as(&text, Some(ModelName::Counter), "");
-    assert_eq!(result.finding.anomalies[0].details["unexplained"], true);
+    assert_cases(
+        "--model counter; 0 add 1 → 1; 0 read nil → 2 => invalid; anomaly/unexplained = true",
+    );
 }

@@ -7,18 +7,7 @@ use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{Contradiction, Decision, check};
 use ordeal_checker::model::{FifoQueue, Model, SequenceOp, SequenceRet, Set, SetOp, SetRet};
 
-use crate::support::Record;
-
-/// Returns a history in which one process performs `operations` sequentially.
-fn sequential<O: Clone, R: Clone>(operations: &[(O, R)]) -> History<O, R> {
-    let mut builder = HistoryBuilder::new();
-    for (at, (op, ret)) in (0..).zip(operations) {
-        builder.begin(1, 2 * at, op.clone());
-        let outcome = Outcome::Ok(ret.clone());
-        builder.end(1, 2 * at + 1, outcome);
-    }
-    builder.finish()
-}
+use crate::support::{Record, sequential};
 
 fn contradiction<M: Model>(model: &M, history: &History<M::Op, M::Ret>) -> (Contradiction, String) {
     let verdict = check(model, history, &Budget::default());

@@ -5,13 +5,11 @@
 //! `name.expected.txt` is the expected explanation of the invalid one; `INSTA_UPDATE=always`
 //! regenerates it.
 
-use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use crate::support::{
-    Reader, TestModel, assert_golden, assert_minimal, exhaustive, parse_diagram_with, replays,
-    value,
+    Reader, TestModel, assert_golden, assert_minimal, diagrams, exhaustive, parse_diagram_with,
+    replays, value,
 };
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
@@ -23,25 +21,6 @@ use ordeal_checker::model::{
     Set, SetOp, SetRet, Stack,
 };
 
-/// The number of pairs of histories in each directory.
-const PAIRS: [(&str, usize); 11] = [
-    ("cas-register", 4),
-    ("counter", 2),
-    ("fenced-lock", 3),
-    ("kv", 4),
-    ("mutex", 2),
-    ("queue", 5),
-    ("register", 8),
-    ("registers", 3),
-    ("set", 3),
-    ("stack", 2),
-    ("stutter", 2),
-];
-
-fn corpus() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus")
-}
-
 /// Locates an operation by its columns in the diagram.
 fn columns(operation: &OperationSummary) -> String {
     match operation.returned {
@@ -50,18 +29,15 @@ fn columns(operation: &OperationSummary) -> String {
     }
 }
 
-fn check_corpus<M: TestModel>(directory: &str, model: &M, read: Reader<M::Op, M::Ret>) {
-    let mut stems = [BTreeSet::new(), BTreeSet::new()];
-    for entry in fs::read_dir(corpus().join(directory)).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        let (stem, is_ok) = match (name.strip_suffix(".ok.txt"), name.strip_suffix(".bad.txt")) {
-            (Some(stem), _) => (stem, true),
-            (_, Some(stem)) => (stem, false),
-            _ => continue,
-        };
-        stems[usize::from(is_ok)].insert(stem.to_owned());
-        let name = format!("{directory}/{name}");
+/// Checks the diagrams in `directory`, which has `pairs` pairs of them.
+fn check_corpus<M: TestModel>(
+    directory: &str,
+    pairs: usize,
+    model: &M,
+    read: Reader<M::Op, M::Ret>,
+) {
+    for (_, path, is_ok) in diagrams(directory, pairs) {
+        let name = path.display().to_string();
         let history = parse_diagram_with(&fs::read_to_string(&path).unwrap(), read);
         let verdict = check(model, &history, &Budget::default());
         assert_eq!(
@@ -80,23 +56,17 @@ fn check_corpus<M: TestModel>(directory: &str, model: &M, read: Reader<M::Op, M:
             decision => panic!("{name}: {decision:?}"),
         }
     }
-    assert_eq!(
-        stems[0], stems[1],
-        "{directory}: every valid history must have an invalid counterpart"
-    );
-    let expected = PAIRS.iter().find(|(name, _)| *name == directory).unwrap().1;
-    assert_eq!(stems[0].len(), expected, "{directory}");
 }
 
 #[test]
 fn register_corpus() {
-    check_corpus("register", &CasRegister, crate::support::register);
-    check_corpus("cas-register", &CasRegister, crate::support::register);
+    check_corpus("register", 8, &CasRegister, crate::support::register);
+    check_corpus("cas-register", 4, &CasRegister, crate::support::register);
 }
 
 #[test]
 fn string_corpus() {
-    check_corpus("kv", &AppendString, |label, _| {
+    check_corpus("kv", 4, &AppendString, |label, _| {
         match label.split(' ').collect::<Vec<_>>()[..] {
             ["get", "→", "nil"] => (AppendOp::Get, AppendRet::Value(String::new())),
             ["get", "→", seen] => (AppendOp::Get, AppendRet::Value(seen.into())),
@@ -109,7 +79,7 @@ fn string_corpus() {
 
 #[test]
 fn set_corpus() {
-    check_corpus("set", &Set, |label, _| {
+    check_corpus("set", 3, &Set, |label, _| {
         let label = label.replace(['{', '}'], " ");
         match label.split_whitespace().collect::<Vec<_>>()[..] {
             ["add", element] => (SetOp::Add(element.parse().unwrap()), SetRet::Done),
@@ -138,8 +108,8 @@ fn sequence(label: &str, _: u64) -> (SequenceOp, SequenceRet) {
 
 #[test]
 fn queue_and_stack_corpus() {
-    check_corpus("queue", &FifoQueue, sequence);
-    check_corpus("stack", &Stack, sequence);
+    check_corpus("queue", 5, &FifoQueue, sequence);
+    check_corpus("stack", 2, &Stack, sequence);
 }
 
 fn counter(label: &str, _: u64) -> (CounterOp, CounterRet) {
@@ -152,8 +122,8 @@ fn counter(label: &str, _: u64) -> (CounterOp, CounterRet) {
 
 #[test]
 fn counter_corpus() {
-    check_corpus("counter", &Counter, counter);
-    check_corpus("stutter", &AnyOf(crate::support::Stutter), counter);
+    check_corpus("counter", 2, &Counter, counter);
+    check_corpus("stutter", 2, &AnyOf(crate::support::Stutter), counter);
 }
 
 fn lock(label: &str, client: u64) -> (LockOp, LockRet) {
@@ -170,13 +140,13 @@ fn lock(label: &str, client: u64) -> (LockOp, LockRet) {
 
 #[test]
 fn lock_corpus() {
-    check_corpus("mutex", &Mutex, lock);
-    check_corpus("fenced-lock", &FencedLock, lock);
+    check_corpus("mutex", 2, &Mutex, lock);
+    check_corpus("fenced-lock", 3, &FencedLock, lock);
 }
 
 #[test]
 fn register_transaction_corpus() {
-    check_corpus("registers", &Registers, |label, _| {
+    check_corpus("registers", 3, &Registers, |label, _| {
         let (mut steps, mut seen) = (Vec::new(), Vec::new());
         let name = |name: &str| i64::from(name == "y");
         for step in label.split(' ') {

@@ -13,33 +13,39 @@ use crate::history_file::{
     assert_validity, check_at, check_text, edn, invalid_line, malformed, rejection, render,
 };
 
-/// The index and the time of an event, if it has them.
-type Place = (Option<u64>, Option<i64>);
-
 /// The position of JSON Lines in the result of [`in_every_format`]. If every event has a time and
 /// an index, such a file is in ordeal's own format, in which the index does not order processes.
 const JSONL: usize = 2;
 
 /// Writes `events`, each like `0 invoke write 4`, as EDN, as a JSON array, and as JSON Lines.
-pub(crate) fn in_every_format(events: &[impl AsRef<str>], places: &[Place]) -> [String; 3] {
-    assert_eq!(events.len(), places.len());
-    let objects = events.iter().zip(places).map(|(event, (index, time))| {
-        let fields: Vec<&str> = event.as_ref().split(' ').collect();
-        let value: Value = serde_json::from_str(fields[3]).unwrap();
-        let process = fields[0];
-        let process = process
-            .parse()
-            .map_or(json!(process), |number: u64| json!(number));
-        let mut object =
-            json!({"process": process, "type": fields[1], "f": fields[2], "value": value});
-        if let Some(index) = index {
-            object["index"] = json!(index);
-        }
-        if let Some(time) = time {
-            object["time"] = json!(time);
-        }
-        object
-    });
+/// They have the given `times`, and their positions as indices if `is_indexed` is true.
+pub(crate) fn in_every_format(
+    events: &[impl AsRef<str>],
+    times: &[impl Copy + Into<Option<i64>>],
+    is_indexed: bool,
+) -> [String; 3] {
+    assert_eq!(events.len(), times.len());
+    let objects = events
+        .iter()
+        .zip(times)
+        .enumerate()
+        .map(|(index, (event, time))| {
+            let fields: Vec<&str> = event.as_ref().split(' ').collect();
+            let value: Value = serde_json::from_str(fields[3]).unwrap();
+            let process = fields[0];
+            let process = process
+                .parse()
+                .map_or(json!(process), |number: u64| json!(number));
+            let mut object =
+                json!({"process": process, "type": fields[1], "f": fields[2], "value": value});
+            if is_indexed {
+                object["index"] = json!(index);
+            }
+            if let Some(time) = (*time).into() {
+                object["time"] = json!(time);
+            }
+            object
+        });
     let objects: Vec<Value> = objects.collect();
     let lines: Vec<String> = objects.iter().map(Value::to_string).collect();
     let edn = lines.iter().map(|line| {
@@ -75,15 +81,13 @@ fn index_breaks_ties_in_every_format() {
         // A step back of one clock tick is not a contradiction.
         ([10_000_000, 20_000_000, 10_000_000, 40_000_000], none),
         ([10, 0, 50, 60], |notes| {
-            matches!(notes, [Note::MissingTime { .. }])
+            matches!(notes, [Note::MissingTime { line: 1 | 2, .. }])
         }),
     ] {
         // A time of 0 stands for a missing time, which can be omitted or written as -1.
         for nothing in [None, Some(-1)] {
             let time = |time| if time > 0 { Some(time) } else { nothing };
-            let places = (0..).zip(times.map(time));
-            let places = places.map(|(index, time)| (Some(index), time));
-            let texts = in_every_format(&STALE, &places.collect::<Vec<_>>());
+            let texts = in_every_format(&STALE, &times.map(time), true);
             for (format, text) in texts.iter().enumerate() {
                 let result = check_text(text);
                 let validity = result.finding.validity;
@@ -101,8 +105,7 @@ fn index_breaks_ties_in_every_format() {
         }
     }
     // Without an index, events of two clients with equal times are concurrent.
-    let ties = [1, 2, 2, 3].map(|time| (None, Some(time)));
-    for text in in_every_format(&STALE, &ties) {
+    for text in in_every_format(&STALE, &[1, 2, 2, 3], false) {
         assert_eq!(check_text(&text).finding.validity, Valid, "{text}");
     }
 }
@@ -116,18 +119,14 @@ fn conflicting_times_and_indices_must_give_one_result() {
     // The read follows the write by index, but precedes it by time.
     let apart = [1_000_000_000, 2_000_000_000, 100_000_000, 200_000_000];
     // The read follows the write in both orders.
-    let near = [1_000_000_000, 1_100_000_000, 1_300_000_000, 1_400_000_000].map(Some);
+    let near = [1_000_000_000, 1_100_000_000, 1_300_000_000, 1_400_000_000];
     for (events, times, by_index, by_times, validity) in [
-        (STALE, apart.map(Some), Invalid, Valid, Unknown),
-        (fresh, apart.map(Some), Valid, Invalid, Unknown),
-        (wrong, apart.map(Some), Invalid, Invalid, Invalid),
+        (STALE, apart, Invalid, Valid, Unknown),
+        (fresh, apart, Valid, Invalid, Unknown),
+        (wrong, apart, Invalid, Invalid, Invalid),
         (fresh, near, Valid, Valid, Valid),
     ] {
-        let places: Vec<Place> = (0..)
-            .zip(times)
-            .map(|(index, time)| (Some(index), time))
-            .collect();
-        for (format, text) in in_every_format(&events, &places).iter().enumerate() {
+        for (format, text) in in_every_format(&events, &times, true).iter().enumerate() {
             let result = check_text(text);
             if format == JSONL {
                 assert_validity(&result, by_times, text);
@@ -143,6 +142,7 @@ fn conflicting_times_and_indices_must_give_one_result() {
                 result.notes[..],
                 [Note::IndexContradictsTimes {
                     nanoseconds: 1_900_000_000,
+                    lines: [2, 3] | [1, 1],
                     ..
                 }]
             );
@@ -189,12 +189,11 @@ fn clock_going_back_falls_back_to_file_order() {
             ("null", false, Invalid),
             ("null", true, Invalid),
         ] {
-            let places = (0..)
-                .zip(times)
-                .map(|(index, time)| (is_indexed.then_some(index), Some(time)));
-            let places: Vec<Place> = places.collect();
             for events in &with_transactions(&events(seen)) {
-                for (format, text) in in_every_format(events, &places).iter().enumerate() {
+                for (format, text) in in_every_format(events, &times, is_indexed)
+                    .iter()
+                    .enumerate()
+                {
                     let result = check_text(text);
                     assert_validity(&result, validity, text);
                     let is_by_index = is_indexed && format != JSONL;
@@ -210,9 +209,8 @@ fn clock_going_back_falls_back_to_file_order() {
 
 #[test]
 fn unreliable_line_order_makes_the_result_unknown() {
-    let place = |time| (None, Some(time));
     // Only the line order shows that the read follows the write.
-    let stale = [30, 20, 40, 50].map(place);
+    let stale = [30, 20, 40, 50];
     // The lines are grouped by client. By time, client 1's read follows the write.
     let first = [
         "1 invoke read null",
@@ -222,10 +220,10 @@ fn unreliable_line_order_makes_the_result_unknown() {
         "0 invoke read null",
         "0 ok read 4",
     ];
-    let apart = [900, 950, 10, 20, 15, 30].map(place);
-    for (events, places, by_line) in [(&STALE[..], &stale[..], Invalid), (&first, &apart, Valid)] {
+    let apart = [900, 950, 10, 20, 15, 30];
+    for (events, times, by_line) in [(&STALE[..], &stale[..], Invalid), (&first, &apart, Valid)] {
         for events in &with_transactions(events) {
-            for text in in_every_format(events, places) {
+            for text in in_every_format(events, times, false) {
                 let result = check_text(&text);
                 assert_validity(&result, Unknown, &text);
                 let expected = json!({"type": "unreliable_line_order", "by_line": by_line});
@@ -244,8 +242,7 @@ fn unique_ids_ignore_the_clock() {
     for (second, validity) in [("0 ok generate 5", Valid), ("0 ok generate 4", Invalid)] {
         let invocation = "0 invoke generate null";
         let events = [invocation, "0 ok generate 4", invocation, second];
-        let places = [30, 20, 25, 10].map(|time| (None, Some(time)));
-        for text in in_every_format(&events, &places) {
+        for text in in_every_format(&events, &[30, 20, 25, 10], false) {
             assert_eq!(check_text(&text).finding.validity, validity, "{text}");
         }
     }
@@ -284,22 +281,19 @@ fn client_order_survives_an_indeterminate_operation() {
             // usable.
             let mut all = Vec::from(["1 invoke read null", "1 ok read null"].map(str::to_owned));
             all.extend(events.clone());
-            let mut coarse = vec![(None, Some(1)); 2];
-            coarse.resize(all.len(), (None, Some(2)));
-            for text in in_every_format(&all, &coarse) {
+            let mut coarse = vec![1; 2];
+            coarse.resize(all.len(), 2);
+            for text in in_every_format(&all, &coarse, false) {
                 let result = check_text(&text);
                 assert_validity(&result, validity, &text);
             }
-            let fine: Vec<Place> = (1..)
-                .zip(&events)
-                .map(|(time, _)| (None, Some(time)))
-                .collect();
+            let fine = Vec::from_iter((1..).take(events.len()));
             let session = Level::Isolation(transaction::Level::StrongSessionSerializable);
             for (events, model, level) in [
                 (&events, ModelName::Register, Level::Sequential),
                 (&transactions, ModelName::RwRegister, session),
             ] {
-                for text in in_every_format(events, &fine) {
+                for text in in_every_format(events, &fine, false) {
                     let result = check_at(text.as_bytes(), Some(model), level);
                     assert_validity(&result, validity, &text);
                 }
@@ -319,8 +313,7 @@ fn total_queue_is_checked_in_time_order() {
         "2 ok drain [1]",
     ];
     for (late, validity, count) in [(90, Unknown, "undrained"), (10, Invalid, "lost")] {
-        let places = [late, late + 5, 20, 30, 50, 60].map(|time| (None, Some(time)));
-        for text in in_every_format(&events, &places) {
+        for text in in_every_format(&events, &[late, late + 5, 20, 30, 50, 60], false) {
             let result = check_text(&text);
             assert_validity(&result, validity, &text);
             assert_eq!(result.finding.details[count], 1, "{}", render(&result));
@@ -369,22 +362,21 @@ fn simultaneous_events_of_one_client_may_be_reordered() {
             format!("0 ok read {seen}"),
         ]
     };
-    let places = |times: [i64; 8]| times.map(|time| (None, Some(time)));
     for (seen, validity) in [("5", Valid), ("4", Invalid)] {
         for events in &with_transactions(&events(seen)) {
-            for text in in_every_format(events, &places([1, 2, 2, 2, 2, 2, 3, 4])) {
+            for text in in_every_format(events, &[1, 2, 2, 2, 2, 2, 3, 4], false) {
                 let result = check_text(&text);
                 assert_validity(&result, validity, &text);
             }
             // With different times, the same sequence is malformed.
-            for text in in_every_format(events, &places([1, 2, 3, 4, 5, 5, 6, 7])) {
+            for text in in_every_format(events, &[1, 2, 3, 4, 5, 5, 6, 7], false) {
                 let (_, cause) = malformed(rejection(&text));
                 assert!(
                     matches!(cause, MalformedHistory::StillOpen(Process(0), ..)),
                     "{cause:?}"
                 );
             }
-            for text in in_every_format(events, &places([1, 2, 2, 2, 5, 6, 7, 8])) {
+            for text in in_every_format(events, &[1, 2, 2, 2, 5, 6, 7, 8], false) {
                 let (_, cause) = malformed(rejection(&text));
                 assert!(
                     matches!(cause, MalformedHistory::NotOpen(Process(1), ..)),

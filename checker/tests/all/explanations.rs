@@ -3,14 +3,14 @@
 //! the contradiction is minimal and that every edge of its cycle holds.
 
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Process, Time};
+use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome};
 use ordeal_checker::internal::report_with_cycles;
 use ordeal_checker::linearizability::{Contradiction, Decision, OperationSummary, check};
 use ordeal_checker::model::Model;
 use serde_json::Value;
 
-use crate::support::generator::{HistoryGenerator, NAMES, Visit, history_of, visit};
-use crate::support::{TestModel, exhaustive, seeds};
+use crate::support::generator::{HistoryGenerator, each_generator, history_of, object};
+use crate::support::{Record, TestModel, exhaustive, seeds};
 
 /// A model in which an operation can be known to have taken effect while its result is ignored.
 struct OptionalResults<'m, M>(&'m M);
@@ -69,16 +69,10 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
                 continue;
             }
             let (is_known, is_timed) = (facts.known.contains(&id), facts.timed.contains(&id));
-            let invoked = if is_known || is_timed {
-                operation.invoked()
-            } else {
-                Time(0)
-            };
+            let has_times = is_known || is_timed;
+            let invoked = if has_times { operation.invoked().0 } else { 0 };
             // Give each operation its own process, so that any of them can become indeterminate.
-            let process = Process(id.0 as u64);
-            builder
-                .invoke(process, invoked, operation.op().clone())
-                .unwrap();
+            builder.begin(id.0 as u64, invoked, operation.op().clone());
             let ret = operation.outcome().ok().cloned();
             let ret = match operation.returned() {
                 Some(at) if is_early || is_known && at <= until => Some((at, Some(ret.unwrap()))),
@@ -86,7 +80,7 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
                 _ => None,
             };
             if let Some((at, ret)) = ret {
-                builder.complete(process, at, Outcome::Ok(ret)).unwrap();
+                builder.end(id.0 as u64, at.0, Outcome::Ok(ret));
             }
         }
         exhaustive(&OptionalResults(self.model), &builder.finish())
@@ -284,77 +278,49 @@ impl<M: Model> PartialOrders<'_, M> {
     }
 }
 
-struct CheckEveryExplanation {
-    name: &'static str,
-    seeds: std::ops::Range<u64>,
-    violations: usize,
-    /// The violations that involve several operations.
-    conflicts: usize,
-    cycles: usize,
-    early: usize,
-    late: usize,
-}
-
-impl Visit for CheckEveryExplanation {
-    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
-        for seed in self.seeds.clone() {
-            let history = history_of(generator, seed, 4 + seed % 5, 1 + seed % 4);
-            let verdict = check(&generator.model, &history, &Budget::default());
-            for key in 0..verdict.keys.len() {
-                let Decision::Invalid(contradiction) = &verdict.keys[key].decision else {
-                    continue;
-                };
-                let mut alone = verdict.clone();
-                alone.keys = vec![alone.keys.swap_remove(key)];
-                self.violations += 1;
-                self.early += contradiction.early.len();
-                self.late += usize::from(contradiction.late.is_some());
-                let (finding, text) =
-                    report_with_cycles(&generator.model, &history, &alone, &|_| String::new());
-                let cycle = finding.anomalies[0].details["cycle"].as_array();
-                let involved = contradiction.minimal.iter().chain(&contradiction.late);
-                self.conflicts += usize::from(involved.count() > 1);
-                self.cycles += usize::from(cycle.is_some());
-                let explanation = ExplanationCheck {
-                    model: &generator.model,
-                    history: &history,
-                    contradiction,
-                    text: text.unwrap(),
-                    context: format!("{}, seed {seed}", self.name),
-                };
-                explanation.check();
-                explanation.check_cycle(cycle.map_or(&[], |edges| edges));
-            }
+/// Returns the numbers of groups that were too early, and of operations that were too late.
+fn check_explanations<M: TestModel>(name: &str, generator: &HistoryGenerator<M>) -> [usize; 2] {
+    let [mut all, mut conflicts, mut cycles, mut early, mut late] = [0; 5];
+    for seed in seeds(0..2_000) {
+        let history = history_of(generator, seed, 4 + seed % 5, 1 + seed % 4);
+        let verdict = check(&generator.model, &history, &Budget::default());
+        for key in 0..verdict.keys.len() {
+            let Decision::Invalid(contradiction) = &verdict.keys[key].decision else {
+                continue;
+            };
+            let mut alone = verdict.clone();
+            alone.keys = vec![alone.keys.swap_remove(key)];
+            all += 1;
+            early += contradiction.early.len();
+            late += usize::from(contradiction.late.is_some());
+            let (finding, text) =
+                report_with_cycles(&generator.model, &history, &alone, &|_| String::new());
+            let cycle = finding.anomalies[0].details["cycle"].as_array();
+            let involved = contradiction.minimal.iter().chain(&contradiction.late);
+            conflicts += usize::from(involved.count() > 1);
+            cycles += usize::from(cycle.is_some());
+            let explanation = ExplanationCheck {
+                model: &generator.model,
+                history: &history,
+                contradiction,
+                text: text.unwrap(),
+                context: format!("{name}, seed {seed}"),
+            };
+            explanation.check();
+            explanation.check_cycle(cycle.map_or(&[], |edges| edges));
         }
     }
+    println!("{name}: {all} violations, {conflicts} of several operations, {cycles} cycles");
+    assert!(all > 2, "{name}: too few violations");
+    assert!(2 * cycles >= conflicts, "{name}: too few cycles");
+    [early, late]
 }
 
 /// Set `ORDEAL_SEEDS=0..100000` to test more histories of each model.
 #[test]
 fn explanations_are_true_of_their_histories() {
-    let (mut early, mut late) = (0, 0);
-    for name in NAMES {
-        let mut check_all = CheckEveryExplanation {
-            name,
-            seeds: seeds(0..2_000),
-            violations: 0,
-            conflicts: 0,
-            cycles: 0,
-            early: 0,
-            late: 0,
-        };
-        visit(name, &mut check_all);
-        let (all, conflicts, cycles) =
-            (check_all.violations, check_all.conflicts, check_all.cycles);
-        println!("{name}: {all} violations, {conflicts} of several operations, {cycles} cycles");
-        assert!(all > 2, "{name}: too few violations");
-        assert!(2 * cycles >= conflicts, "{name}: too few cycles");
-        early += check_all.early;
-        late += check_all.late;
-    }
+    let counts = each_generator!(check_explanations);
+    let [early, late] = [0, 1].map(|at| counts.iter().map(|one| one[at]).sum::<usize>());
     println!("{early} groups were too early, {late} operations too late");
-    assert!(
-        early > 1 && late > 2,
-        "only {early} groups were too early and {late} operations too late"
-    );
+    assert!(early > 1 && late > 2);
 }

@@ -234,7 +234,7 @@ fn history(model: ModelName, seed: u64) -> String {
 }
 
 /// Converts a history to EDN, as `ordeal export` does.
-fn exported(text: &str) -> String {
+pub(crate) fn exported(text: &str) -> String {
     let input = Cursor::new(text.to_owned());
     let mut reading = EventReader::open(input, None).unwrap().unwrap();
     let events: Vec<Event> = reading.by_ref().map(|line| line.unwrap().1).collect();

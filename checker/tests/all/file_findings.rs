@@ -1,10 +1,11 @@
 //! Tests the typed fields of findings for files, and pins their wording.
 
-use ordeal_checker::check::{CheckOptions, Level, ModelName};
+use ordeal_checker::check::Level;
 use ordeal_checker::finding::{Anomaly, Validity};
 use ordeal_checker::history::EventKind;
 use serde_json::{Value, json};
 
+use crate::cases::{Case, assert_cases, cases, model_named};
 use crate::history_file::{
     check_at, check_bytes, check_text, check_with, error_message, messages, render, script,
 };
@@ -48,20 +49,14 @@ fn stale_read_identifies_the_read_state_and_write() {
 
 #[test]
 fn other_violations_are_not_stale_reads() {
-    for events in [
-        // The value was never written.
-        "0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read 2",
-        // The blocked operation is not a read.
-        "0 invoke write 1; 0 ok write 1; 1 invoke cas [nil 2]; 1 ok cas [nil 2]",
-        // The newer write was never acknowledged.
-        "0 invoke write 1; 1 invoke read nil; 1 ok read 1; 1 invoke read nil; 1 ok read nil",
-    ] {
-        let finding = check_text(&script(events)).finding;
-        assert_eq!(
-            finding.anomalies[0].details["stale_read"], false,
-            "{events}"
-        );
-    }
+    assert_cases(
+        "# The value was never written.
+        0 write 1 → 1; 1 read nil → 2 => invalid; anomaly/stale_read = false
+        # The blocked operation is not a read.
+        0 write 1 → 1; 1 cas [nil 2] → [nil 2] => invalid; anomaly/stale_read = false
+        # The newer write was never acknowledged.
+        0 invoke write 1; 1 read nil → 1; 1 read nil → nil => invalid; anomaly/stale_read = false",
+    );
 }
 
 #[test]
@@ -100,43 +95,24 @@ fn no_output_shows_an_interned_value_or_client_number() {
         .map(|c| format!("C invoke add :{c}; C ok add :{c}; "))
         .collect();
     let large_set = adds + "C invoke read nil; C ok read [:a :b :c :d :e :f :g :h :i :j :k]";
-    for (model, events) in [
-        (
-            ModelName::Register,
-            "C invoke write :a; C fail write :a; C invoke read nil; C ok read :a",
-        ),
-        (
-            ModelName::Register,
-            "C invoke write :a; C info write :a; C invoke read nil; C ok read :b",
-        ),
-        (
-            ModelName::VersionedRegister,
-            "C invoke read nil; C ok read [3 :a]",
-        ),
-        (
-            ModelName::Set,
-            "C invoke add :a; C ok add :a; C invoke read nil; C ok read [:a :a :b]",
-        ),
-        (ModelName::Set, &large_set),
-        (
-            ModelName::Stack,
-            "C invoke push :a; C ok push :a; C invoke pop nil; C ok pop :b",
-        ),
-        (
-            ModelName::Registers,
-            "C invoke txn [[:r 1 nil]]; C ok txn [[:r 1 :a]]",
-        ),
-        (
-            ModelName::FencedLock,
-            "C invoke release nil; C ok release nil",
-        ),
-    ] {
-        let text = script(&events.replace('C', "\"ann\""));
+    let table = format!(
+        "--model register; C invoke write :a; C fail write :a; C read nil → :a => invalid
+        --model register; C invoke write :a; C info write :a; C read nil → :b => invalid
+        --model versioned-register; C read nil → [3 :a] => invalid
+        --model set; C add :a → :a; C read nil → [:a :a :b] => invalid
+        --model set; {large_set} => invalid
+        --model stack; C push :a → :a; C pop nil → :b => invalid
+        --model registers; C txn [[:r 1 nil]] → [[:r 1 :a]] => invalid
+        --model fenced-lock; C release nil → nil => invalid"
+    );
+    for Case {
+        text, mut options, ..
+    } in cases(&table.replace('C', "\"ann\""))
+    {
         for level in [None, Some(Level::Sequential)] {
-            let mut options = CheckOptions::default();
-            (options.model, options.level) = (Some(model), level);
+            options.level = level;
             let result = check_with(text.as_bytes(), &options).unwrap();
-            assert_eq!(result.finding.validity, Validity::Invalid, "{events}");
+            assert_eq!(result.finding.validity, Validity::Invalid, "{text}");
             let output = render(&result) + &serde_json::to_string(&result.finding).unwrap();
             assert!(!has_internal_number(&output), "{output}");
         }
@@ -147,33 +123,17 @@ fn no_output_shows_an_interned_value_or_client_number() {
 fn errors_show_values_as_the_file_has_them() {
     let mut messages = String::new();
     for (model, initial, events) in [
-        (ModelName::Register, "", r#"C invoke cas ["a" "x" "y"]"#),
-        (
-            ModelName::Register,
-            "",
-            r#"C invoke write "a"; C ok read "a""#,
-        ),
-        (ModelName::Register, "", "C invoke pop nil"),
-        (
-            ModelName::VersionedRegister,
-            "",
-            r#"C invoke write [1 "a" "b"]"#,
-        ),
-        (ModelName::Set, "", r#"C invoke read nil; C ok read "a""#),
-        (ModelName::Queue, "", "C invoke drain nil"),
-        (
-            ModelName::Registers,
-            "{x \"a\"}",
-            "C invoke txn [[:r 1 nil]]",
-        ),
-        (
-            ModelName::ListAppend,
-            r#"["a" "a"]"#,
-            "C invoke txn [[:r 1 nil]]",
-        ),
+        ("register", "", r#"C invoke cas ["a" "x" "y"]"#),
+        ("register", "", r#"C invoke write "a"; C ok read "a""#),
+        ("register", "", "C invoke pop nil"),
+        ("versioned-register", "", r#"C invoke write [1 "a" "b"]"#),
+        ("set", "", r#"C invoke read nil; C ok read "a""#),
+        ("queue", "", "C invoke drain nil"),
+        ("registers", "{x \"a\"}", "C invoke txn [[:r 1 nil]]"),
+        ("list-append", r#"["a" "a"]"#, "C invoke txn [[:r 1 nil]]"),
     ] {
         let text = script(&events.replace('C', "\"ann\""));
-        let error = check_bytes(text.as_bytes(), Some(model), initial).unwrap_err();
+        let error = check_bytes(text.as_bytes(), Some(model_named(model)), initial).unwrap_err();
         let message = error_message(&error);
         assert!(!has_internal_number(&message), "{message}");
         messages += &format!("{events} => {message}\n");

@@ -2,13 +2,14 @@
 
 use std::fmt::Display;
 
-use ordeal_checker::check::{CheckError, FileError, ModelName, Note};
+use ordeal_checker::check::{CheckError, FileError, Note};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::format::Format;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use Validity::{Invalid, Unknown, Valid};
 
+use crate::cases::{SAMPLES, assert_cases, cases};
 use crate::history_file::{
     check_as, check_bytes, check_text, edn, error_message, gzip, invalid_line, rejection, render,
     script, utf16,
@@ -150,7 +151,7 @@ fn unknown_event_type_is_reported_with_its_line() {
     let native = json.replace("{\"pro", "{\"index\":0,\"time\":5,\"pro");
     let lines = "0\t:invoke\t:read\tnil\n0\t:okay\t:read\t3\n";
     for text in [
-        edn(&["0 invoke read nil", "0 okay read 3"]).as_str(),
+        edn(&["0 read nil → 3"]).replace(":ok", ":okay").as_str(),
         json,
         &native,
         lines,
@@ -198,45 +199,23 @@ fn clients_can_be_named_or_anonymous() {
 
 #[test]
 fn transactions_can_use_read_and_write_as_function() {
-    let text = edn(&[
-        "0 write [[:write 9 2]] → [[:write 9 2]]",
-        "1 read [[:read 9 nil]] → [[:read 9 2]]",
-        "1 txn [[:r 9 nil] [:w 9 3]] → [[:r 9 2] [:w 9 3]]",
-    ]);
-    let report = check_text(&text);
-    assert_eq!(
-        (report.model, report.finding.validity),
-        (ModelName::RwRegister, Valid)
+    assert_cases(
+        "--detects rw-register; 0 write [[:write 9 2]] → [[:write 9 2]];
+            1 read [[:read 9 nil]] → [[:read 9 2]];
+            1 txn [[:r 9 nil] [:w 9 3]] → [[:r 9 2] [:w 9 3]] => valid",
     );
 }
 
 #[test]
 fn client_order_holds_with_a_coarse_clock() {
-    // The second client has events at the same times, so times alone do not give the order.
-    let busy = [
-        "0 invoke write 4",
-        "7 invoke write 5",
-        "7 ok write 5",
-        "7 invoke cas [5 6]",
-        "0 ok write 4",
-        "0 invoke read nil",
-        "0 ok read nil",
-        "7 ok cas [5 6]",
-    ];
-    let times = [1, 1, 2, 2, 2, 2, 3, 3].map(|ms| format!(":time {ms}000000"));
-    assert_eq!(verdict(&with(&busy, &times)), Invalid);
-    let fine = with(&busy, &times).replace("read, :value nil, :time 3", "read, :value 6, :time 3");
-    assert_eq!(verdict(&fine), Valid);
-    let alone = STALE.map(|event| event.replacen('1', "0", 1));
-    let alone = alone.each_ref().map(String::as_str);
-    assert_eq!(
-        verdict(&with(&alone, &[":time 1", ":time 2", ":time 2", ":time 3"])),
-        Invalid
-    );
-    // Events of two clients with equal times are concurrent.
-    assert_eq!(
-        verdict(&with(&STALE, &[":time 1", ":time 2", ":time 2", ":time 3"])),
-        Valid
+    assert_cases(
+        "0 write 4, :time 1 → 4, :time 2; 0 read nil, :time 2 → nil, :time 3 => invalid
+        # The second client has events at the same times, so times alone do not give the order.
+        given 0 invoke write 4, :time 1000000; 7 write 5, :time 1000000 → 5, :time 2000000;
+            7 invoke cas [5 6], :time 2000000; 0 ok write 4, :time 2000000;
+            0 invoke read nil, :time 2000000
+        0 ok read nil, :time 3000000; 7 ok cas [5 6], :time 3000000 => invalid
+        0 ok read 6, :time 3000000; 7 ok cas [5 6], :time 3000000 => valid",
     );
 }
 
@@ -260,43 +239,6 @@ fn index_orders_events_without_times() {
         lines.sort_by_key(|line| (!line.contains(":process 1"), *line));
         assert_eq!(verdict(&lines.join("\n")), Invalid, "{lines:?}");
     }
-    let ties = [
-        ":index 0, :time 1",
-        ":index 1, :time 2",
-        ":index 2, :time 2",
-        ":index 3, :time 3",
-    ];
-    assert_eq!(verdict(&with(&STALE, &ties)), Invalid);
-    let some = [
-        ":index 0, :time 1",
-        ":index 1, :time -1",
-        ":index 2, :time 5",
-        ":index 3, :time 6",
-    ];
-    let result = check_text(&with(&STALE, &some));
-    assert_eq!(result.finding.validity, Invalid);
-    assert!(matches!(
-        result.notes[..],
-        [Note::MissingTime { line: 2, .. }]
-    ));
-}
-
-#[test]
-fn index_contradicting_the_clock_adds_a_note() {
-    let notes = |times: [u64; 4]| {
-        let places = [0, 1, 2, 3].map(|at| format!(":index {at}, :time {}", times[at]));
-        check_text(&with(&STALE, &places)).notes
-    };
-    assert!(matches!(
-        notes([1_000_000_000, 2_000_000_000, 100_000_000, 200_000_000])[..],
-        [Note::IndexContradictsTimes {
-            nanoseconds: 1_900_000_000,
-            lines: [2, 3],
-            ..
-        }]
-    ));
-    // A step back of one clock tick is not a contradiction.
-    assert_eq!(notes([10_000_000, 20_000_000, 10_000_000, 40_000_000]), []);
 }
 
 #[test]
@@ -323,65 +265,39 @@ fn transaction_messages_show_times_only_with_a_clock() {
 
 #[test]
 fn history_without_ok_is_unknown_for_every_model() {
-    for (model, invocation, value) in [
-        (ModelName::Register, "write", "1"),
-        (ModelName::Kv, "put", "\"a\""),
-        (ModelName::Set, "add", "1"),
-        (ModelName::Queue, "enqueue", "1"),
-        (ModelName::Stack, "push", "1"),
-        (ModelName::Counter, "add", "1"),
-        (ModelName::Mutex, "acquire", "nil"),
-        (ModelName::FencedLock, "acquire", "nil"),
-        (ModelName::Registers, "txn", "[[:w 1 1]]"),
-        (ModelName::ListAppend, "txn", "[[:append 1 1]]"),
-        (ModelName::RwRegister, "txn", "[[:w 1 1]]"),
-    ] {
-        for end in ["fail", "info"] {
-            let events = format!("0 invoke {invocation} {value}; 0 {end} {invocation} nil");
-            let text = script(&events);
-            let finding = check_as(&text, Some(model), "").finding;
-            assert_eq!(finding.validity, Unknown, "{model}: {text}");
-            assert_eq!(finding.details["type"], "no_completed_operations");
+    for case in cases(SAMPLES) {
+        let invocation = case.text.lines().next().unwrap();
+        let without_value = format!("{}:value nil}}", invocation.split(":value").next().unwrap());
+        for end in [":fail", ":info"] {
+            for completion in [invocation, &without_value] {
+                let text = format!("{invocation}\n{}\n", completion.replace(":invoke", end));
+                let finding = check_as(&text, case.options.model, "").finding;
+                assert_eq!(finding.validity, Unknown, "{text}");
+                assert_eq!(finding.details["type"], "no_completed_operations");
+            }
         }
     }
+    let detected = check_text(&script("0 invoke dequeue nil; 0 fail dequeue nil")).finding;
+    assert_eq!(detected.details["type"], "no_completed_operations");
 }
 
 #[test]
 fn adds_without_reads_are_unknown() {
-    let added = ["0 add 1 → 1"];
-    let read_nil = ["1 read nil → nil"];
-    for lines in [added.to_vec(), [added, read_nil].concat()] {
-        let result = check_text(&edn(&lines));
-        assert_eq!(result.finding.validity, Unknown);
-        assert_eq!(result.finding.details["type"], "no_reads");
-    }
-    let removed = edn(&[
-        "0 add 5 → 5",
-        "1 invoke remove 5",
-        "1 info remove nil",
-        "2 read nil → [5]",
-    ]);
-    let report = check_text(&removed);
-    assert_eq!(
-        (report.model, report.finding.validity),
-        (ModelName::Set, Valid)
+    assert_cases(
+        r#"0 add 1 → 1 => unknown; details/type = "no_reads"
+        0 add 1 → 1; 1 read nil → nil => unknown; details/type = "no_reads"
+        --detects set; 0 add 5 → 5; 1 invoke remove 5; 1 info remove nil;
+            2 read nil → [5] => valid"#,
     );
 }
 
 #[test]
 fn duplicate_element_in_a_read_is_invalid() {
-    let read = |seen: &str| edn(&["0 add 1 → 1", &format!("2 read nil → {seen}")]);
-    assert_eq!(verdict(&read("(1)")), Valid);
-    let result = check_text(&read("(1 1)"));
-    assert_eq!(result.finding.validity, Invalid);
-    let anomaly = &result.finding.anomalies[0];
-    assert_eq!(anomaly.kind, "duplicate-element");
-    assert_eq!(anomaly.details["elements"], serde_json::json!([1]));
-    assert_eq!(result.finding.anomalies[0].lines, [3]);
-    let keyed = read("[:a (1 1)]").replace(":value 1", ":value [:a 1]");
-    assert_eq!(
-        verdict(&keyed.replace("read, :value nil", "read, :value [:a nil]")),
-        Invalid
+    assert_cases(
+        r#"0 add 1 → 1; 2 read nil → (1) => valid
+        0 add 1 → 1; 2 read nil → (1 1) => invalid;
+            anomalies/0/kind = "duplicate-element"; anomaly/elements = [1]; anomalies/0/lines = [3]
+        0 add [:a 1] → [:a 1]; 2 read [:a nil] → [:a (1 1)] => invalid"#,
     );
 }
 
@@ -399,26 +315,11 @@ fn model_detection_errors_suggest_models() {
 
 #[test]
 fn failed_write_that_was_read_is_reported() {
-    let text = edn(&[
-        "0 write 637 → 637",
-        "1 invoke write 638",
-        "1 fail write 638",
-        "2 read nil → 638",
-    ]);
-    let result = check_text(&text);
-    assert_eq!(result.finding.validity, Invalid);
-    assert_eq!(result.finding.anomalies[0].details["failed"][0]["event"], 2);
-    insta::assert_snapshot!(render(&result));
-    let other = check_text(
-        &text
-            .replace("638}\n{:process 1", "639}\n{:process 1")
-            .replace("fail, :f :write, :value 638", "fail, :f :write, :value 639"),
-    );
-    assert_eq!(other.finding.validity, Invalid);
-    assert_eq!(
-        other.finding.anomalies[0].details["failed"],
-        serde_json::json!([])
-    );
+    let events = "0 write 637 → 637; 1 invoke write 638; 1 fail write 638; 2 read nil → 638";
+    assert_cases(&format!("{events} => invalid; anomaly/failed/0/event = 2"));
+    insta::assert_snapshot!(render(&check_text(&script(events))));
+    let other = events.replace("write 638", "write 639");
+    assert_cases(&format!("{other} => invalid; anomaly/failed = []"));
 }
 
 /// Returns a history in which one client writes each value and the other then reads it. The first

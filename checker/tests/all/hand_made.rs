@@ -4,8 +4,8 @@ use ordeal_checker::check::{CheckError, FileError, Level, ModelName, Note};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{MalformedHistory, Process};
 use ordeal_checker::transaction;
-use serde_json::json;
 
+use crate::cases::assert_cases;
 use crate::history_file::{
     assert_validity, check_as, check_at, check_bytes, check_text, edn, error_message, invalid_line,
     malformed, messages, rejection, render, script,
@@ -108,106 +108,67 @@ fn malformed_history_error_shows_no_invented_times() {
 /// Clients commonly return nil if a key or a row does not exist.
 #[test]
 fn nil_result_means_empty_except_for_sets() {
-    use Validity::{Invalid, Valid};
-    for (model, f, put, value) in [
-        (ModelName::Set, "read", "add", "1"),
-        (ModelName::Counter, "read", "add", "1"),
-        (ModelName::Kv, "get", "put", "\"a\""),
-        (ModelName::Queue, "dequeue", "enqueue", "1"),
-        (ModelName::TotalQueue, "drain", "enqueue", "1"),
-    ] {
-        let [requested, seen] = ["invoke", "ok"].map(|kind| format!("1 {kind} {f} nil"));
-        let [put, done] = ["invoke", "ok"].map(|kind| format!("0 {kind} {put} {value}"));
-        let first = edn(&[&requested, &seen, &put, &done]);
-        let last = edn(&[&put, &done, &requested, &seen]);
-        let check = |text: &str| check_as(text, Some(model), "").finding.validity;
-        // The queue is not drained after the enqueue. An empty set is written explicitly, so nil is
-        // a read without a result.
-        let before = if [ModelName::TotalQueue, ModelName::Set].contains(&model) {
-            Validity::Unknown
-        } else {
-            Valid
-        };
-        let after = if model == ModelName::Set {
-            Validity::Unknown
-        } else {
-            Invalid
-        };
-        assert_eq!((check(&first), check(&last)), (before, after), "{model}");
-    }
+    assert_cases(
+        r#"--model counter; 1 read nil → nil; 0 add 1 → 1 => valid
+        --model counter; 0 add 1 → 1; 1 read nil → nil => invalid
+        --model kv; 1 get nil → nil; 0 put "a" → "a" => valid
+        --model kv; 0 put "a" → "a"; 1 get nil → nil => invalid
+        --model queue; 1 dequeue nil → nil; 0 enqueue 1 → 1 => valid
+        --model queue; 0 enqueue 1 → 1; 1 dequeue nil → nil => invalid
+        # The queue is not drained after the enqueue.
+        --model total-queue; 1 drain nil → nil; 0 enqueue 1 → 1 => unknown
+        --model total-queue; 0 enqueue 1 → 1; 1 drain nil → nil => invalid
+        # An empty set is written explicitly, so nil is a read without a result.
+        0 read-set nil → nil => unknown; details/type = "only_nil_reads"
+        --model set; 1 read nil → nil; 0 add 1 → 1 => unknown
+        given --model set; 1 add 5 → 5
+        1 read nil → nil => unknown
+        1 read nil → [] => invalid
+        1 read nil → #{} => invalid
+        # The results of the other reads are still checked.
+        1 read nil → nil; 1 read nil → [6] => invalid
+        given --model set; 1 add [7 5] → [7 5]
+        1 read [7 nil] → [7 nil] => unknown
+        1 read [7 nil] → [7 []] => invalid"#,
+    );
 }
 
 /// In Jepsen's Dgraph test, an account exists only while its balance is nonzero.
 #[test]
 fn missing_account_has_a_zero_balance() {
-    for (seen, violation) in [
-        ("{0 95, 3 5}", None),
-        ("{3 100}", None),
-        ("{0 95}", Some(("total", json!(95)))),
-        ("{}", Some(("total", json!(0)))),
-        ("{0 100, 3 nil}", Some(("type", json!("nil_balance")))),
-    ] {
-        let transfer = "0 transfer {:from 0, :to 3, :amount 5} → nil";
-        let read = format!("1 read nil → {seen}");
-        let finding = check_text(&edn(&[transfer, "1 read nil → {0 100}", &read])).finding;
-        if let Some((field, value)) = violation {
-            assert_eq!(finding.validity, Validity::Invalid, "{seen}");
-            assert_eq!(finding.anomalies[0].details[field], value, "{seen}");
-        } else {
-            assert_eq!(finding.validity, Validity::Valid, "{seen}");
-            assert_eq!(finding.details["total"], 100, "{seen}");
-        }
-    }
-}
-
-#[test]
-fn set_with_only_nil_reads_is_unknown() {
-    let finding = check_text(&edn(&["0 read-set nil → nil"])).finding;
-    assert_eq!(finding.validity, Validity::Unknown);
-    assert_eq!(finding.details["type"], "only_nil_reads");
+    assert_cases(
+        r#"given 0 transfer {:from 0, :to 3, :amount 5} → nil; 1 read nil → {0 100}
+        1 read nil → {0 95, 3 5} => valid; details/total = 100
+        1 read nil → {3 100} => valid; details/total = 100
+        1 read nil → {0 95} => invalid; anomaly/total = 95
+        1 read nil → {} => invalid; anomaly/total = 0
+        1 read nil → {0 100, 3 nil} => invalid; anomaly/type = "nil_balance""#,
+    );
 }
 
 #[test]
 fn write_only_transaction_can_complete_with_nil() {
-    for (model, step, read) in [
-        (ModelName::RwRegister, ":w", "1"),
-        (ModelName::ListAppend, ":append", "[1]"),
-        (ModelName::Registers, ":w", "1"),
-        (ModelName::LongFork, ":w", "1"),
-    ] {
-        let write = format!("0 txn [[{step} 5 1]] → nil");
-        for (seen, validity) in [(read, Validity::Valid), ("nil", Validity::Invalid)] {
-            let read = format!("1 txn [[:r 5 nil] [:r 6 nil]] → [[:r 5 {seen}] [:r 6 nil]]");
-            let events = [write.as_str(), &read];
-            let result = check_as(&edn(&events), Some(model), "");
-            // A single read cannot show a fork.
-            let validity = match model {
-                ModelName::LongFork => Validity::Unknown,
-                _ => validity,
-            };
-            assert_validity(&result, validity, model);
-        }
-    }
-    let events = ["0 txn [[:r 5 nil]] → nil"];
-    let error = check_bytes(edn(&events).as_bytes(), Some(ModelName::RwRegister), "").unwrap_err();
-    assert_eq!(invalid_line(&error), 2);
+    assert_cases(
+        "--model rw-register; 0 txn [[:r 5 nil]] → nil => error on line 2
+        given 0 txn [[:w 5 1]] → nil; 1 invoke txn [[:r 5 nil] [:r 6 nil]]
+        --model rw-register; 1 ok txn [[:r 5 1] [:r 6 nil]] => valid
+        --model rw-register; 1 ok txn [[:r 5 nil] [:r 6 nil]] => invalid
+        --model registers; 1 ok txn [[:r 5 1] [:r 6 nil]] => valid
+        --model registers; 1 ok txn [[:r 5 nil] [:r 6 nil]] => invalid
+        # A single read cannot show a fork.
+        --model long-fork; 1 ok txn [[:r 5 1] [:r 6 nil]] => unknown
+        --model long-fork; 1 ok txn [[:r 5 nil] [:r 6 nil]] => unknown
+        given --model list-append; 0 txn [[:append 5 1]] → nil
+        1 txn [[:r 5 nil] [:r 6 nil]] → [[:r 5 [1]] [:r 6 nil]] => valid
+        1 txn [[:r 5 nil] [:r 6 nil]] → [[:r 5 nil] [:r 6 nil]] => invalid",
+    );
 }
 
 #[test]
 fn failed_cas_that_explains_a_read_is_reported() {
-    let events = [
-        "0 write 1 → 1",
-        "0 invoke cas [1 2]",
-        "0 fail cas [1 2]",
-        "0 invoke cas [5 6]",
-        "0 fail cas [5 6]",
-        "0 read nil → 2",
-    ];
-    let finding = check_text(&edn(&events)).finding;
-    let failed = finding.anomalies[0].details["failed"].as_array().unwrap();
-    assert_eq!(
-        Vec::from_iter(failed.iter().map(|operation| &operation["event"])),
-        [2]
+    assert_cases(
+        "0 write 1 → 1; 0 invoke cas [1 2]; 0 fail cas [1 2]; 0 invoke cas [5 6]; 0 fail cas [5 6];
+            0 read nil → 2 => invalid; anomaly/failed/0/event = 2; anomaly/failed/1 = null",
     );
 }
 
@@ -234,29 +195,18 @@ fn violation_names_the_requested_level() {
 
 #[test]
 fn console_log_and_edn_give_the_same_result() {
+    let start = "0 invoke write [nil 3]; 0 ok write [1 3]; 1 invoke cas [nil [3 4]]";
+    let versioned = |version| format!("{start}; 1 ok cas [{version} [3 4]]");
+    // A failed operation did not take effect, whatever the reason.
+    let failed = "0 invoke write 3; 0 ok write 3; 1 invoke cas [3 4]; 1 fail cas [3 4]";
     for (events, validity) in [
-        // A failed operation did not take effect, whatever the reason.
-        (
-            "0 invoke write 3; 0 ok write 3; 1 invoke cas [3 4]; 1 fail cas [3 4]",
-            Validity::Valid,
-        ),
-        (
-            "0 invoke write [nil 3]; 0 ok write [1 3]; \
-             1 invoke cas [nil [3 4]]; 1 ok cas [2 [3 4]]",
-            Validity::Valid,
-        ),
-        (
-            "0 invoke write [nil 3]; 0 ok write [1 3]; \
-             1 invoke cas [nil [3 4]]; 1 ok cas [3 [3 4]]",
-            Validity::Invalid,
-        ),
+        (failed, Validity::Valid),
+        (&versioned(2), Validity::Valid),
+        (&versioned(3), Validity::Invalid),
     ] {
-        let events: Vec<&str> = events.split("; ").collect();
-        let line = |event: &&str| event.replacen(' ', "\t:", 2).replacen(' ', "\t", 1) + "\n";
-        let text: String = events.iter().map(line).collect();
-        for text in [text, edn(&events)] {
-            let result = check_text(&text);
-            assert_eq!(result.finding.validity, validity, "{text}");
+        let line = |event: &str| event.replacen(' ', "\t:", 2).replacen(' ', "\t", 1) + "\n";
+        for text in [events.split("; ").map(line).collect(), script(events)] {
+            assert_validity(&check_text(&text), validity, &text);
         }
     }
 }
@@ -280,24 +230,12 @@ fn balances_can_be_a_list() {
 /// report that others were ignored.
 #[test]
 fn partial_state_comes_with_the_ignored_count() {
-    let writes = ["write 1", "write 2", "write 3"];
-    let adds = ["add 1", "add 5", "add -1"];
-    let appends = ["put \"a\"", "append \"b\"", "append \"c\""];
-    for (changes, read, expected) in [
-        (writes, "read 1", json!([1, "2", 2])),
-        (adds, "read 6", json!([2, "-1", 4])),
-        (appends, "get \"ab\"", json!([1, "\"bc\"", 4])),
-    ] {
-        let change = |change| script(&format!("0 invoke {change}; 0 ok {change}"));
-        let f = read.split(' ').next().unwrap();
-        let read = script(&format!("1 invoke {f} nil; 1 ok {read}"));
-        let result = check_text(&(changes.map(change).concat() + &read));
-        let details = &result.finding.anomalies[0].details;
-        let actual = json!([
-            details["ignored"],
-            details["state"],
-            details["last_write"]["event"]
-        ]);
-        assert_eq!(actual, expected, "{details}");
-    }
+    assert_cases(
+        r#"0 write 1 → 1; 0 write 2 → 2; 0 write 3 → 3; 1 read nil → 1 => invalid;
+            anomaly/ignored = 1; anomaly/state = "2"; anomaly/last_write/event = 2
+        0 add 1 → 1; 0 add 5 → 5; 0 add -1 → -1; 1 read nil → 6 => invalid;
+            anomaly/ignored = 2; anomaly/state = "-1"; anomaly/last_write/event = 4
+        0 put "a" → "a"; 0 append "b" → "b"; 0 append "c" → "c"; 1 get nil → "ab" => invalid;
+            anomaly/ignored = 1; anomaly/state = "\"bc\""; anomaly/last_write/event = 4"#,
+    );
 }

@@ -116,18 +116,18 @@ pub(crate) fn render(result: &FileResult) -> String {
 }
 
 /// Converts events of the form `process type f value` to EDN, one map per line. The value may be
-/// followed by more keys. `process f argument → result` stands for an invocation and its `ok`.
+/// followed by more keys. `process f argument → result` stands for an invocation and its `ok`,
+/// and `process f value` for such a pair with one value.
 pub(crate) fn edn(events: &[&str]) -> String {
     let lines = |event: &&str| {
-        if let Some((request, result)) = event.split_once(" → ") {
-            let (process, request) = request.split_once(' ').unwrap();
-            let (f, _) = request.split_once(' ').unwrap();
-            let invocation = format!("{process} invoke {request}");
+        let (process, rest) = event.split_once(' ').unwrap();
+        let (kind, rest) = rest.split_once(' ').unwrap();
+        if !["invoke", "ok", "fail", "info"].contains(&kind) {
+            let (f, (argument, result)) = (kind, rest.split_once(" → ").unwrap_or((rest, rest)));
+            let invocation = format!("{process} invoke {f} {argument}");
             return edn(&[&invocation, &format!("{process} ok {f} {result}")]);
         }
-        let mut fields = event.splitn(4, ' ');
-        let mut field = || fields.next().unwrap();
-        let (process, kind, f, rest) = (field(), field(), field(), field());
+        let (f, rest) = rest.split_once(' ').unwrap();
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {rest}}}\n")
     };
     events.iter().map(lines).collect()

@@ -3,58 +3,38 @@
 use ordeal_checker::check::{
     CheckError, CheckOptions, FileResult, Initial, Level, ModelName, Note, UnsupportedOptions,
 };
-use ordeal_checker::finding::Validity::{Invalid, Unknown, Valid};
+use ordeal_checker::finding::Validity::{Invalid, Valid};
 use ordeal_checker::transaction;
 use serde_json::{Value, json};
 
-use crate::history_file::{check_as, check_bytes, check_text, check_with, edn, script};
+use crate::cases::{assert_cases, cases};
+use crate::history_file::{check_as, check_bytes, check_with, edn, script};
 
-/// A model, an initial value, and a history that is valid only with that value.
-const CASES: [(ModelName, &str, &str); 10] = [
-    (
-        ModelName::Register,
-        "0",
-        "0 read nil → 0; 0 cas [0 3] → [0 3]; 1 read nil → 3",
-    ),
-    (
-        ModelName::Kv,
-        "abc",
-        "0 append \"d\" → \"d\"; 0 get nil → \"abcd\"",
-    ),
-    (ModelName::Set, "[7 8]", "0 add 1 → 1; 1 read nil → [1 7 8]"),
-    (
-        ModelName::Queue,
-        "[7 8]",
-        "0 enqueue 1 → 1; 0 dequeue nil → 7; 0 dequeue nil → 8; 0 dequeue nil → 1",
-    ),
-    (
-        ModelName::Stack,
-        "[8 7]",
-        "0 pop nil → 7; 0 push 1 → 1; 0 pop nil → 1; 0 pop nil → 8",
-    ),
-    (ModelName::Counter, "-5", "0 add 1 → 1; 1 read nil → -4"),
-    (
-        ModelName::Mutex,
-        "true",
-        "4 release nil → nil; 1 acquire nil → nil",
-    ),
-    (
-        ModelName::OwnerAwareMutex,
-        "4",
-        "4 release nil → nil; 1 acquire nil → nil",
-    ),
-    (
-        ModelName::FencedLock,
-        "[4 32]",
-        "4 release nil → nil; 1 acquire nil → 33",
-    ),
-    (
-        ModelName::Registers,
-        "{1 0, 2 9}",
-        "0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 9]]; 0 txn [[:w 1 5]] → [[:w 1 5]]; \
-         0 txn [[:r 1 nil]] → [[:r 1 5]]",
-    ),
-];
+/// Histories that are valid only with their initial values.
+const CASES: &str = r#"
+    --model register; --initial 0; 0 read nil → 0; 0 cas [0 3] → [0 3]; 1 read nil → 3 => valid
+    --model kv; --initial abc; 0 append "d" → "d"; 0 get nil → "abcd" => valid
+    --model set; --initial [7 8]; 0 add 1 → 1; 1 read nil → [1 7 8] => valid
+    --model queue; --initial [7 8]; 0 enqueue 1 → 1;
+        0 dequeue nil → 7; 0 dequeue nil → 8; 0 dequeue nil → 1 => valid
+    --model stack; --initial [8 7];
+        0 pop nil → 7; 0 push 1 → 1; 0 pop nil → 1; 0 pop nil → 8 => valid
+    --model counter; --initial -5; 0 add 1 → 1; 1 read nil → -4 => valid
+    --model mutex; --initial true; 4 release nil → nil; 1 acquire nil → nil => valid
+    --model owner-aware-mutex; --initial 4; 4 release nil → nil; 1 acquire nil → nil => valid
+    --model fenced-lock; --initial [4 32]; 4 release nil → nil; 1 acquire nil → 33 => valid
+    --model registers; --initial {1 0, 2 9}; 0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 9]];
+        0 txn [[:w 1 5]] → [[:w 1 5]]; 0 txn [[:r 1 nil]] → [[:r 1 5]] => valid
+    given "alice" release nil → nil; "bob" acquire nil → 8
+    --model owner-aware-mutex; --initial "alice" => valid
+    --model reentrant-lock; --initial "alice" => valid
+    --model fenced-lock; --initial ["alice" 7] => valid
+    given --model versioned-register
+    --initial [5 9]; 0 read [nil nil] → [5 9] => valid
+    --initial [5 9]; 0 read [nil nil] → [5 9]; 0 write [nil 3] → [6 3] => valid
+    --initial [5 9]; 0 cas [nil [9 3]] → [6 [9 3]] => valid
+    --initial [5 nil]; 0 write [nil 3] → [6 3] => valid
+    --initial [5 "a"]; 0 read [nil nil] → [5 "a"] => valid"#;
 
 /// Returns the initial value that `result` suggests, or null.
 fn hint(result: &FileResult) -> &Value {
@@ -82,26 +62,23 @@ fn initial_error(error: CheckError) -> String {
 
 #[test]
 fn every_model_accepts_and_suggests_initial_values() {
-    for (model, initial, history) in CASES {
-        let text = script(history);
-        let check = |initial| check_as(&text, Some(model), initial);
-        let without = check("");
-        assert_eq!(without.finding.validity, Invalid, "{model}");
+    for case in cases(CASES) {
+        let (text, model) = (&case.text, case.options.model);
+        let without = check_as(text, model, "");
+        assert_eq!(without.finding.validity, Invalid, "{text}");
         let suggested = hint(&without).to_string().parse::<Initial>();
-        assert_eq!(suggested, initial.parse(), "{model}");
-        let given = check(initial).finding;
-        assert_eq!(given.validity, Valid, "{model}: {given:?}");
+        assert_eq!(suggested.as_ref(), Ok(&case.options.initial), "{text}");
+        let given = check_with(text.as_bytes(), &case.options).unwrap().finding;
+        assert_eq!(given.validity, Valid, "{text}{given:?}");
         let operations = text.lines().count() as u64 / 2;
-        assert_eq!(given.counts.operations, Some(operations), "{model}");
-        // Any value is a valid initial value for a register.
-        if model != ModelName::Register {
-            let wrong = if model == ModelName::Mutex {
-                "[4]"
-            } else {
-                "true"
-            };
-            initial_error(check_bytes(text.as_bytes(), Some(model), wrong).unwrap_err());
-        }
+        assert_eq!(given.counts.operations, Some(operations), "{text}");
+        let wrong = match model {
+            // Any value is a valid initial value for a register.
+            Some(ModelName::Register | ModelName::VersionedRegister) => continue,
+            Some(ModelName::Mutex) => "[4]",
+            _ => "true",
+        };
+        initial_error(check_bytes(text.as_bytes(), model, wrong).unwrap_err());
     }
 }
 
@@ -229,30 +206,20 @@ fn excerpt_infers_contents_of_read_only_list() {
 /// At read committed, a transaction's second read may be the only evidence of an initial value.
 #[test]
 fn second_read_can_imply_an_initial_value() {
-    let text = edn(&[
-        "0 txn [[:w x 1]] → [[:w x 1]]",
-        "1 txn [[:r x nil] [:r x nil]] → [[:r x 1] [:r x 7]]",
-    ]);
-    let committed = Level::Isolation(transaction::Level::ReadCommitted);
-    let result = check_at(committed, &text, "");
-    assert_eq!(result.finding.validity, Valid, "{:?}", result.finding);
-    assert!(is_conditional(&result));
-    assert_eq!(check_at(committed, &text, "nil").finding.validity, Invalid);
+    assert_cases(
+        "given --level read-committed; 0 txn [[:w x 1]] → [[:w x 1]];
+            1 invoke txn [[:r x nil] [:r x nil]]
+        1 ok txn [[:r x 1] [:r x 7]] => valid; details/inferred_initial_values = 1
+        --initial nil; 1 ok txn [[:r x 1] [:r x 7]] => invalid",
+    );
 }
 
 #[test]
 fn overwritten_initial_value_must_not_reappear() {
-    let text = edn(&[
-        "0 txn [[:r 1 nil]] → [[:r 1 0]]",
-        "1 txn [[:w 1 2]] → [[:w 1 2]]",
-        "1 txn [[:r 1 nil]] → [[:r 1 0]]",
-    ]);
-    let result = check_text(&text);
-    assert_eq!(result.finding.validity, Invalid);
-    let edge = &result.finding.anomalies[0].details["edges"][0];
-    assert_eq!(
-        [&edge["reason"], &edge["initial"]],
-        [&json!("read_initial"), &json!(0)]
+    assert_cases(
+        r#"0 txn [[:r 1 nil]] → [[:r 1 0]]; 1 txn [[:w 1 2]] → [[:w 1 2]];
+            1 txn [[:r 1 nil]] → [[:r 1 0]] => invalid;
+            anomaly/edges/0/reason = "read_initial"; anomaly/edges/0/initial = 0"#,
     );
 }
 
@@ -260,31 +227,17 @@ fn overwritten_initial_value_must_not_reappear() {
 fn checks_without_search_handle_initial_values() {
     let check =
         |model, initial, events: &[&str]| check_bytes(edn(events).as_bytes(), Some(model), initial);
-    let queue = |initial| {
-        let events = ["0 enqueue 1 → 1", "0 drain nil → [1 7]"];
-        check(ModelName::TotalQueue, initial, &events).unwrap()
-    };
-    assert_eq!(queue("").finding.validity, Invalid);
-    assert_eq!(queue("[7]").finding.validity, Valid);
-    let lost = queue("[7 \"b\"]");
-    assert_eq!(lost.finding.validity, Invalid);
-    let details = &lost.finding.anomalies[0].details;
-    assert_eq!(
-        [&details["element"], &details["acknowledgement"]],
-        [&json!("b"), &Value::Null]
+    assert_cases(
+        r#"given --model total-queue; 0 enqueue 1 → 1
+        0 drain nil → [1 7] => invalid
+        --initial [7]; 0 drain nil → [1 7] => valid
+        --initial [7 "b"]; 0 drain nil → [1 7] => invalid;
+            anomaly/element = "b"; anomaly/acknowledgement = null
+        given --model long-fork; 0 txn [[:w 1 1]] → [[:w 1 1]];
+            0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 1] [:r 2 0]]
+        1 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 0]] => unknown
+        --initial 0; 1 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 0]] => valid"#,
     );
-    let fork = |initial| {
-        let events = [
-            "0 txn [[:w 1 1]] → [[:w 1 1]]",
-            "0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 1] [:r 2 0]]",
-            "1 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 0]]",
-        ];
-        check(ModelName::LongFork, initial, &events)
-            .unwrap()
-            .finding
-    };
-    assert_eq!(fork("").validity, Unknown, "{:?}", fork(""));
-    assert_eq!(fork("0").validity, Valid, "{:?}", fork("0"));
     let ids = check(ModelName::UniqueIds, "5", &["0 generate nil → 5"]);
     let [bank, queue] = [ModelName::Bank, ModelName::TotalQueue]
         .map(|model| check(model, "true", &["0 read nil → nil"]));
@@ -342,13 +295,7 @@ fn every_model_accepts_an_empty_initial_value() {
 
 #[test]
 fn each_queue_has_its_own_initial_value() {
-    let event = |kind: &str, key: &str, f: &str, value: &str| {
-        format!("{{:process 0, :type :{kind}, :f :{f}, :key {key}, :value {value}}}\n")
-    };
-    let drained = |key: &str, seen: &str| {
-        event("invoke", key, "drain", "nil") + &event("ok", key, "drain", seen)
-    };
-    let text = drained(":a", "[1]") + &drained(":b", "[2]");
+    let text = script("0 drain nil, :key :a → [1], :key :a; 0 drain nil, :key :b → [2], :key :b");
     let check = |initial| check_as(&text, Some(ModelName::TotalQueue), initial);
     assert_eq!(check("{a [1], b [2]}").finding.validity, Valid);
     assert_eq!(check("{a [1]}").finding.validity, Invalid);
@@ -359,19 +306,11 @@ fn each_queue_has_its_own_initial_value() {
 /// A map in `--initial` assigns values to keys, so a value that is itself a map must be nested.
 #[test]
 fn suggested_map_value_is_a_valid_argument() {
-    for (key, suggestion) in [
-        ("", r#"{"":{"name":"x"}}"#),
-        (", :key 7", r#"{"7":{"name":"x"}}"#),
-    ] {
-        let text = format!(
-            "{{:process 0, :type :invoke, :f :read, :value nil{key}}}\n\
-             {{:process 0, :type :ok, :f :read, :value {{:name \"x\"}}{key}}}\n"
-        );
-        let check = check_text(&text);
-        assert_eq!(check.finding.validity, Invalid);
-        assert_eq!(hint(&check).to_string(), suggestion);
-        let again = check_as(&text, None, suggestion);
-        assert_eq!(again.finding.validity, Valid, "{:?}", again.finding);
-        assert!(again.notes.is_empty(), "{:?}", again.notes);
-    }
+    assert_cases(
+        r#"0 read nil → {:name "x"} => invalid; hint = {"": {"name": "x"}}
+        0 read nil → {:name "x"}; --initial {"":{"name":"x"}} => valid; notes = 0
+        given 0 invoke read nil, :key 7
+        0 ok read {:name "x"}, :key 7 => invalid; hint = {"7": {"name": "x"}}
+        0 ok read {:name "x"}, :key 7; --initial {"7":{"name":"x"}} => valid; notes = 0"#,
+    );
 }

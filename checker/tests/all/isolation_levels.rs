@@ -10,14 +10,31 @@ use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{self, CheckOptions, Checker, ModelName};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, HistoryBuilder, Outcome, Process, Reason, Time};
-use ordeal_checker::transaction::{Elements, Kind, Level, Name, Step, analyze};
+use ordeal_checker::transaction::{Elements, Kind, Level, Name, Step, analyze, check_strict};
 use serde_json::{Value, json};
 
 type State = BTreeMap<Name, Vec<i64>>;
 
+/// The largest sizes in a random history, and whether some of its reads are corrupted.
+#[derive(Clone, Copy)]
+struct Shape {
+    keys: u64,
+    steps: u64,
+    transactions: u64,
+    is_corrupt: bool,
+}
+
+const SMALL: Shape = Shape {
+    keys: 3,
+    steps: 3,
+    transactions: 6,
+    is_corrupt: false,
+};
+
 /// A simulated database whose isolation depends on `laxity`.
 struct Database {
     kind: Kind,
+    shape: Shape,
     random: Random,
     states: Vec<State>,
     /// The intermediate states of all transactions, including failed ones.
@@ -31,15 +48,16 @@ struct Database {
 }
 
 impl Database {
-    fn new(kind: Kind, seed: u64) -> Self {
+    fn new(kind: Kind, shape: Shape, seed: u64) -> Self {
         let mut random = Random(seed);
         let mut initial_state = State::new();
         if random.chance(3) {
             initial_state.insert(Name::Number(0), vec![-1]);
         }
-        let laxity = random.below(5);
+        let laxity = random.below(if shape.is_corrupt { 2 } else { 5 });
         Database {
             kind,
+            shape,
             random,
             states: vec![initial_state],
             intermediate: Vec::new(),
@@ -60,6 +78,19 @@ impl Database {
         self.states[last - usize::try_from(back).unwrap()].clone()
     }
 
+    fn corrupt(&mut self, seen: &mut Vec<i64>) {
+        let (other, position) = (self.random.value(9), self.random.index(seen.len() + 1));
+        match (self.kind, self.random.below(4)) {
+            (Kind::RwRegister, 0) => seen.clear(),
+            (Kind::RwRegister, _) => *seen = vec![other],
+            (_, 0) => seen.truncate(position),
+            (_, 1) => seen.insert(position, other),
+            (_, 2) if position < seen.len() => _ = seen.remove(position),
+            _ if position > 1 => seen.swap(0, position - 1),
+            _ => seen.push(other),
+        }
+    }
+
     fn transaction(&mut self, takes_effect: bool) -> Vec<Step> {
         let mut snapshot = match self.laxity {
             0 => self.states.last().unwrap().clone(),
@@ -67,8 +98,8 @@ impl Database {
         };
         let mut next = self.states.last().unwrap().clone();
         let mut steps = Vec::new();
-        for _ in 0..1 + self.random.below(3) {
-            let name = Name::Number(i64::try_from(self.random.below(3)).unwrap());
+        for _ in 0..1 + self.random.below(self.shape.steps) {
+            let name = Name::Number(self.random.value(self.shape.keys));
             if self.random.chance(2) {
                 if self.laxity > 1 {
                     snapshot = self.state();
@@ -76,6 +107,9 @@ impl Database {
                 let mut seen = snapshot.get(&name).cloned().unwrap_or_default();
                 if self.laxity == 4 && self.random.chance(6) {
                     seen = vec![i64::try_from(self.random.below(6)).unwrap()];
+                }
+                if self.shape.is_corrupt && self.random.chance(6) {
+                    self.corrupt(&mut seen);
                 }
                 steps.push(Step::Read(name, Some(Elements::from(&seen[..]))));
                 continue;
@@ -109,12 +143,12 @@ impl Database {
     }
 }
 
-fn history(kind: Kind, seed: u64) -> Transactions {
-    let mut database = Database::new(kind, seed);
+fn history(kind: Kind, shape: Shape, seed: u64) -> Transactions {
+    let mut database = Database::new(kind, shape, seed);
     let mut builder = HistoryBuilder::new();
     let mut free: Vec<(u64, u64)> = (0..2 + database.random.below(3)).map(|p| (p, 0)).collect();
     let mut now = 0;
-    for _ in 0..2 + database.random.below(5) {
+    for _ in 0..2 + database.random.below(shape.transactions - 1) {
         if free.is_empty() {
             break;
         }
@@ -150,12 +184,20 @@ struct Counts {
     undecided: u64,
 }
 
-fn compare(kind: Kind) {
+fn compare(kind: Kind, shape: Shape, levels: &[(&str, Level)], count: u64) {
     let mut counts: BTreeMap<Level, Counts> = BTreeMap::new();
-    for seed in seeds(0..3_000) {
-        let history = history(kind, seed);
+    for seed in seeds(0..count) {
+        let history = history(kind, shape, seed);
         let analysis = analyze(kind, &history, &Budget::default());
-        for &(_, level) in Level::NAMED {
+        let strict = check_strict(kind, &history, &Budget::default());
+        let expected = analysis.validity(Level::StrictSerializable);
+        assert_eq!(strict.validity, expected, "seed {seed}: {history:#?}");
+        for anomaly in &strict.anomalies {
+            let mut edges = anomaly.details["edges"].as_array().into_iter().flatten();
+            let is_explained = edges.all(|edge| edge["reason"] != "unexplained");
+            assert!(is_explained, "seed {seed}: {anomaly:#?} of {history:#?}");
+        }
+        for &(_, level) in levels {
             let counts = counts.entry(level).or_default();
             let validity = analysis.validity(level);
             let finding = analysis.finding(level);
@@ -199,17 +241,31 @@ fn compare(kind: Kind) {
             "{level}: {counts:?}"
         );
         assert!(counts.undecided * 10 < all, "{level}: {counts:?}");
+        assert!(counts.undecided > 0 || !shape.is_corrupt, "{counts:?}");
     }
 }
 
 #[test]
 fn list_levels_match_exhaustive_search() {
-    compare(Kind::ListAppend);
+    compare(Kind::ListAppend, SMALL, Level::NAMED, 3_000);
 }
 
 #[test]
 fn register_levels_match_exhaustive_search() {
-    compare(Kind::RwRegister);
+    compare(Kind::RwRegister, SMALL, Level::NAMED, 3_000);
+}
+
+#[test]
+fn corrupted_histories_match_exhaustive_search() {
+    let shape = Shape {
+        keys: 2,
+        steps: 4,
+        transactions: 8,
+        is_corrupt: true,
+    };
+    for kind in [Kind::ListAppend, Kind::RwRegister] {
+        compare(kind, shape, &[("", Level::StrictSerializable)], 30_000);
+    }
 }
 
 /// Converts `history` to the events of a file, sorted by time.
@@ -264,7 +320,7 @@ fn check_events(kind: Kind, level: Level, initial: &str, events: &[Event]) -> Fi
 fn compare_from(kind: Kind) {
     let (mut valid, mut invalid) = (0, 0);
     for seed in seeds(0..2_000) {
-        let history = history(kind, seed);
+        let history = history(kind, SMALL, seed);
         let (start, initial) = match (seed % 2, kind) {
             (0, _) => (State::new(), "nil"),
             (_, Kind::ListAppend) => (initial_state(), "{0 [-1], 1 nil, 2 []}"),

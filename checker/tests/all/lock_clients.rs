@@ -1,8 +1,9 @@
 //! Tests locks whose clients have names, both in findings and in initial values.
 
 use ordeal_checker::check::{FileResult, ModelName};
-use ordeal_checker::finding::Validity::{Invalid, Valid};
+use ordeal_checker::finding::Validity::Invalid;
 
+use crate::cases::assert_cases;
 use crate::history_file::{check_as, edn, render};
 
 const OWNED: [ModelName; 3] = [
@@ -25,24 +26,17 @@ fn initial_holder_can_be_a_name() {
             ModelName::FencedLock => format!("[{name:?},7]"),
             _ => format!("{name:?}"),
         };
-        let unspecified = check_lock(model, &HELD, "");
-        assert_eq!(unspecified.finding.validity, Invalid, "{model}");
-        let hint = &unspecified.finding.details["initial_hint"]["value"];
-        assert_eq!(hint.to_string(), holder("alice"), "{model}");
-        let given = check_lock(model, &HELD, &holder("alice"));
-        assert_eq!(given.finding.validity, Valid, "{}", render(&given));
         for other in ["bob", "carol"] {
             let given = check_lock(model, &HELD, &holder(other));
             assert_eq!(given.finding.validity, Invalid, "{model} {other}");
             assert!(!render(&given).contains("21474836"), "{}", render(&given));
         }
     }
-    let numbered = HELD.map(|event| event.replace("\"alice\"", "4").replace("\"bob\"", "5"));
-    let numbered = numbered.each_ref().map(String::as_str);
-    for initial in ["4", "\"4\""] {
-        let given = check_lock(ModelName::OwnerAwareMutex, &numbered, initial);
-        assert_eq!(given.finding.validity, Valid, "{}", render(&given));
-    }
+    assert_cases(
+        r#"given --model owner-aware-mutex; 4 release nil → nil; 5 acquire nil → 8
+        --initial 4 => valid
+        --initial "4" => valid"#,
+    );
 }
 
 #[test]

@@ -5,6 +5,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+#[path = "../../benches/cells/load.rs"]
+mod cells;
 #[path = "../../benches/large/transactions.rs"]
 mod many;
 mod support;
@@ -12,12 +14,12 @@ mod support;
 mod answers;
 mod blame;
 mod bounded;
+mod cases;
 mod corpus_files;
 mod cycles;
 mod drawings;
 mod effort;
 mod event_order;
-mod exhaustive;
 mod explanations;
 mod exported;
 mod file_findings;
@@ -45,7 +47,8 @@ mod right_objects;
 mod round_trip;
 mod sequential;
 mod transaction_drawings;
-mod transaction_orders;
 mod transactions;
 mod versioned_registers;
 mod wrong_clocks;
+
+use support::Random;

@@ -1,14 +1,12 @@
 //! Compares [`Monitor`] with [`check`] on every prefix of random histories.
 
+use crate::support::generator::{HistoryGenerator, object, simulate};
 use crate::support::{Random, TestModel, seeds, size};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
-use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
+use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Time};
 use ordeal_checker::linearizability::{Monitor, MonitorError, check};
-use ordeal_checker::model::{
-    CasRegister, FifoQueue, Keyed, Model, PerKey, RegisterOp, RegisterRet,
-};
-use ordeal_checker::model::{SequenceOp, SequenceRet};
+use ordeal_checker::model::{CasRegister, Model, PerKey, RegisterOp, RegisterRet};
 
 /// The content of an event.
 #[derive(Clone, Debug)]
@@ -20,58 +18,23 @@ enum Action<O, R> {
 type Event<M> = (Time, Process, Action<<M as Model>::Op, <M as Model>::Ret>);
 type Events<M> = Vec<Event<M>>;
 
-/// A generator of operations and results for a model.
-struct EventGenerator<M: Model> {
-    model: M,
-    request: fn(&mut Random, u64) -> M::Op,
-    respond: fn(&M::State, &M::Op, &mut Random) -> M::Ret,
-    /// The number of keys. Each has its own state.
-    keys: usize,
-    key: fn(&M::Op) -> usize,
-}
-
-/// Generates `count` operations, up to `clients` of them concurrent. One in `honest` is
-/// acknowledged without taking effect.
+/// Generates `count` operations, up to `clients` of them concurrent, with a clock that gives events
+/// equal times. One in `care` is acknowledged without taking effect.
 fn events<M: TestModel>(
-    generator: &EventGenerator<M>,
+    generator: &HistoryGenerator<M>,
     seed: u64,
-    [count, clients, honest]: [u64; 3],
+    [count, clients, care]: [u64; 3],
 ) -> Events<M> {
-    let mut random = Random(seed);
-    let mut states = vec![generator.model.init(); generator.keys];
-    let mut events: Events<M> = Vec::new();
-    let mut open: Vec<(Process, M::Op, Option<M::Ret>)> = Vec::new();
-    let (mut begun, mut now) = (0, 0);
-    while begun < count || !open.is_empty() {
-        now += random.below(2);
-        let is_full = open.len() as u64 >= clients;
-        if begun < count && !is_full && (open.is_empty() || random.below(2) == 0) {
-            let op = (generator.request)(&mut random, begun);
-            events.push((Time(now), Process(begun), Action::Invoke(op.clone())));
-            open.push((Process(begun), op, None));
-            begun += 1;
-            continue;
-        }
-        let place = usize::try_from(random.below(open.len() as u64)).unwrap();
-        let (process, op, ret) = &mut open[place];
-        let state = &mut states[(generator.key)(op)];
-        if ret.is_none() {
-            let respond = (generator.respond)(state, op, &mut random);
-            if random.below(honest) > 0 {
-                *state = generator.model.step(state, op, Some(&respond)).unwrap();
-            }
-            *ret = Some(respond);
-            continue;
-        }
-        let outcome = match random.below(16) {
-            0 => Outcome::Info(Reason::default()),
-            // Report a failure although the operation took effect.
-            1 if honest < u64::MAX => Outcome::Fail(Reason::default()),
-            _ => Outcome::Ok(ret.take().unwrap()),
-        };
-        events.push((Time(now), *process, Action::Complete(outcome)));
-        open.swap_remove(place);
+    let mut system = generator.system(care);
+    system.lost_in = |_, _| 16;
+    let mut events = Vec::new();
+    for one in simulate(&mut system, Random(seed), [count, clients]).operations() {
+        let (process, end) = (one.process(), one.completed().unwrap());
+        events.push((one.invoked(), process, Action::Invoke(one.op().clone())));
+        events.push((end, process, Action::Complete(one.outcome().clone())));
     }
+    events.sort_by_key(|(at, ..)| *at);
+    events.iter_mut().for_each(|(at, ..)| at.0 /= 2);
     events
 }
 
@@ -99,7 +62,10 @@ fn feed<M: Model>(monitor: &mut Monitor<M>, (at, process, step): Event<M>) {
 
 /// Asserts that after every instant, the monitor has reported a violation if and only if the
 /// history so far has one. Returns true if the whole history has one.
-fn is_reported_immediately<M: TestModel + Clone>(generator: &EventGenerator<M>, seed: u64) -> bool {
+fn is_reported_immediately<M: TestModel + Clone>(
+    generator: &HistoryGenerator<M>,
+    seed: u64,
+) -> bool {
     let events = events(generator, seed, [4 + seed % 12, 4, 12]);
     let mut monitor = Monitor::new(generator.model.clone(), Budget::default());
     for (at, event) in events.iter().enumerate() {
@@ -135,46 +101,10 @@ fn is_reported_immediately<M: TestModel + Clone>(generator: &EventGenerator<M>, 
     is_reported
 }
 
-fn registers() -> EventGenerator<PerKey<u8, CasRegister>> {
-    EventGenerator {
-        model: PerKey::default(),
-        request: |random, _| {
-            let key = u8::try_from(random.below(2)).unwrap();
-            let mut value = || i64::try_from(random.below(3)).unwrap();
-            let (expect, new) = (Some(value()), value());
-            let op = match random.below(3) {
-                0 => RegisterOp::Read,
-                1 => RegisterOp::Write(new),
-                _ => RegisterOp::Cas { expect, new },
-            };
-            Keyed::new(key, op)
-        },
-        respond: |state, op, _| match op.op {
-            RegisterOp::Read => RegisterRet::Value(*state),
-            RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
-            RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect } => {
-                RegisterRet::Swapped(*state == expect)
-            }
-        },
-        keys: 2,
-        key: |op| usize::from(op.key),
-    }
-}
-
-fn queue() -> EventGenerator<FifoQueue> {
-    EventGenerator {
-        model: FifoQueue,
-        request: |random, begun| match random.below(2) {
-            0 => SequenceOp::Put(i64::try_from(begun / 2).unwrap()),
-            _ => SequenceOp::Take,
-        },
-        respond: |state, op, _| match op {
-            SequenceOp::Put(_) => SequenceRet::Done,
-            SequenceOp::Take => SequenceRet::Taken(state.front().copied()),
-        },
-        keys: 1,
-        key: |_| 0,
-    }
+fn registers() -> HistoryGenerator<PerKey<u8, CasRegister>> {
+    let mut registers = object::registers_under_keys();
+    registers.response = |state, op, _| object::register_result(*state, op.op);
+    registers
 }
 
 /// Set `ORDEAL_SEEDS=0..3000` to test more histories of each model.
@@ -191,7 +121,7 @@ fn violation_is_reported_as_soon_as_it_is_certain() {
         );
     };
     count(&|seed| is_reported_immediately(&registers(), seed));
-    count(&|seed| is_reported_immediately(&queue(), seed));
+    count(&|seed| is_reported_immediately(&object::queues(), seed));
 }
 
 #[test]

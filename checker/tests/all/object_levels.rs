@@ -6,14 +6,18 @@ mod gossip;
 mod log;
 mod script;
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind};
+use ordeal_checker::model::{CasRegister, Model, PerKey};
+use ordeal_checker::sequential::{self, Decision};
 use serde_json::{Value, json};
 
+use crate::cases::assert_cases;
 use crate::history_file::{self, check_at, check_text};
 use crate::support::{Random, seeds, size};
 use log::Load;
@@ -112,6 +116,32 @@ fn session_levels_and_schedules_match_exhaustive_search() {
         println!("{level}: {counts:?} invalid and valid, {undecided} undecided");
         assert!(counts.iter().all(|some| *some >= count / 20) && undecided <= count / 20);
     }
+}
+
+#[test]
+fn sequential_check_matches_exhaustive_search() {
+    let mut counts = [0; 2];
+    for seed in seeds(0..40_000) {
+        let ops = script::random_ops(ModelName::Register, false, &mut Random(seed));
+        let (holds, history) = (
+            definition::holds(Level::Sequential, &ops),
+            script::registers(&ops),
+        );
+        counts[usize::from(holds)] += 1;
+        let order = match sequential::check(&PerKey::new(CasRegister), &history, &Budget::default())
+        {
+            Decision::Valid { order } if holds => order,
+            Decision::Invalid { .. } if !holds => continue,
+            decision => panic!("seed {seed}: {decision:?} for {ops:?}"),
+        };
+        let mut states = BTreeMap::new();
+        for one in order.iter().map(|id| history.get(*id)) {
+            let state = states.entry(one.op().key).or_default();
+            let next = CasRegister.step(state, &one.op().op, one.outcome().ok());
+            *state = next.unwrap_or_else(|| panic!("seed {seed}: {order:?} of {ops:?}"));
+        }
+    }
+    assert!(counts.iter().all(|count| *count > 100), "{counts:?}");
 }
 
 #[test]
@@ -227,28 +257,19 @@ fn runs_of_100_000_operations_are_decided() {
     }
 }
 
-/// Converts operations such as `0 write [:x 1]`, which do not overlap, to a file.
-fn file(operations: &str) -> String {
-    let lines = operations.split(", ").map(|operation| {
-        let (process, rest) = operation.split_once(' ').unwrap();
-        history_file::script(&format!("{process} invoke {rest}; {process} ok {rest}"))
-    });
-    lines.collect()
-}
-
 #[test]
 fn each_guarantee_has_a_history_that_violates_only_it() {
     let histories = [
-        "0 write [:x 1], 0 write [:y 1], 1 read [:y 1], 1 write [:z 1], 2 read [:z 1], \
+        "0 write [:x 1]; 0 write [:y 1]; 1 read [:y 1]; 1 write [:z 1]; 2 read [:z 1]; \
          2 read [:x nil]",
-        "0 write [:x 1], 0 write [:x 2], 0 read [:x 1]",
-        "0 write [:x 1], 1 write [:x 2], 2 read [:x 1], 2 read [:x 2], 2 read [:x 1]",
-        "0 write [:x 1], 0 write [:y 1], 1 read [:y 1], 1 read [:x nil]",
-        "0 write [:x 1], 1 read [:x 1], 1 write [:y 1], 2 read [:y 1], 2 read [:x nil]",
+        "0 write [:x 1]; 0 write [:x 2]; 0 read [:x 1]",
+        "0 write [:x 1]; 1 write [:x 2]; 2 read [:x 1]; 2 read [:x 2]; 2 read [:x 1]",
+        "0 write [:x 1]; 0 write [:y 1]; 1 read [:y 1]; 1 read [:x nil]",
+        "0 write [:x 1]; 1 read [:x 1]; 1 write [:y 1]; 2 read [:y 1]; 2 read [:x nil]",
     ];
     let mut text = String::new();
     for (violated, history) in SESSION_LEVELS.into_iter().zip(histories) {
-        let file = file(history);
+        let file = history_file::script(history);
         for level in SESSION_LEVELS {
             let finding = check_at(file.as_bytes(), None, level).finding;
             let is_invalid = finding.validity == Validity::Invalid;
@@ -268,30 +289,26 @@ fn each_guarantee_has_a_history_that_violates_only_it() {
 /// memory, only causal convergence, or neither.
 #[test]
 fn causal_memory_and_causal_convergence_both_pass() {
-    for history in [
-        "0 write [:x 1], 1 write [:x 2], 0 read [:x 2], 1 read [:x 1]",
-        "0 write [:z 1], 0 write [:x 1], 0 write [:y 1], 1 write [:x 2], 1 read [:z nil], \
-         1 read [:y 1], 1 read [:x 2]",
-        "0 write [:x 1], 1 write [:x 2], 1 read [:x 1], 1 read [:x 2]",
-    ] {
-        let finding = check_at(file(history).as_bytes(), None, Level::Causal).finding;
-        assert_eq!(finding.statistics["strongest_level"], "causal", "{history}");
-    }
+    assert_cases(
+        r#"given --level causal
+        0 write [:x 1]; 1 write [:x 2]; 0 read [:x 2]; 1 read [:x 1] => valid;
+            statistics/strongest_level = "causal"
+        0 write [:z 1]; 0 write [:x 1]; 0 write [:y 1]; 1 write [:x 2]; 1 read [:z nil];
+            1 read [:y 1]; 1 read [:x 2] => valid; statistics/strongest_level = "causal"
+        0 write [:x 1]; 1 write [:x 2]; 1 read [:x 1]; 1 read [:x 2] => valid;
+            statistics/strongest_level = "causal""#,
+    );
 }
 
 #[test]
 fn deleted_value_must_not_come_back() {
-    let history = "0 write 1, 0 delete nil, 0 read nil, 0 read 1";
-    let model = Some(ModelName::Register);
-    for level in [Level::ReadYourWrites, Level::MonotonicReads, Level::Causal] {
-        let finding = check_at(file(history).as_bytes(), model, level).finding;
-        let expected = match level {
-            // The nil may have been the initial value.
-            Level::MonotonicReads => Validity::Valid,
-            _ => Validity::Invalid,
-        };
-        assert_eq!(finding.validity, expected, "{level}");
-    }
+    assert_cases(
+        "given --model register; 0 write 1; 0 delete nil; 0 read nil; 0 read 1
+        --level read-your-writes => invalid
+        --level causal => invalid
+        # The nil may have been the initial value.
+        --level monotonic-reads => valid",
+    );
 }
 
 #[test]

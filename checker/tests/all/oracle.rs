@@ -9,9 +9,7 @@
 use std::fmt::Debug;
 use std::marker::PhantomData;
 
-use crate::support::generator::{
-    HistoryGenerator, NAMES, Visit, generator_of_registers, random_history, stacks, visit,
-};
+use crate::support::generator::{HistoryGenerator, each_generator, object, random_history};
 use crate::support::{TestModel, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, Operation, Outcome};
@@ -132,38 +130,34 @@ fn by_todc<M: TestModel + Default>(operations: &[&Operation<M::Op, M::Ret>]) -> 
     WGLChecker::<TodcSpec<M>>::is_linearizable(Actions::from_actions(actions.collect()))
 }
 
-/// The numbers of valid and invalid verdicts of each oracle.
-#[derive(Default)]
-struct Oracles {
-    stateright: [u64; 2],
-    todc: [u64; 2],
-}
-
-impl Visit for Oracles {
-    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
-        for seed in seeds(0..2_000) {
-            let history = random_history(generator, seed);
-            let is_valid = is_valid(&generator.model, &history);
-            let keys = by_key(&generator.model, &history);
-            let object = StaterightSpec {
-                model: &generator.model,
-                state: generator.model.init(),
-            };
-            let verdict = keys.iter().all(|operations| {
-                let ret = |ret: &M::Ret| Some(ret.clone());
-                by_stateright(object.clone(), operations, M::Op::clone, ret)
-            });
-            assert_eq!(verdict, is_valid, "stateright, seed {seed}: {history:?}");
-            self.stateright[usize::from(!verdict)] += 1;
-            let is_open = |op: &&Operation<M::Op, M::Ret>| op.returned().is_none();
-            if keys.iter().flatten().any(is_open) {
-                continue;
-            }
-            let verdict = keys.iter().all(|operations| by_todc::<M>(operations));
-            assert_eq!(verdict, is_valid, "todc, seed {seed}: {history:?}");
-            self.todc[usize::from(!verdict)] += 1;
+fn compare_with_both<M: TestModel + Default>(name: &str, generator: &HistoryGenerator<M>) {
+    let (mut stateright, mut todc) = ([0; 2], [0; 2]);
+    for seed in seeds(0..2_000) {
+        let history = random_history(generator, seed);
+        let is_valid = is_valid(&generator.model, &history);
+        let keys = by_key(&generator.model, &history);
+        let object = StaterightSpec {
+            model: &generator.model,
+            state: generator.model.init(),
+        };
+        let verdict = keys.iter().all(|operations| {
+            let ret = |ret: &M::Ret| Some(ret.clone());
+            by_stateright(object.clone(), operations, M::Op::clone, ret)
+        });
+        assert_eq!(verdict, is_valid, "stateright, seed {seed}: {history:?}");
+        stateright[usize::from(!verdict)] += 1;
+        let is_open = |op: &&Operation<M::Op, M::Ret>| op.returned().is_none();
+        if keys.iter().flatten().any(is_open) {
+            continue;
         }
+        let verdict = keys.iter().all(|operations| by_todc::<M>(operations));
+        assert_eq!(verdict, is_valid, "todc, seed {seed}: {history:?}");
+        todc[usize::from(!verdict)] += 1;
     }
+    println!("{name}: stateright {stateright:?}, todc {todc:?} (valid, invalid)");
+    let all = stateright[0] + stateright[1];
+    let is_balanced = stateright.iter().chain(&todc).all(|some| some * 200 > all);
+    assert!(is_balanced, "{name}: too few valid or invalid histories");
 }
 
 fn is_valid<M: Model>(model: &M, history: &History<M::Op, M::Ret>) -> bool {
@@ -190,20 +184,7 @@ fn by_key<'h, M: Model>(
 /// For a longer run, set `ORDEAL_SEEDS=0..10000` and use a release build.
 #[test]
 fn independent_checkers_agree_on_every_model() {
-    for name in NAMES {
-        let mut oracles = Oracles::default();
-        visit(name, &mut oracles);
-        let (stateright, todc) = (oracles.stateright, oracles.todc);
-        println!("{name}: stateright {stateright:?}, todc {todc:?} (valid, invalid)");
-        let all = stateright[0] + stateright[1];
-        assert!(
-            stateright
-                .iter()
-                .chain(&todc)
-                .all(|count| count * 200 > all),
-            "{name}: too few valid or invalid histories"
-        );
-    }
+    each_generator!(compare_with_both);
 }
 
 /// Compares the checker with stateright's own `object`, given the conversions to its types.
@@ -240,7 +221,7 @@ fn stateright_agrees_on_its_own_register() {
         RegisterRet::Value(seen) => OracleRet::ReadOk(*seen),
         _ => OracleRet::WriteOk,
     };
-    compare_with_object(&generator_of_registers(), &Register(None), op, ret);
+    compare_with_object(&object::generator_of_registers(), &Register(None), op, ret);
 }
 
 #[test]
@@ -253,5 +234,5 @@ fn stateright_agrees_on_its_own_stack() {
         SequenceRet::Taken(taken) => VecRet::PopOk(*taken),
         SequenceRet::Done => VecRet::PushOk,
     };
-    compare_with_object(&stacks(), &Vec::new(), op, ret);
+    compare_with_object(&object::stacks(), &Vec::new(), op, ret);
 }

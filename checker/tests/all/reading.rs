@@ -1,6 +1,6 @@
 //! Tests parsing: truncated files, format detection, error messages and special values.
 
-use std::io::{Cursor, Write};
+use std::io::Cursor;
 
 use ordeal_checker::check::{CheckError, CheckOptions, FileError, FileResult, ModelName};
 use ordeal_checker::finding::Validity;
@@ -8,7 +8,8 @@ use ordeal_checker::format::{EventReader, Format, FormatError};
 use ordeal_checker::history::Event;
 use serde_json::json;
 
-use crate::history_file::{check_as, check_bytes, check_with, edn, script};
+use crate::cases::{assert_cases, model_named};
+use crate::history_file::{check_bytes, check_with, script};
 
 /// The events or the line of the first error, the number of the truncated line, and the format.
 type Read = (Result<Vec<Event>, usize>, Option<usize>, Format);
@@ -347,162 +348,72 @@ fn parse_error_wording() {
     insta::assert_snapshot!(lines.join("\n"));
 }
 
-fn validity_of(model: ModelName, text: &str) -> Validity {
-    check_as(text, Some(model), "").finding.validity
-}
-
-/// Returns a history of one client. Each entry is a function, its argument and its result.
-fn single_client(steps: &[[&str; 3]]) -> String {
-    let lines = |[f, argument, result]: &[&str; 3]| script(&format!("1 {f} {argument} → {result}"));
-    steps.iter().map(lines).collect()
-}
-
 #[test]
 fn nil_is_writable_except_to_queues() {
-    use Validity::{Invalid, Valid};
-    for (steps, validity) in [
-        ("write 1 1; write nil nil; read nil nil", Valid),
-        ("write 1 1; write nil nil; read nil 1", Invalid),
-        (
-            "write [7,1] nil; write [7,nil] nil; read [7,nil] [7,nil]",
-            Valid,
-        ),
-        (
-            "write [7,1] nil; write [8,nil] nil; read [7,nil] [7,nil]",
-            Invalid,
-        ),
-        ("write 1 1; cas [1,nil] [1,nil]; read nil nil", Valid),
-        ("write 1 1; cas [2,nil] true", Invalid),
-        ("write 1 1; cas [nil,nil] false", Valid),
-        (
-            "write [7,1] nil; cas [7,[1,nil]] [7,true]; read [7,nil] [7,1]",
-            Invalid,
-        ),
-    ] {
-        let steps = steps.split("; ").map(|step| {
-            let fields: Vec<&str> = step.split(' ').collect();
-            fields.try_into().unwrap()
-        });
-        let text = single_client(&steps.collect::<Vec<[&str; 3]>>());
-        assert_eq!(validity_of(ModelName::Register, &text), validity, "{text}");
-    }
-    for (seen, validity) in [("nil", Valid), ("\"\"", Valid), ("\"a\"", Invalid)] {
-        let steps = [
-            ["put", "\"a\"", "nil"],
-            ["put", "nil", "nil"],
-            ["get", "nil", seen],
-        ];
-        assert_eq!(
-            validity_of(ModelName::Kv, &single_client(&steps)),
-            validity,
-            "{seen}"
-        );
-    }
+    assert_cases(
+        r#"given --model register; 1 write 1 → 1
+        1 write nil → nil; 1 read nil → nil => valid
+        1 write nil → nil; 1 read nil → 1 => invalid
+        1 cas [1 nil] → [1 nil]; 1 read nil → nil => valid
+        1 cas [2 nil] → true => invalid
+        1 cas [nil nil] → false => valid
+        given --model register; 1 write [7 1] → nil
+        1 write [7 nil] → nil; 1 read [7 nil] → [7 nil] => valid
+        1 write [8 nil] → nil; 1 read [7 nil] → [7 nil] => invalid
+        1 cas [7 [1 nil]] → [7 true]; 1 read [7 nil] → [7 1] => invalid
+        given --model kv; 1 put "a" → nil; 1 put nil → nil
+        1 get nil → nil => valid
+        1 get nil → "" => valid
+        1 get nil → "a" => invalid"#,
+    );
     // A queue cannot hold nil, because a dequeue returns nil for an empty queue.
-    let text = single_client(&[["enqueue", "nil", "nil"]]);
+    let text = script("1 enqueue nil → nil");
     let error = format_error(check_bytes(text.as_bytes(), Some(ModelName::Queue), ""));
     assert_eq!(error.line, 1);
     assert!(error.what.contains("null"), "{error}");
 }
 
 #[test]
-fn nil_read_of_a_set_is_ignored() {
-    use Validity::{Invalid, Unknown};
-    for (add, query, seen, validity) in [
-        ("5", "nil", "nil", Unknown),
-        ("5", "nil", "[]", Invalid),
-        ("5", "nil", "#{}", Invalid),
-        ("[7 5]", "[7 nil]", "[7 nil]", Unknown),
-        ("[7 5]", "[7 nil]", "[7 []]", Invalid),
-    ] {
-        let text = single_client(&[["add", add, add], ["read", query, seen]]);
-        assert_eq!(validity_of(ModelName::Set, &text), validity, "{text}");
-    }
-    // The results of the other reads are still checked.
-    let text = single_client(&[
-        ["add", "5", "5"],
-        ["read", "nil", "nil"],
-        ["read", "nil", "[6]"],
-    ]);
-    assert_eq!(validity_of(ModelName::Set, &text), Invalid);
-}
-
-#[test]
 fn lock_models_keep_large_process_numbers_distinct() {
-    let large = (1 << 32) + 5;
-    // The holder acquires the lock again, and then the process `second` releases it.
-    let lock = |second: u64, end: &str| {
-        let again = format!("5 invoke acquire nil; 5 {end} acquire nil");
-        let release = format!("{second} release nil → nil");
-        script(&format!("5 acquire nil → 1; {again}; {release}"))
-    };
-    let owned = [
-        ModelName::OwnerAwareMutex,
-        ModelName::ReentrantLock,
-        ModelName::FencedLock,
-    ];
-    for model in owned {
-        let error = format_error(check_bytes(lock(large, "fail").as_bytes(), Some(model), ""));
+    // The holder acquires the lock again, and then another process releases it.
+    let (again, large) = ("5 acquire nil → 1; 5 invoke acquire nil", (1_u64 << 32) + 5);
+    for model in ["owner-aware-mutex", "reentrant-lock", "fenced-lock"] {
+        let text = script(&format!(
+            "{again}; 5 fail acquire nil; {large} release nil → nil"
+        ));
+        let error = format_error(check_bytes(text.as_bytes(), Some(model_named(model)), ""));
         assert_eq!(error.line, 5, "{model}");
         assert!(error.what.contains("4294967301"), "{model}: {error}");
-        // A client's next incarnation may release the lock that the previous one acquired.
-        assert_eq!(
-            validity_of(model, &lock(large, "info")),
-            Validity::Valid,
-            "{model}"
-        );
-        assert_eq!(
-            validity_of(model, &lock(6, "info")),
-            Validity::Invalid,
-            "{model}"
-        );
+        assert_cases(&format!(
+            "given --model {model}; {again}; 5 info acquire nil
+            # A client's next incarnation may release the lock that the previous one acquired.
+            {large} release nil → nil => valid
+            6 release nil → nil => invalid"
+        ));
     }
-    // Any process may release a plain mutex.
-    for second in [large, 6] {
-        assert_eq!(
-            validity_of(ModelName::Mutex, &lock(second, "fail")),
-            Validity::Valid,
-            "{second}"
-        );
-    }
-    // Other models accept any process number.
-    let write = single_client(&[["write", "1", "1"]]).replace(":process 1", ":process 4294967301");
-    assert_eq!(validity_of(ModelName::Register, &write), Validity::Valid);
-}
-
-#[test]
-#[allow(deprecated)]
-fn deprecated_mutex_subject_has_an_owner() {
-    use ordeal_checker::judge::{Options, Subject, check_file};
-    let stolen = single_client(&[["acquire", "nil", "nil"]])
-        + &single_client(&[["release", "nil", "nil"]]).replace(":process 1", ":process 2");
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(stolen.as_bytes()).unwrap();
-    for model in [Some(Subject::Mutex), None] {
-        let options = Options {
-            model,
-            ..Options::default()
-        };
-        let report = check_file(file.path(), &options).unwrap();
-        assert_eq!(report.model, Subject::Mutex);
-        assert_eq!(report.finding.validity, Validity::Invalid);
-    }
+    assert_cases(&format!(
+        "--model register; {large} write 1 → 1 => valid
+        # Any process may release a plain mutex.
+        given --model mutex; {again}; 5 fail acquire nil
+        {large} release nil → nil => valid
+        6 release nil → nil => valid"
+    ));
 }
 
 /// Jepsen's Hazelcast tests record the fencing token in a map, together with its client.
 #[test]
 fn fencing_token_may_be_inside_a_map() {
-    let held = |process: u64, fence: u64| {
-        let result = |fence| format!("{{:client \"c{process}\", :fence {fence}, :uid 5}}");
-        let acquire = format!("{process} acquire 5 → {}", result(fence));
-        edn(&[&acquire, &format!("{process} release 5 → {}", result(0))])
-    };
-    let lock = |second: u64| held(1, 7) + &held(2, second);
-    for (second, validity) in [(8, Validity::Valid), (7, Validity::Invalid)] {
-        assert_eq!(validity_of(ModelName::FencedLock, &lock(second)), validity);
-        assert_eq!(
-            validity_of(ModelName::OwnerAwareMutex, &lock(second)),
-            Validity::Valid
-        );
+    for (fence, result) in [(8, "valid"), (7, "invalid")] {
+        let held = [(1, 7), (2, fence)].map(|(process, fence)| {
+            let map = |fence| format!("{{:client \"c{process}\", :fence {fence}, :uid 5}}");
+            format!(
+                "{process} acquire 5 → {}; {process} release 5 → {}",
+                map(fence),
+                map(0)
+            )
+        });
+        let held = held.join("; ");
+        assert_cases(&format!("--model fenced-lock; {held} => {result}"));
+        assert_cases(&format!("--model owner-aware-mutex; {held} => valid"));
     }
 }

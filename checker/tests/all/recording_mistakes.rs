@@ -4,6 +4,7 @@ use ordeal_checker::check::Note;
 use ordeal_checker::finding::Validity;
 use serde_json::json;
 
+use crate::cases::assert_cases;
 use crate::history_file::{
     check_bytes, check_text, error_message, invalid_line, messages, rejection, script,
 };
@@ -49,12 +50,10 @@ fn value_under_another_name_is_rejected() {
         text += &(error_message(&errors[0]) + "\n");
     }
     insta::assert_snapshot!(text);
-    for events in [
-        "1 invoke read [0 nil]; 1 ok read [0 nil] :result 9",
-        "1 invoke txn [[:r 1 nil]]; 1 ok txn [[:r 1 nil]] :result [[:r 1 [9]]]",
-    ] {
-        assert_eq!(invalid_line(&rejection(&script(events))), 2, "{events}");
-    }
+    assert_cases(
+        "1 read [0 nil] → [0 nil] :result 9 => error on line 2
+        1 txn [[:r 1 nil]] → [[:r 1 nil]] :result [[:r 1 [9]]] => error on line 2",
+    );
     let lock = "{:process 1 :type :invoke :f :acquire :rack 1}\n{:process 1 :type :ok :f :acquire}";
     assert_eq!(check_text(lock).finding.validity, Validity::Valid);
 }
@@ -80,43 +79,25 @@ fn key_under_another_name_is_undecided() {
         assert_eq!(result.finding.details["field"], "k");
     }
     insta::assert_snapshot!(messages(&results[0]));
-    let nested = "1 invoke write 5 :args {:key 1}; 1 ok write 5; \
-                  2 invoke read nil :args {:key 2}; 2 ok read nil";
-    assert_eq!(check_text(&script(nested)).finding.details["field"], "args");
-    for (name, validity) in [("doc", Validity::Unknown), ("host", Validity::Invalid)] {
-        let events = "1 invoke write 5 :_ 1; 1 ok write 5; 2 invoke write 6 :_ 2; 2 ok write 6; \
-                      3 invoke read nil :_ 1; 3 ok read 5";
-        let result = check_text(&script(&events.replace('_', name)));
-        assert_eq!(result.finding.validity, validity, "{name}");
-    }
+    assert_cases(
+        r#"1 write 5 :args {:key 1} → 5; 2 read nil :args {:key 2} → nil => unknown;
+            details/field = "args"
+        1 write 5 :doc 1 → 5; 2 write 6 :doc 2 → 6; 3 read nil :doc 1 → 5 => unknown
+        1 write 5 :host 1 → 5; 2 write 6 :host 2 → 6; 3 read nil :host 1 → 5 => invalid"#,
+    );
 }
 
 #[test]
 fn history_without_an_answered_read_is_undecided() {
-    let write = "1 invoke write [1 5]; 1 ok write [1 5]";
-    let append = "1 invoke txn [[:append 1 5]]; 1 ok txn [[:append 1 5]]";
-    let failed = "2 invoke read [1 nil]; 2 fail read [1 nil]";
-    for (events, is_undecided) in [
-        (format!("{write}; {failed}"), true),
-        (format!("{write}; 2 invoke read [1 nil]"), true),
-        (
-            format!("{append}; 2 invoke txn [[:r 1 nil]]; 2 info txn nil"),
-            true,
-        ),
-        (
-            format!("{write}; {failed}; 3 invoke read [2 nil]; 3 ok read [2 nil]"),
-            false,
-        ),
-        (write.to_owned(), false),
-    ] {
-        let finding = check_text(&script(&events)).finding;
-        if is_undecided {
-            assert_eq!(finding.validity, Validity::Unknown, "{events}");
-            assert_eq!(finding.details["type"], "unanswered_reads");
-        } else {
-            assert_eq!(finding.validity, Validity::Valid, "{events}");
-        }
-    }
+    assert_cases(
+        r#"1 write [1 5] → [1 5] => valid
+        1 txn [[:append 1 5]] → [[:append 1 5]]; 2 invoke txn [[:r 1 nil]];
+            2 info txn nil => unknown; details/type = "unanswered_reads"
+        given 1 write [1 5] → [1 5]
+        2 invoke read [1 nil] => unknown; details/type = "unanswered_reads"
+        2 invoke read [1 nil]; 2 fail read [1 nil] => unknown; details/type = "unanswered_reads"
+        2 invoke read [1 nil]; 2 fail read [1 nil]; 3 read [2 nil] → [2 nil] => valid"#,
+    );
 }
 
 #[test]

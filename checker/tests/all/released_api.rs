@@ -53,20 +53,26 @@ fn file_functions_agree_with_check_file() {
 
 #[test]
 fn first_check_file_detects_only_subjects() {
-    let check = |events: &str| {
+    let check = |events: &str, model| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), script(events)).unwrap();
-        check_file(file.path(), &Options::default())
+        check_file(
+            file.path(),
+            &Options {
+                model,
+                ..Options::default()
+            },
+        )
     };
-    let ids = check("0 invoke generate nil; 0 ok generate 1");
+    let ids = check("0 invoke generate nil; 0 ok generate 1", None);
     assert!(matches!(ids, Err(JudgeError::UnknownModel { .. })));
     // `Subject::Mutex` has an owner, unlike `ModelName::Mutex`.
     let lock = "0 invoke acquire nil; 0 ok acquire nil; 1 invoke release nil; 1 ok release nil";
-    let report = check(lock).unwrap();
-    assert_eq!(
-        (report.model, report.finding.validity),
-        (Subject::Mutex, Validity::Invalid)
-    );
+    for model in [Some(Subject::Mutex), None] {
+        let report = check(lock, model).unwrap();
+        assert_eq!(report.model, Subject::Mutex);
+        assert_eq!(report.finding.validity, Validity::Invalid);
+    }
 }
 
 #[test]

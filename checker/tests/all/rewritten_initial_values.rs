@@ -3,53 +3,40 @@
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::Finding;
-use ordeal_checker::finding::Validity::{Invalid, Unknown, Valid};
+use ordeal_checker::finding::Validity::{Invalid, Valid};
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::transaction::{Elements, Kind, Name, Step, check_strict};
 
-use crate::history_file::{check_as, edn};
+use crate::cases::assert_cases;
+use crate::history_file::{check_as, script};
 use crate::support::{Random, seeds};
 
-/// Checks sequential `transactions`, each written as a process, an outcome and a list of steps.
-fn check(transactions: &[&str], initial: &str) -> Finding {
-    let mut events = Vec::new();
-    for one in transactions {
-        let [process, end, steps] = one.splitn(3, ' ').collect::<Vec<_>>()[..] else {
-            panic!("expected a process, an outcome and steps: {one}");
-        };
-        events.push(format!("{process} invoke txn {steps}"));
-        events.push(format!("{process} {end} txn {steps}"));
-    }
-    let events: Vec<&str> = events.iter().map(String::as_str).collect();
-    let model = if transactions.concat().contains(":append") {
+/// Checks sequential `transactions`, in the notation of [`script`].
+fn check(transactions: &str, initial: &str) -> Finding {
+    let is_list = transactions.contains(":append");
+    let model = if is_list {
         ModelName::ListAppend
     } else {
         ModelName::RwRegister
     };
-    check_as(&edn(&events), Some(model), initial).finding
+    check_as(&script(transactions), Some(model), initial).finding
 }
 
 #[test]
 fn read_of_possible_initial_value_is_valid() {
-    let histories: [&[&str]; 9] = [
-        &["0 ok [[:r x 0]]", "0 ok [[:w x 0]]"],
-        &["0 ok [[:r x 0]]", "1 ok [[:w x 0]]", "1 ok [[:r x 0]]"],
-        &["0 ok [[:r x 0]]", "0 fail [[:w x 0]]", "1 ok [[:r x 0]]"],
-        &["0 ok [[:r x 0]]", "0 info [[:w x 0]]", "1 ok [[:r x 0]]"],
-        &["0 ok [[:r x 0] [:w x 0]]", "1 ok [[:r x 0]]"],
-        &[
-            "0 ok [[:r x 0]]",
-            "0 ok [[:w x 1]]",
-            "0 ok [[:w x 0]]",
-            "1 ok [[:r x 0]]",
-        ],
-        &["0 ok [[:r x [0]]]", "1 ok [[:append x 0]]"],
-        &["0 ok [[:r x [0]] [:append x 0]]", "1 ok [[:r x [0 0]]]"],
-        &["0 ok [[:r x [0]]]", "0 fail [[:append x 0]]"],
-    ];
-    for history in histories {
+    for history in [
+        "0 txn [[:r x 0]]; 0 txn [[:w x 0]]",
+        "0 txn [[:r x 0]]; 1 txn [[:w x 0]]; 1 txn [[:r x 0]]",
+        "0 txn [[:r x 0]]; 0 invoke txn [[:w x 0]]; 0 fail txn [[:w x 0]]; 1 txn [[:r x 0]]",
+        "0 txn [[:r x 0]]; 0 invoke txn [[:w x 0]]; 0 info txn [[:w x 0]]; 1 txn [[:r x 0]]",
+        "0 txn [[:r x 0] [:w x 0]]; 1 txn [[:r x 0]]",
+        "0 txn [[:r x 0]]; 0 txn [[:w x 1]]; 0 txn [[:w x 0]]; 1 txn [[:r x 0]]",
+        "0 txn [[:r x [0]]]; 1 txn [[:append x 0]]",
+        "0 txn [[:r x [0]] [:append x 0]]; 1 txn [[:r x [0 0]]]",
+        "0 txn [[:r x [0]]]; 0 invoke txn [[:append x 0]]; 0 fail txn [[:append x 0]]",
+    ] {
         let finding = check(history, "");
-        let is_list = history.concat().contains(":append");
+        let is_list = history.contains(":append");
         // The initial elements of a list are never inferred.
         let expected = if is_list { Invalid } else { Valid };
         assert_eq!(finding.validity, expected, "{history:?}: {finding:?}");
@@ -65,56 +52,34 @@ fn read_of_possible_initial_value_is_valid() {
 
 #[test]
 fn unexplained_ambiguous_read_is_unknown() {
-    let stale = [
-        "0 ok [[:r x 0]]",
-        "0 ok [[:w x 0]]",
-        "0 ok [[:w x 1]]",
-        "1 ok [[:r x 0]]",
-    ];
-    let finding = check(&stale, "");
-    assert_eq!(finding.validity, Unknown, "{finding:?}");
-    let reason = &finding.details["undecided"][0];
-    assert_eq!(reason["type"], "ambiguous_writes");
-    assert_eq!(reason["involves_initial_value"], true);
-    // A violation on another key still counts, and a read of nil identifies the initial value.
-    for more in ["1 ok [[:r y 7] [:r y 8]]", "2 ok [[:r x nil]]"] {
-        let all = [&stale[..], &[more]].concat();
-        assert_eq!(check(&all, "").validity, Invalid, "{more}");
-    }
+    assert_cases(
+        r#"given --model rw-register; 0 txn [[:r x 0]]; 0 txn [[:w x 0]]; 0 txn [[:w x 1]]
+        1 txn [[:r x 0]] => unknown; details/undecided/0/type = "ambiguous_writes";
+            details/undecided/0/involves_initial_value = true
+        # A violation on another key still counts, and a read of nil identifies the initial value.
+        1 txn [[:r x 0]]; 1 txn [[:r y 7] [:r y 8]] => invalid
+        1 txn [[:r x 0]]; 2 txn [[:r x nil]] => invalid"#,
+    );
 }
 
 #[test]
 fn zero_written_before_all_reads_is_unambiguous() {
-    for (one, other, kind) in [
-        ("1 ok [[:w x 1]]", "2 ok [[:r x 0]]", "G-single-realtime"),
-        (
-            "1 ok [[:r x 0] [:w x 1]]",
-            "2 ok [[:r x 0] [:w x 2]]",
-            "lost-update",
-        ),
-        (
-            "1 ok [[:r x 0] [:r y 0] [:w x 1]]",
-            "2 ok [[:r x 0] [:r y 0] [:w y 1]]",
-            "G2-item",
-        ),
-    ] {
-        let finding = check(&["0 ok [[:w x 0] [:w y 0]]", one, other], "");
-        assert_eq!(finding.validity, Invalid, "{finding:?}");
-        assert_eq!(finding.anomalies[0].kind, kind);
-    }
+    assert_cases(
+        r#"given --model rw-register; 0 txn [[:w x 0] [:w y 0]]
+        1 txn [[:w x 1]]; 2 txn [[:r x 0]] => invalid; anomalies/0/kind = "G-single-realtime"
+        1 txn [[:r x 0] [:w x 1]];
+            2 txn [[:r x 0] [:w x 2]] => invalid; anomalies/0/kind = "lost-update"
+        1 txn [[:r x 0] [:r y 0] [:w x 1]];
+            2 txn [[:r x 0] [:r y 0] [:w y 1]] => invalid; anomalies/0/kind = "G2-item""#,
+    );
 }
 
 #[test]
 fn rewritten_initial_value_hides_no_other_anomaly() {
-    let lost = [
-        "0 ok [[:r x 0]]",
-        "0 ok [[:w x 0]]",
-        "0 ok [[:w x 1]]",
-        "1 ok [[:r x 1] [:w x 2]]",
-        "2 ok [[:r x 1] [:w x 3]]",
-    ];
+    let lost = "0 txn [[:r x 0]]; 0 txn [[:w x 0]]; 0 txn [[:w x 1]]; \
+        1 txn [[:r x 1] [:w x 2]]; 2 txn [[:r x 1] [:w x 3]]";
     for initial in ["", "0"] {
-        let finding = check(&lost, initial);
+        let finding = check(lost, initial);
         assert_eq!(finding.validity, Invalid, "{finding:?}");
         assert_eq!(finding.anomalies[0].kind, "lost-update");
         assert_eq!(finding.details["strongest_level"], "strong-session-causal");

@@ -11,117 +11,23 @@ use ordeal_checker::format::{Format, events, write_edn};
 use ordeal_checker::history::{Event, EventKind};
 use serde_json::{Value, json};
 
-use crate::history_file::check_with;
+use crate::cases::{SAMPLES, cases};
+use crate::history_file::{check_with, script};
 
-/// A valid and an invalid history for each model. Each event is a process, a type, a function and a
-/// value.
-const HISTORIES: [(ModelName, &str, &str); 11] = [
-    (
-        ModelName::Register,
-        "1 invoke write 3; 1 ok write 3; 2 invoke cas [3,4]; 3 invoke read null; 3 ok read 4; \
-         2 info cas null; 4 invoke cas [9,8]; 4 ok cas false",
-        "1 invoke write 3; 1 ok write 3; 2 invoke read null; 2 ok read null",
-    ),
-    (
-        ModelName::Kv,
-        r#"1 invoke put "a\"b"; 1 ok put null; 2 invoke append "\u0007é\\"; 2 info append null;
-           3 invoke get null; 3 ok get "a\"b\u0007é\\""#,
-        r#"1 invoke append "x"; 1 ok append null; 3 invoke get null; 3 ok get "y""#,
-    ),
-    (
-        ModelName::Set,
-        "1 invoke add 5; 1 ok add 5; 2 invoke remove 5; 2 fail remove null; \
-         3 invoke read-set null; 3 ok read-set [5]; 3 invoke contains 6; 3 ok contains false",
-        "1 invoke add 5; 1 ok add 5; 3 invoke read-set null; 3 ok read-set [1,2]",
-    ),
-    (
-        ModelName::Queue,
-        "1 invoke enqueue 1; 1 ok enqueue 1; 2 invoke dequeue null; 2 ok dequeue 1; \
-         2 invoke dequeue null; 2 ok dequeue null",
-        "1 invoke enqueue 1; 1 ok enqueue 1; 2 invoke dequeue null; 2 ok dequeue null",
-    ),
-    (
-        ModelName::Stack,
-        "1 invoke push 1; 1 ok push 1; 1 invoke push 2; 1 ok push 2; 2 invoke pop null; 2 ok pop 2",
-        "1 invoke push 1; 1 ok push 1; 1 invoke push 2; 1 ok push 2; 2 invoke pop null; 2 ok pop 1",
-    ),
-    (
-        ModelName::Counter,
-        "1 invoke add 2; 1 ok add 2; 2 invoke add -1; 2 info add null; \
-         3 invoke read null; 3 ok read 1",
-        "1 invoke add 2; 1 ok add 2; 3 invoke read null; 3 ok read 1",
-    ),
-    (
-        ModelName::OwnerAwareMutex,
-        "1 invoke acquire null; 1 ok acquire null; 1 invoke release null; 1 ok release null; \
-         2 invoke acquire null; 2 ok acquire null",
-        "1 invoke acquire null; 1 ok acquire null; 2 invoke acquire null; 2 ok acquire null",
-    ),
-    (
-        ModelName::FencedLock,
-        "1 invoke acquire null; 1 ok acquire 3; 1 invoke release null; 1 ok release null; \
-         2 invoke acquire null; 2 ok acquire 4",
-        "1 invoke acquire null; 1 ok acquire 3; 1 invoke release null; 1 ok release null; \
-         2 invoke acquire null; 2 ok acquire 3",
-    ),
-    (
-        ModelName::Registers,
-        r#"1 invoke txn [["w",1,5],["r",2,null]]; 1 ok txn [["w",1,5],["r",2,null]];
-           2 invoke txn [["r",1,null],["w",1,5]]; 2 ok txn [["r",1,5],["w",1,5]]"#,
-        r#"1 invoke txn [["w",1,5]]; 1 ok txn [["w",1,5]];
-           2 invoke txn [["r",1,null]]; 2 ok txn [["r",1,null]]"#,
-    ),
-    (
-        ModelName::ListAppend,
-        r#"1 invoke txn [["append","x",1]]; 1 ok txn [["append","x",1]];
-           2 invoke txn [["r","x",null]]; 2 ok txn [["r","x",[1]]]"#,
-        r#"1 invoke txn [["append","x",1]]; 1 ok txn [["append","x",1]];
-           2 invoke txn [["r","x",null]]; 2 ok txn [["r","x",[]]];
-           3 invoke txn [["r","x",null]]; 3 ok txn [["r","x",[1]]]"#,
-    ),
-    (
-        ModelName::RwRegister,
-        r#"1 invoke txn [["w","x",1]]; 1 ok txn [["w","x",1]];
-           2 invoke txn [["r","x",null]]; 2 ok txn [["r","x",1]]"#,
-        r#"1 invoke txn [["w","x",1],["r","x",null]]; 1 ok txn [["w","x",1],["r","x",7]]"#,
-    ),
-];
-
-/// Parses a history in the notation of [`HISTORIES`], and fills in the optional fields of its
-/// events.
+/// Parses a history in EDN, and fills in the optional fields of its events.
 fn events_of(text: &str, key: Option<&Value>) -> Vec<Event> {
-    let lines = (0..).zip(text.split(';'));
-    lines
-        .map(|(index, line)| {
-            let mut fields = line.trim().splitn(4, ' ');
-            let mut field = || fields.next().unwrap();
-            let (process, kind, f, value) = (field(), field(), field(), field());
-            let mut event = json!({
-                "index": index, "process": process.parse::<u64>().unwrap(), "type": kind, "f": f,
-                "value": serde_json::from_str::<Value>(value).unwrap(), "time": index * 10 + 7,
-                "node": "n1",
-            });
-            if let Some(key) = key {
-                event["key"] = key.clone();
-            }
-            match kind {
-                "ok" => (event["term"], event["log_index"]) = (json!(3), json!(index)),
-                "info" => event["error"] = json!({"code": "TIMEOUT", "message": "\"1s\"\n"}),
-                "fail" => event["error"] = json!({"code": "", "message": "refused"}),
-                _ => event["phase"] = json!("final"),
-            }
-            serde_json::from_value(event).unwrap()
-        })
-        .collect()
-}
-
-fn kind(event: &Event) -> &'static str {
-    match event.kind {
-        EventKind::Invoke => "invoke",
-        EventKind::Ok => "ok",
-        EventKind::Fail => "fail",
-        EventKind::Info => "info",
+    let error = |code, message| serde_json::from_value(json!({"code": code, "message": message}));
+    let mut events = read(text, Format::Edn);
+    for (index, event) in (0..).zip(&mut events) {
+        (event.time.0, event.node, event.key) = (index * 10 + 7, Some("n1".into()), key.cloned());
+        match event.kind {
+            EventKind::Ok => (event.term, event.log_index) = (Some(3), Some(index)),
+            EventKind::Info => event.error = error("TIMEOUT", "\"1s\"\n").unwrap(),
+            EventKind::Fail => event.error = error("", "refused").unwrap(),
+            EventKind::Invoke => event.phase = Some("final".into()),
+        }
     }
+    events
 }
 
 /// Moves the key of `event` into its value, as in Jepsen's `[key value]`.
@@ -136,8 +42,8 @@ fn fold_key(mut event: Event) -> Event {
 /// becomes `read`.
 fn normalize(events: Vec<Event>) -> Vec<Event> {
     let mut pending = BTreeMap::new();
-    let observers = [
-        "read", "read-set", "get", "contains", "dequeue", "pop", "acquire", "release",
+    let unchanged = [
+        "read", "read-set", "get", "contains", "dequeue", "pop", "acquire", "release", "transfer",
     ];
     let fill = |mut event: Event| {
         if event.kind == EventKind::Invoke {
@@ -150,7 +56,7 @@ fn normalize(events: Vec<Event>) -> Vec<Event> {
                 }
                 (value, _) => value.clone(),
             };
-            let is_seen = event.kind == EventKind::Ok && observers.contains(&event.f.as_str());
+            let is_seen = event.kind == EventKind::Ok && unchanged.contains(&event.f.as_str());
             if result.is_null() && !is_seen || event.f == "cas" && result == json!(true) {
                 event.value = argument;
             }
@@ -163,8 +69,8 @@ fn normalize(events: Vec<Event>) -> Vec<Event> {
     events.into_iter().map(fill).collect()
 }
 
-/// Formats `events` in `format`, or returns `None` if that format cannot express them.
-fn format_history(events: &[Event], format: Format) -> Option<String> {
+/// Formats `events` in `format`.
+fn format_history(events: &[Event], format: Format) -> String {
     let mut text = Vec::new();
     match format {
         Format::Edn => write_edn(events, &mut text).unwrap(),
@@ -177,7 +83,7 @@ fn format_history(events: &[Event], format: Format) -> Option<String> {
         Format::Json => {
             let objects = events.iter().cloned().map(fold_key).map(|event| {
                 json!({
-                    "process": event.process.0, "type": kind(&event), "f": event.f,
+                    "process": event.process.0, "type": event.kind, "f": event.f,
                     "value": event.value, "time": event.time.0, "node": event.node,
                     "error": event.error.map(|error| json!([error.code, error.message])),
                 })
@@ -185,28 +91,22 @@ fn format_history(events: &[Event], format: Format) -> Option<String> {
             text = serde_json::to_vec(&objects.collect::<Vec<Value>>()).unwrap();
         }
         Format::Console => {
-            let fields = ["read", "write", "cas"];
-            if !events
-                .iter()
-                .all(|event| fields.contains(&event.f.as_str()))
-            {
-                return None;
-            }
             for event in events {
-                let (mut kind, mut value) = (kind(event), &event.value);
+                let (mut kind, mut value) = (event.kind, &event.value);
                 // A text log records a failed comparison as `:fail`, with the original argument.
                 if (event.f.as_str(), value) == ("cas", &json!(false)) {
                     let mut pending = events.iter().filter(|other| other.process == event.process);
-                    (kind, value) = ("fail", &pending.next().unwrap().value);
+                    (kind, value) = (EventKind::Fail, &pending.next().unwrap().value);
                 }
                 let value = value.to_string().replace("null", "nil").replace(',', " ");
-                let (process, f) = (event.process.0, &event.f);
+                let (process, f, kind) = (event.process.0, &event.f, json!(kind));
+                let kind = kind.as_str().unwrap();
                 let line = format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{value}\n");
                 text.extend(line.bytes());
             }
         }
     }
-    Some(String::from_utf8(text).unwrap())
+    String::from_utf8(text).unwrap()
 }
 
 fn read(text: &str, format: Format) -> Vec<Event> {
@@ -248,44 +148,36 @@ fn round_trip(text: &str, format: Format, model: Option<ModelName>) -> FileResul
 
 #[test]
 fn every_model_round_trips_from_every_format() {
-    let mut trips = 0;
-    for (model, good, bad) in HISTORIES {
+    for case in cases(SAMPLES) {
+        let model = case.options.model.unwrap();
         let keyed = [ModelName::Register, ModelName::Kv, ModelName::Set].contains(&model);
         let keys = [None, Some(json!(12)), Some(json!("k 1"))];
         for key in keys.iter().filter(|key| keyed || key.is_none()) {
-            for (text, validity) in [(good, Validity::Valid), (bad, Validity::Invalid)] {
-                let events = events_of(text, key.as_ref());
-                for (_, format) in Format::ALL {
-                    if format == Format::Console && key.is_some() {
-                        continue;
-                    }
-                    let Some(file) = format_history(&events, format) else {
-                        continue;
-                    };
-                    let report = round_trip(&file, format, Some(model));
-                    assert_eq!(
-                        report.finding.validity, validity,
-                        "{model} as {format}:\n{file}"
-                    );
-                    trips += 1;
+            let events = events_of(&case.text, key.as_ref());
+            for (_, format) in Format::ALL {
+                // A text log has only registers without keys.
+                if format == Format::Console && (key.is_some() || model != ModelName::Register) {
+                    continue;
                 }
+                let file = format_history(&events, format);
+                let validity = round_trip(&file, format, Some(model)).finding.validity;
+                assert_eq!(
+                    validity.to_string(),
+                    case.result,
+                    "{model} as {format}:\n{file}"
+                );
             }
         }
     }
-    assert_eq!(
-        trips,
-        (11 + 3 * 2) * 2 * 3 + 2,
-        "one round trip for each model, key and format"
-    );
 }
 
 /// Knossos would treat an `ok` dequeue of nil as removing the element nil.
 #[test]
 fn empty_dequeue_is_exported_as_fail() {
     for (put, take) in [("enqueue", "dequeue"), ("push", "pop")] {
-        let text = format!("1 invoke {put} 1; 2 invoke {take} null; 2 ok {take} null");
+        let text = script(&format!("1 invoke {put} 1; 2 {take} nil → nil"));
         let events = events_of(&text, None);
-        let exported = format_history(&events, Format::Edn).unwrap();
+        let exported = format_history(&events, Format::Edn);
         let last = exported.lines().last().unwrap();
         let completion = format!(":type :fail, :f :{take}, :value nil");
         assert!(last.contains(&completion), "{exported}");

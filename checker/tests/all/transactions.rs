@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::cases::assert_cases;
 use crate::history_file::{check_as, check_bytes, edn, script};
 use crate::many::{Fault, Transactions, append, invocation, large, read};
 use crate::support::{Record, size};
@@ -266,21 +267,15 @@ fn very_long_cycle_is_found_and_abbreviated() {
     insta::assert_snapshot!(anomaly.details);
 }
 
-fn check_text(model: ModelName, text: &str) -> Finding {
-    check_as(text, Some(model), "").finding
-}
-
 #[test]
 fn nil_in_a_completion_is_an_empty_read() {
-    let text = edn(&[
-        "1 txn [[:w x 1]] → [[:w x 1]]",
-        "2 txn [[:r x nil]] → [[:r x nil]]",
-    ]);
-    let finding = check_text(ModelName::RwRegister, &text);
-    assert_eq!(finding.anomalies[0].kind, "G-single-realtime");
-    assert_eq!(finding.anomalies[0].lines, [3, 1]);
-    let finding = check_text(ModelName::ListAppend, &text.replace(":w ", ":append "));
-    assert_eq!(finding.anomalies[0].kind, "G-single-realtime");
+    assert_cases(
+        r#"--model rw-register; 1 txn [[:w x 1]] → [[:w x 1]];
+            2 txn [[:r x nil]] → [[:r x nil]] => invalid;
+            anomalies/0/kind = "G-single-realtime"; anomalies/0/lines = [3, 1]
+        --model list-append; 1 txn [[:append x 1]] → [[:append x 1]];
+            2 txn [[:r x nil]] → [[:r x nil]] => invalid; anomalies/0/kind = "G-single-realtime""#,
+    );
 }
 
 #[test]
@@ -289,7 +284,7 @@ fn facts_use_original_values_and_client_names() {
         ":alice txn [[:append x \"a\"]] → [[:append x \"a\"]]",
         ":bob txn [[:r x nil]] → [[:r x []]]",
     ]);
-    let finding = check_text(ModelName::ListAppend, &text);
+    let finding = check_as(&text, Some(ModelName::ListAppend), "").finding;
     assert_eq!(finding.property.as_deref(), Some("strict serializability"));
     assert_eq!(finding.counts.operations, Some(2));
     let details = &finding.anomalies[0].details;
@@ -308,21 +303,11 @@ fn facts_use_original_values_and_client_names() {
 
 #[test]
 fn aborted_read_lists_the_reader_first() {
-    let text = edn(&[
-        "1 invoke txn [[:w x 2.5]]",
-        "1 fail txn [[:w x 2.5]]",
-        "2 txn [[:r x nil]] → [[:r x 2.5]]",
-    ]);
-    let anomaly = &check_text(ModelName::RwRegister, &text).anomalies[0];
-    assert_eq!(anomaly.lines, [3, 1]);
-    assert_eq!(
-        ["type", "key", "value", "rules_out"].map(|field| anomaly.details[field].clone()),
-        [
-            json!("aborted_read"),
-            json!("x"),
-            json!(2.5),
-            json!("read-committed")
-        ]
+    assert_cases(
+        r#"--model rw-register; 1 invoke txn [[:w x 2.5]]; 1 fail txn [[:w x 2.5]];
+            2 txn [[:r x nil]] → [[:r x 2.5]] => invalid; anomalies/0/lines = [3, 1];
+            anomaly/type = "aborted_read"; anomaly/key = "x"; anomaly/value = 2.5;
+            anomaly/rules_out = "read-committed""#,
     );
 }
 
@@ -360,28 +345,14 @@ fn summary_wording() {
     let twice = history(&[(1, 2, vec![append(1, 1)]), (3, 4, vec![append(1, 1)])]);
     let unsupported = history(&[(1, 2, vec![Step::Write(Name::Number(1), 1)])]);
     let unwritten = history(&[(1, 2, vec![read(1, &[7])])]);
+    let (cycles, strict) = (write_cycles(40), Level::StrictSerializable);
     let cases = [
-        ("skew", Kind::ListAppend, &skew, Level::StrictSerializable),
+        ("skew", Kind::ListAppend, &skew, strict),
         ("skew", Kind::ListAppend, &skew, Level::ReadCommitted),
-        (
-            "cycles",
-            Kind::ListAppend,
-            &write_cycles(40),
-            Level::StrictSerializable,
-        ),
+        ("cycles", Kind::ListAppend, &cycles, strict),
         ("twice", Kind::ListAppend, &twice, Level::Serializable),
-        (
-            "unsupported",
-            Kind::ListAppend,
-            &unsupported,
-            Level::StrictSerializable,
-        ),
-        (
-            "unwritten",
-            Kind::RwRegister,
-            &unwritten,
-            Level::StrictSerializable,
-        ),
+        ("unsupported", Kind::ListAppend, &unsupported, strict),
+        ("unwritten", Kind::RwRegister, &unwritten, strict),
     ];
     let lines = cases.map(|(name, kind, history, level)| {
         let finding = analyze(kind, history, &Budget::default()).finding(level);
@@ -414,63 +385,21 @@ fn deprecated_api_matches_the_typed_findings() {
 
 #[test]
 fn unwritten_value_is_the_initial_value() {
-    let read = |value| Step::Read(Name::Number(1), Some(std::iter::once(value).collect()));
-    let write = Step::Write(Name::Number(1), 2);
-    let check = |written: u64| {
-        let history = history(&[
-            (written, written + 1, vec![write.clone()]),
-            (3, 4, vec![read(3)]),
-            (9, 10, vec![read(2)]),
-        ]);
-        check_strict(Kind::RwRegister, &history, &Budget::default())
-    };
-    let good = check(5);
-    assert_eq!(good.validity, Validity::Valid);
-    assert_eq!(good.details["inferred_initial_values"], 1);
-    assert_eq!(check(1).anomalies[0].kind, "G-single-realtime");
+    assert_cases(
+        r#"0 txn [[:r 1 nil]] → [[:r 1 3]]; 1 txn [[:w 1 2]] → nil;
+            2 txn [[:r 1 nil]] → [[:r 1 2]] => valid; details/inferred_initial_values = 1
+        1 txn [[:w 1 2]] → nil; 0 txn [[:r 1 nil]] → [[:r 1 3]];
+            2 txn [[:r 1 nil]] → [[:r 1 2]] => invalid; anomalies/0/kind = "G-single-realtime""#,
+    );
 }
 
 #[test]
 fn order_search_decides_blind_register_writes() {
-    let (x, y) = (Name::Word("x".into()), Name::Word("y".into()));
-    let write = |value| vec![Step::Write(x.clone(), value), Step::Write(y.clone(), value)];
-    let read = |in_x: i64, in_y: i64| {
-        let seen = [(&x, in_x), (&y, in_y)];
-        let read = |(name, value): (&Name, i64)| {
-            Step::Read(name.clone(), Some([value].into_iter().collect()))
-        };
-        seen.map(read).to_vec()
-    };
-    let check = |seen: Vec<Step>| {
-        let history = history(&[
-            (1, 90, write(1)),
-            (1, 90, write(2)),
-            (1, 90, seen),
-            (1, 90, read(2, 2)),
-        ]);
-        check_strict(Kind::RwRegister, &history, &Budget::default())
-    };
-    assert_eq!(check(read(1, 1)).validity, Validity::Valid);
-    let bad = check(read(1, 2));
-    assert_eq!(bad.validity, Validity::Invalid, "{bad:?}");
-}
-
-#[test]
-fn history_without_commits_is_unknown() {
-    let line = |index: u32, kind: &str| {
-        format!(
-            "{{\"index\":{index},\"time\":{index},\"process\":1,\"type\":\"{kind}\",\"f\":\"txn\",\
-             \"value\":[[\"append\",\"x\",1]]}}\n"
-        )
-    };
-    let lines = line(0, "invoke") + &line(1, "fail");
-    for (lines, kind) in [
-        (lines.clone(), ModelName::ListAppend),
-        (lines.replace("fail", "info"), ModelName::ListAppend),
-        (lines.replace("append", "w"), ModelName::RwRegister),
-    ] {
-        let finding = check_text(kind, &lines);
-        assert_eq!(finding.validity, Validity::Unknown, "{lines}");
-        assert_eq!(finding.details["type"], "no_completed_operations");
-    }
+    assert_cases(
+        "given 0 invoke txn [[:w x 1] [:w y 1]]; 1 invoke txn [[:w x 2] [:w y 2]];
+            2 invoke txn [[:r x nil] [:r y nil]];
+            3 txn [[:r x nil] [:r y nil]] → [[:r x 2] [:r y 2]]; 0 ok txn nil; 1 ok txn nil
+        2 ok txn [[:r x 1] [:r y 1]] => valid
+        2 ok txn [[:r x 1] [:r y 2]] => invalid",
+    );
 }

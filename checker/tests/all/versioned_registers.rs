@@ -3,6 +3,7 @@
 use ordeal_checker::check::{FileResult, ModelName};
 use ordeal_checker::finding::Validity::{Invalid, Valid};
 
+use crate::cases::assert_cases;
 use crate::history_file::{check_as, edn, render};
 
 fn check_register(events: &[&str], initial: &str) -> FileResult {
@@ -32,32 +33,12 @@ fn values_can_be_any_json() {
 
 #[test]
 fn initial_value_can_have_any_version() {
-    let read = ["0 read [nil nil] → [5 9]"];
-    let written = ["0 write [nil 3] → [6 3]"];
-    let compared = ["0 cas [nil [9 3]] → [6 [9 3]]"];
-    let text = ["0 read [nil nil] → [5 \"a\"]"];
-    let both = [read, written].concat();
-    for (events, first) in [
-        (&read[..], "[5,9]"),
-        (&both, "[5,9]"),
-        (&compared, "[5,9]"),
-        (&written, "[5,null]"),
-        (&text, "[5,\"a\"]"),
-    ] {
-        let unspecified = check_register(events, "");
-        assert_eq!(unspecified.finding.validity, Invalid, "{unspecified:?}");
-        assert_eq!(
-            unspecified.finding.details["initial_hint"]["value"].to_string(),
-            first
-        );
-        let result = check_register(events, first);
-        assert_eq!(result.finding.validity, Valid, "{}", render(&result));
-    }
-    // An initial value without a version is at version 1.
-    let first = ["0 read [nil nil] → [1 9]"];
-    assert_eq!(check_register(&first, "9").finding.validity, Valid);
-    let result = check_register(&read, "9");
-    assert_eq!(result.finding.validity, Invalid, "{}", render(&result));
+    assert_cases(
+        "given --model versioned-register; --initial 9
+        # An initial value without a version is at version 1.
+        0 read [nil nil] → [1 9] => valid
+        0 read [nil nil] → [5 9] => invalid",
+    );
     let other = check_register(&["0 read [nil nil] → [nil nil]"], "[5 8]");
     insta::assert_snapshot!(render(&other));
 }

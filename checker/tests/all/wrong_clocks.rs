@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::event_order::in_every_format;
 use crate::history_file::{check_as, render};
-use crate::support::generator::{generator_of_registers, history_of};
+use crate::support::generator::{history_of, object::generator_of_registers};
 use crate::support::{Random, seeds};
 
 /// Returns the function and value of an operation's invocation and completion, like `write 3`.
@@ -109,13 +109,10 @@ fn wrong_clocks_never_cause_a_wrong_result() {
             if !is_indexed && !shows_a_step(lines, clock) {
                 continue;
             }
-            let places = (0..).zip(lines).map(|(index, line)| {
-                // Scale the times, because a difference of one tick is not a contradiction.
-                let time = i64::try_from(3 * clock(line)).unwrap();
-                (is_indexed.then_some(index), Some(time))
-            });
+            // Scale the times, because a difference of one tick is not a contradiction.
+            let times = Vec::from_iter(lines.iter().map(|line| 3 * clock(line).cast_signed()));
             let events: Vec<&str> = lines.iter().map(|(.., text)| text.as_str()).collect();
-            let [text, ..] = in_every_format(&events, &places.collect::<Vec<_>>());
+            let [text, ..] = in_every_format(&events, &times, is_indexed);
             let result = check_as(&text, Some(ModelName::Register), "");
             let validity = result.finding.validity;
             if validity != Validity::Unknown {

@@ -252,9 +252,17 @@ mod tests {
     }
 
     #[test]
-    fn final_read_of_the_last_write_is_valid() {
-        let finding = check(&[(1, 1, 2, 10, true), (1, 3, 4, 20, true)], json!(20));
-        assert_eq!(finding.validity, Validity::Valid);
+    fn final_read_of_a_write_that_may_be_last_is_valid() {
+        for (writes, last) in [
+            ([(1, 1, 2, 10, true), (1, 3, 4, 20, true)], 20),
+            // Either of two concurrent writes may win.
+            ([(1, 1, 4, 10, true), (2, 3, 4, 20, true)], 10),
+            ([(1, 1, 4, 10, true), (2, 3, 4, 20, true)], 20),
+            // An indeterminate write may take effect last.
+            ([(1, 1, 2, 10, false), (2, 3, 4, 20, true)], 10),
+        ] {
+            assert_eq!(check(&writes, json!(last)).validity, Validity::Valid);
+        }
     }
 
     #[test]
@@ -289,19 +297,6 @@ mod tests {
         // The most recent write comes first.
         let last: Vec<u64> = (5..30).rev().map(|index| index * 2).collect();
         assert_eq!(invocations.collect::<Vec<_>>(), last);
-    }
-
-    #[test]
-    fn either_concurrent_write_may_win() {
-        let writes = [(1, 1, 4, 10, true), (2, 3, 4, 20, true)];
-        assert_eq!(check(&writes, json!(10)).validity, Validity::Valid);
-        assert_eq!(check(&writes, json!(20)).validity, Validity::Valid);
-    }
-
-    #[test]
-    fn indeterminate_write_may_take_effect_last() {
-        let writes = [(1, 1, 2, 10, false), (2, 3, 4, 20, true)];
-        assert_eq!(check(&writes, json!(10)).validity, Validity::Valid);
     }
 
     /// Checks the sequential operations `first`, followed by an acknowledged write of 20 and a

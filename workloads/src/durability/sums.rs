@@ -254,22 +254,45 @@ mod tests {
     use super::*;
     use crate::check::{Axis, DEFAULT_BUDGET};
     use crate::request::Request;
-    use crate::samples::{history, rendered};
+    use crate::samples::{SampleOperation, history, rendered};
     use crate::{Key, WorkloadName};
     use ordeal_checker::finding::Validity;
     use serde_json::json;
 
+    fn add(key: u64, delta: i64, is_acknowledged: bool) -> SampleOperation<'static> {
+        let result = is_acknowledged.then_some(Value::Null);
+        (1, Request::of("add", Key(key), delta), result, "")
+    }
+
+    fn final_read(key: u64, sum: i64) -> SampleOperation<'static> {
+        let read = Request::of("read", Key(key), ());
+        (8, read, Some(json!(sum)), "final")
+    }
+
     /// Checks a history that makes the additions `adds`, each acknowledged or indeterminate, and
     /// ends with two final reads of `last`.
     fn check_counter(adds: &[(i64, bool)], last: i64) -> Finding {
-        let add = |(delta, is_acknowledged): &(i64, bool)| {
-            let result = is_acknowledged.then_some(Value::Null);
-            (1, Request::of("add", Key(1), *delta), result, "")
-        };
-        let read = || Request::of("read", Key(1), Value::Null);
-        let reads = [8, 9].map(|process| (process, read(), Some(json!(last)), "final"));
-        let lines: Vec<_> = adds.iter().map(add).chain(reads).collect();
+        let adds = adds.iter().map(|(delta, is_ok)| add(1, *delta, *is_ok));
+        let lines = Vec::from_iter(adds.chain([last; 2].map(|sum| final_read(1, sum))));
         finding("counter", &history(&lines))
+    }
+
+    /// Checks `transfers`, each with two accounts, an amount and whether it is acknowledged, and a
+    /// final read of `balances`.
+    fn check_bank(transfers: &[(u64, u64, i64, bool)], balances: Value) -> Finding {
+        let lines = transfers.iter().map(|(from, to, amount, is_ok)| {
+            let argument = json!({"from": from, "to": to, "amount": amount});
+            let transfer = Request::keyless("transfer", argument);
+            (1, transfer, is_ok.then_some(Value::Null), "")
+        });
+        let read = (2, Request::keyless("read", ()), Some(balances), "final");
+        finding("bank", &history(&Vec::from_iter(lines.chain([read]))))
+    }
+
+    /// Returns 40 additions of distinct powers of two, and a final read that lacks `missing`.
+    fn powers(key: u64, missing: i64) -> impl Iterator<Item = SampleOperation<'static>> {
+        let adds = (0..40).map(move |power| add(key, 1 << power, true));
+        adds.chain([final_read(key, (1 << 40) - 1 - missing)])
     }
 
     fn finding(name: &str, events: &[Event]) -> Finding {
@@ -300,36 +323,20 @@ mod tests {
 
     #[test]
     fn indeterminate_transfers_do_not_hide_a_loss() {
-        let transfer = |from: u64, to: u64| {
-            let argument = json!({"from": from, "to": to, "amount": 5});
-            Request::keyless("transfer", argument)
-        };
-        let balances: serde_json::Map<_, _> = (0..8).map(|n| (n.to_string(), json!(100))).collect();
-        let read = Request::keyless("read", Value::Null);
-        let lost = finding(
-            "bank",
-            &history(&[
-                (1, transfer(2, 0), None, ""),
-                (2, transfer(1, 3), None, ""),
-                (3, transfer(0, 1), Some(Value::Null), ""),
-                (8, read, Some(balances.into()), "final"),
-            ]),
-        );
+        let balances = (0..8).map(|n| (n.to_string(), json!(100))).collect();
+        let transfers = [(2, 0, 5, false), (1, 3, 5, false), (0, 1, 5, true)];
+        let lost = check_bank(&transfers, balances);
         assert_eq!(lost.validity, Validity::Invalid, "{lost:?}");
         assert_eq!(anomalies(&lost), [("lost_write", &[4, 6][..])]);
     }
 
     #[test]
     fn unread_counter_makes_the_result_unknown() {
-        let add = |key| (1, Request::of("add", Key(key), 5), Some(Value::Null), "");
-        let read = Request::of("read", Key(1), Value::Null);
-        let half = [
-            add(1),
-            add(2),
-            add(RESERVED_KEYS + 31),
-            (8, read, Some(json!(5)), "final"),
-        ];
-        let half = finding("counter", &history(&half));
+        let adds = [1, 2, RESERVED_KEYS + 31].map(|key| add(key, 5, true));
+        let half = finding(
+            "counter",
+            &history(&[&adds[..], &[final_read(1, 5)]].concat()),
+        );
         assert_eq!(half.validity, Validity::Unknown);
         assert_eq!(
             half.details.fields(),
@@ -374,22 +381,22 @@ mod tests {
     #[test]
     fn single_loss_is_found_after_the_budget_is_exhausted() {
         // Each of 50 counters lacks six of its 40 additions. The last counter lacks only one.
-        let mut lines = Vec::new();
-        let mut count = |key: u64, missing: i64| {
-            let add = |delta: i64| Request::of("add", Key(key), 1_i64 << delta);
-            lines.extend((0..40).map(|delta| (1, add(delta), Some(Value::Null), "")));
-            let (read, last) = (
-                Request::of("read", Key(key), Value::Null),
-                (1_i64 << 40) - 1,
-            );
-            lines.push((8, read, Some(json!(last - missing)), "final"));
-        };
-        (0..50).for_each(|key| count(key, 0b1010_1010_1010));
-        count(50, 1 << 7);
+        let lines = (0..50).flat_map(|key| powers(key, 0b1010_1010_1010));
+        let lines = Vec::from_iter(lines.chain(powers(50, 1 << 7)));
         let found = finding("counter", &history(&lines));
         let kinds: Vec<&str> = anomalies(&found).iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds[..50], ["wrong_sum"; 50]);
         assert_eq!(kinds[50..], ["lost_write"]);
+    }
+
+    #[test]
+    fn consecutive_lost_changes_are_reported_together() {
+        let lines = Vec::from_iter(powers(1, (1 << 30) - (1 << 20)));
+        let anomaly = finding("counter", &history(&lines)).anomalies.remove(0);
+        assert_eq!(anomaly.details["suspects"]["count"], 10);
+        assert_eq!(anomaly.details["suspects"]["from"], 41_000_000_000_u64);
+        insta::assert_snapshot!(anomaly.details.to_string());
+        assert_eq!(anomaly.events.len(), 11, "the read and the ten lost writes");
     }
 
     #[test]
@@ -401,23 +408,8 @@ mod tests {
 
     #[test]
     fn lost_transfer_is_reported_once() {
-        let transfer = |from: u64, amount: i64| {
-            let argument = json!({"from": from, "to": 7, "amount": amount});
-            (
-                1,
-                Request::keyless("transfer", argument),
-                Some(Value::Null),
-                "",
-            )
-        };
         let balances = json!({"0": 95, "1": 100, "7": 105});
-        let read = Request::keyless("read", Value::Null);
-        let lines = [
-            transfer(0, 5),
-            transfer(1, 4),
-            (2, read, Some(balances), "final"),
-        ];
-        let lost = finding("bank", &history(&lines));
+        let lost = check_bank(&[(0, 7, 5, true), (1, 7, 4, true)], balances);
         assert_eq!(anomalies(&lost), [("lost_write", &[2, 4][..])]);
         assert_eq!(lost.counts.lost, Some(1));
         insta::assert_snapshot!(rendered(&lost));
@@ -425,16 +417,8 @@ mod tests {
 
     #[test]
     fn later_read_must_keep_an_indeterminate_addition() {
-        let read = |sum: i64| {
-            (
-                8,
-                Request::of("read", Key(1), ()),
-                Some(json!(sum)),
-                "final",
-            )
-        };
-        let add = |delta: i64, result| (1, Request::of("add", Key(1), delta), result, "");
-        let lines = [add(5, Some(Value::Null)), add(4, None), read(9), read(5)];
+        let read = |sum| final_read(1, sum);
+        let lines = [add(1, 5, true), add(1, 4, false), read(9), read(5)];
         let finding = finding("counter", &history(&lines));
         assert_eq!(anomalies(&finding), [("wrong_sum", &[6, 4][..])]);
         insta::assert_snapshot!(rendered(&finding));

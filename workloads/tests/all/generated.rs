@@ -8,7 +8,7 @@
 
 use crate::run::{Run, WORKERS};
 use crate::search::{self, Scope, SearchResult};
-use crate::subject::{SEARCH_TEST_STEP, Subject, explicit_seeds, seeds, subjects};
+use crate::subject::{SEARCH_TEST_STEP, explicit_seeds, seeds, subjects};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
 use ordeal_workloads::catalogue::Misbehavior;
@@ -63,68 +63,32 @@ fn correct_system_is_never_flagged() {
     assert_none(&failures);
 }
 
-/// The results for the histories with one injected misbehavior.
-#[derive(Default)]
-struct Tally {
-    flagged: u64,
-    /// The number of histories that a correct system could also have produced.
-    harmless: u64,
-    /// The seeds for which the search exhausted its budget.
-    undecided: Vec<u64>,
-    /// The descriptions of incorrect histories that no check flagged.
-    missed: Vec<String>,
-}
-
-impl Subject {
-    fn tally(&self, misbehavior: Misbehavior) -> Tally {
-        let (label, mut tally) = (&self.label, Tally::default());
+fn assert_all_detect(misbehavior: Misbehavior) {
+    let mut failures: Vec<String> = Vec::new();
+    for subject in subjects().filter(|subject| subject.name.detects(misbehavior).is_some()) {
+        let (label, all, mut flagged) = (&subject.label, seeds().count(), 0);
+        let mut harmless = 0;
         for seed in seeds() {
-            let run = self.run(seed, Some(misbehavior));
+            let run = subject.run(seed, Some(misbehavior));
             let axis = run.shown_on.expect("the misbehavior was injected");
-            if self.is_flagged(&run.events, axis) {
-                tally.flagged += 1;
+            if subject.is_flagged(&run.events, axis) {
+                flagged += 1;
                 continue;
             }
             let scope = match axis {
                 Axis::Consistency => Scope::Everything,
                 Axis::Durability => Scope::LastAnswers,
             };
-            match search::explain(&*self.workload, &run.events, scope) {
-                SearchResult::Possible => tally.harmless += 1,
-                SearchResult::Undecided => tally.undecided.push(seed),
-                SearchResult::Impossible => tally.missed.push(format!(
-                    "{label}, seed {seed}, {misbehavior:?} on {axis:?}: {:?}\n{}",
-                    self.check(&run.events),
+            match search::explain(&*subject.workload, &run.events, scope) {
+                SearchResult::Possible => harmless += 1,
+                result => failures.push(format!(
+                    "{label}, seed {seed}, {misbehavior:?} on {axis:?} is {result:?}: {:?}\n{}",
+                    subject.check(&run.events),
                     json_lines(&run.events)
                 )),
             }
         }
-        tally
-    }
-}
-
-fn assert_all_detect(misbehavior: Misbehavior) {
-    let mut failures: Vec<String> = Vec::new();
-    for subject in subjects().filter(|subject| subject.name.detects(misbehavior).is_some()) {
-        let Tally {
-            flagged,
-            harmless,
-            undecided,
-            missed,
-        } = subject.tally(misbehavior);
-        let (label, all) = (&subject.label, seeds().count() as u64);
-        println!(
-            "{label}, {misbehavior:?}: {all} histories, {flagged} flagged, {harmless} harmless, \
-             {} undecided, {} missed",
-            undecided.len(),
-            missed.len()
-        );
-        failures.extend(missed);
-        if !undecided.is_empty() {
-            failures.push(format!(
-                "{label}, {misbehavior:?}: {undecided:?} are undecided"
-            ));
-        }
+        println!("{label}, {misbehavior:?}: {flagged} of {all} flagged, {harmless} harmless");
         if flagged * 10 <= all && explicit_seeds().is_none() {
             failures.push(format!(
                 "{label}, {misbehavior:?}: only {flagged} of {all} histories were flagged"

@@ -2,8 +2,9 @@
 
 #[path = "../../../tests/all/support/random.rs"]
 #[allow(
+    dead_code,
     clippy::duplicate_mod,
-    reason = "other unit tests keep their copy private"
+    reason = "other unit tests have their own copy, and use more of it"
 )]
 mod random;
 mod search;

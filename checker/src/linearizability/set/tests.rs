@@ -1,14 +1,13 @@
-//! Compares the set algorithm with exact search on small random histories.
+//! Compares the set algorithm with exhaustive search on small random histories.
 
 use std::collections::BTreeSet;
 
-use super::super::differential::{seeds, size};
-use super::super::monitor_check::{
-    OutcomeCounts, Random, SimulatedSystem, outcome, random_history, verified_outcome,
-};
+use super::super::differential::support::generator::{System, simulate};
+use super::super::differential::support::{Random, seeds, size};
+use super::super::differential::{outcome, verify};
 use super::super::problem::MonitorOutcome;
 use super::decide;
-use crate::history::History;
+use crate::history::{History, Outcome, Reason};
 use crate::model::{Set, SetOp, SetRet};
 
 /// The probabilities of add, remove, contains and read, in eighths.
@@ -27,11 +26,13 @@ struct SimulatedObject {
     removed: usize,
     /// Whether only acknowledged elements are tested and removed.
     is_careful: bool,
+    /// One operation in this many misbehaves.
+    honest: u64,
 }
 
-impl SimulatedSystem<Set> for SimulatedObject {
-    fn next_operation(&mut self, random: &mut Random, begun: u64) -> SetOp {
-        let kind = random.next(8);
+impl System<SetOp, SetRet> for SimulatedObject {
+    fn request(&mut self, random: &mut Random, begun: u64) -> SetOp {
+        let kind = random.below(8);
         let [add, remove, contains, _] = self.mix.0;
         let left = self.added.len() - self.removed;
         if kind < add || left == 0 {
@@ -51,7 +52,8 @@ impl SimulatedSystem<Set> for SimulatedObject {
         SetOp::Read
     }
 
-    fn apply(&mut self, random: &mut Random, op: &SetOp, lies: bool) -> SetRet {
+    fn apply(&mut self, random: &mut Random, _: u64, op: &SetOp) -> SetRet {
+        let lies = random.chance(self.honest);
         match op {
             SetOp::Add(element) => {
                 if !lies {
@@ -77,19 +79,21 @@ impl SimulatedSystem<Set> for SimulatedObject {
         }
     }
 
-    fn on_response(&mut self, op: &SetOp) {
+    fn outcome(&mut self, random: &mut Random, _: u64, op: &SetOp) -> Outcome<()> {
+        if random.chance(8) {
+            return Outcome::Info(Reason::default());
+        }
         if let SetOp::Add(element) = op {
             self.added.extend(self.is_careful.then_some(*element));
         }
+        Outcome::Ok(())
     }
 }
 
 fn generate(
     seed: u64,
     mix: OperationMix,
-    count: u64,
-    clients: usize,
-    honest: u64,
+    [count, clients, honest]: [u64; 3],
 ) -> History<SetOp, SetRet> {
     let mut system = SimulatedObject {
         mix,
@@ -97,47 +101,29 @@ fn generate(
         added: Vec::new(),
         removed: 0,
         is_careful: count > 100,
+        honest,
     };
-    random_history(&mut system, seed, count, clients, honest)
+    simulate(&mut system, Random(seed), [count, clients])
 }
 
-/// Verifies the algorithm on random histories. Returns how many per 1,000 it found valid, found
-/// invalid, and left undecided.
-fn shares(mix: OperationMix) -> [u64; 3] {
-    let mut seen = OutcomeCounts::default();
-    for seed in seeds(0..20_000) {
-        let history = generate(seed, mix, 4 + seed % 9, 5, 12);
-        seen.count(&verified_outcome(&Set, decide, &history));
+#[test]
+fn set_algorithm_agrees_with_exhaustive_search() {
+    // The bounds are per 1,000 histories. A set that only grows is always decided.
+    for (mix, invalid_min, undecided_max) in
+        [(GROWING, 100, 0), (MEMBERSHIP, 50, 24), (CHANGING, 80, 49)]
+    {
+        let history = |seed| generate(seed, mix, [4 + seed % 9, 5, 12]);
+        let all = Vec::from_iter(seeds(0..20_000).map(history));
+        let seen = verify(&Set, decide, &all).map(|some| (some * 1_000).div_ceil(all.len() as u64));
+        assert!(seen[0] > 250 && seen[1] > invalid_min, "{seen:?}");
+        assert!(seen[2] <= undecided_max, "{seen:?}");
     }
-    println!("{:?}: {seen:?}", mix.0);
-    seen.0.map(|some| (some * 1_000).div_ceil(seen.all()))
-}
-
-#[test]
-fn grow_only_set_is_always_decided_correctly() {
-    let seen = shares(GROWING);
-    assert!(seen[0] > 250 && seen[1] > 100, "{seen:?}");
-    assert_eq!(seen[2], 0, "{seen:?}");
-}
-
-#[test]
-fn membership_tests_are_rarely_undecided() {
-    let seen = shares(MEMBERSHIP);
-    assert!(seen[0] > 250 && seen[1] > 50, "{seen:?}");
-    assert!(seen[2] < 25, "{seen:?}");
-}
-
-#[test]
-fn reads_and_removes_agree_with_the_exact_search() {
-    let seen = shares(CHANGING);
-    assert!(seen[0] > 250 && seen[1] > 80, "{seen:?}");
-    assert!(seen[2] < 50, "{seen:?}");
 }
 
 #[test]
 fn long_history_is_decided_without_search() {
     let outcome = |mix, count, clients, honest| {
-        outcome(&Set, decide, &generate(1, mix, count, clients, honest))
+        outcome(&Set, decide, &generate(1, mix, [count, clients, honest]))
     };
     for mix in [OperationMix([4, 1, 3, 0]), MEMBERSHIP] {
         assert!(matches!(
@@ -150,7 +136,7 @@ fn long_history_is_decided_without_search() {
     for (mix, clients) in [(GROWING, 30), (CHANGING, 4)] {
         let (right, wrong) = (
             outcome(mix, count, clients, u64::MAX),
-            outcome(mix, count, clients, count / 2),
+            outcome(mix, count, clients, count / 10),
         );
         assert!(matches!(right, MonitorOutcome::Order(_)), "{:?}", mix.0);
         assert!(

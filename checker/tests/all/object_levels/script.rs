@@ -3,11 +3,12 @@
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckOptions, Checker, Level, ModelName};
 use ordeal_checker::finding::Finding;
-use ordeal_checker::history::{EventKind, Time};
+use ordeal_checker::history::{EventKind, History, HistoryBuilder, Outcome, Reason, Time};
+use ordeal_checker::model::{Keyed, RegisterOp, RegisterRet};
 use serde_json::{Value, json};
 
 use super::log::event;
-use crate::support::Random;
+use crate::support::{Random, Record};
 
 /// A request and its result.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,6 +83,29 @@ pub(super) fn check(ops: &[Op], model: ModelName, level: Level) -> Finding {
     }
     let states = if level == Level::Eventual { 10_000 } else { 1 };
     checker.finish(&Budget::states(states)).finding
+}
+
+/// Converts `ops` on registers to a history in which they do not overlap.
+pub(super) fn registers(ops: &[Op]) -> History<Keyed<u64, RegisterOp>, RegisterRet> {
+    let mut builder = HistoryBuilder::new();
+    for (at, one) in (0..).zip(ops) {
+        let (op, ret) = match one.action {
+            Action::Read(seen) => (RegisterOp::Read, RegisterRet::Value(seen)),
+            Action::Write(new) => (RegisterOp::write(new), RegisterRet::Written),
+            Action::Cas(expect, new, is) => {
+                (RegisterOp::Cas { expect, new }, RegisterRet::Swapped(is))
+            }
+            _ => panic!("not an operation on a register: {one:?}"),
+        };
+        let outcome = match one.outcome {
+            EventKind::Ok => Outcome::Ok(ret),
+            EventKind::Fail => Outcome::Fail(Reason::default()),
+            _ => Outcome::Info(Reason::default()),
+        };
+        builder.begin(one.process, 2 * at, Keyed::new(one.key, op));
+        builder.end(one.process, 2 * at + 1, outcome);
+    }
+    builder.finish()
 }
 
 pub(super) fn pick<T: Clone>(items: &[T], random: &mut Random) -> T {

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
+use ordeal_checker::history::{HistoryBuilder, Outcome, Reason};
 use ordeal_checker::transaction::{Kind, Level, Name, Step};
 
-use super::Random;
 use super::levels::{Isolation, Order, parts};
 use super::serial::{Transactions, invocation_of};
+use super::{Random, Record};
 
 /// The number of keys in use at any time.
 const KEYS: usize = 3;
@@ -46,10 +46,6 @@ struct Database {
 /// An access to a key, which is a write if the flag is true.
 type Access = (usize, bool);
 
-fn below(random: &mut Random, bound: usize) -> usize {
-    usize::try_from(random.below(bound as u64)).unwrap()
-}
-
 impl Database {
     fn version(&self, key: usize, commits: usize) -> &Version {
         let mut versions = self.versions[key].iter();
@@ -57,7 +53,7 @@ impl Database {
     }
 
     fn stale(&mut self, commits: usize) -> usize {
-        commits.saturating_sub(below(&mut self.random, LAG_MAX + 1))
+        commits.saturating_sub(self.random.index(LAG_MAX + 1))
     }
 
     /// Returns the number of commits that each of `accesses` observes.
@@ -98,7 +94,7 @@ impl Database {
         let first = commits / KEY_LIFETIME;
         self.versions.resize(first + KEYS, vec![Version::default()]);
         let count = 1 + self.random.below(4);
-        let access = |_| (first + below(&mut self.random, KEYS), self.random.chance(2));
+        let access = |_| (first + self.random.index(KEYS), self.random.chance(2));
         let accesses: Vec<Access> = (0..count).map(access).collect();
         let views = self.views(&accesses, snapshot, commits);
         let (mut steps, mut written) = (Vec::new(), Vec::<(usize, Vec<i64>)>::new());
@@ -192,11 +188,8 @@ pub(crate) fn history(kind: Kind, level: Level, count: usize, seed: u64) -> Tran
             to
         };
         let skew = u64::from(order == Order::Process) * (at as u64 % 4 * 30);
-        let process = Process(at as u64);
-        builder
-            .invoke(process, Time(from + skew), invocation)
-            .unwrap();
-        builder.complete(process, Time(to + skew), outcome).unwrap();
+        builder.begin(at as u64, from + skew, invocation);
+        builder.end(at as u64, to + skew, outcome);
     }
     builder.finish()
 }

@@ -11,7 +11,7 @@ pub(crate) mod starts;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub(crate) use random::Random;
 
@@ -43,6 +43,52 @@ impl<O, R> Record<O, R> for HistoryBuilder<O, R> {
         let completed = self.complete(Process(process), Time(time), outcome);
         completed.unwrap();
     }
+}
+
+/// Returns a history in which one process performs `operations` sequentially.
+pub(crate) fn sequential<O: Clone, R: Clone>(operations: &[(O, R)]) -> History<O, R> {
+    let mut builder = HistoryBuilder::new();
+    for (at, (op, ret)) in (0..).zip(operations) {
+        builder.begin(1, 2 * at, op.clone());
+        let outcome = Outcome::Ok(ret.clone());
+        builder.end(1, 2 * at + 1, outcome);
+    }
+    builder.finish()
+}
+
+/// Copies `history` into `builder`. Adds `processes` to each process number, and maps each time
+/// with `clock`.
+pub(crate) fn copy_into<O: Clone, R: Clone>(
+    mut builder: HistoryBuilder<O, R>,
+    history: &History<O, R>,
+    processes: u64,
+    clock: fn(u64) -> u64,
+) -> HistoryBuilder<O, R> {
+    for one in history.operations() {
+        let process = processes + one.process().0;
+        builder.begin(process, clock(one.invoked().0), one.op().clone());
+        if let Some(completed) = one.completed() {
+            builder.end(process, clock(completed.0), one.outcome().clone());
+        }
+    }
+    builder
+}
+
+/// Returns the name, the path and the validity of each diagram in a `directory` of the corpus.
+/// Asserts that there are `pairs` of them, each a valid history and its invalid counterpart.
+pub(crate) fn diagrams(directory: &str, pairs: usize) -> Vec<(String, PathBuf, bool)> {
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus");
+    let paths = files::within(&corpus.join(directory));
+    let [valid, invalid] = [".ok.txt", ".bad.txt"].map(|suffix| {
+        let named = paths.iter().filter_map(|path| {
+            let name = path.file_name()?.to_str()?.strip_suffix(suffix)?;
+            Some((name.to_owned(), path.clone(), suffix == ".ok.txt"))
+        });
+        Vec::from_iter(named)
+    });
+    let names = [&valid, &invalid].map(|all| BTreeSet::from_iter(all.iter().map(|one| &one.0)));
+    assert_eq!((&names[0], names[0].len()), (&names[1], pairs));
+    [valid, invalid].concat()
 }
 
 pub(crate) type RegisterHistory = History<RegisterOp, RegisterRet>;
@@ -244,21 +290,12 @@ pub(crate) fn with_only<O: Clone, R: Clone>(
             continue;
         }
         // Give each operation its own process, so that any of them can become indeterminate.
-        let process = Process(operation.id().0 as u64);
+        let process = operation.id().0 as u64;
         let is_needed = needed.contains(&operation.id());
-        let invoked = if is_needed {
-            operation.invoked()
-        } else {
-            Time(0)
-        };
-        builder
-            .invoke(process, invoked, operation.op().clone())
-            .unwrap();
-        let returned = operation.returned().filter(|at| is_needed && *at <= until);
-        if let Some(at) = returned {
-            builder
-                .complete(process, at, operation.outcome().clone())
-                .unwrap();
+        let invoked = if is_needed { operation.invoked().0 } else { 0 };
+        builder.begin(process, invoked, operation.op().clone());
+        if let Some(at) = operation.returned().filter(|at| is_needed && *at <= until) {
+            builder.end(process, at.0, operation.outcome().clone());
         }
     }
     builder.finish()

@@ -15,6 +15,14 @@ impl Random {
         self.next() % bound
     }
 
+    pub(crate) fn index(&mut self, bound: usize) -> usize {
+        usize::try_from(self.below(bound as u64)).expect("the value is below a usize bound")
+    }
+
+    pub(crate) fn value(&mut self, bound: u64) -> i64 {
+        i64::try_from(self.below(bound)).expect("the bound is small")
+    }
+
     pub(crate) fn chance(&mut self, of: u64) -> bool {
         self.below(of) == 0
     }

@@ -1,58 +1,10 @@
-//! A serial model of transactions for exhaustive search, and a parser for their diagrams.
+//! Histories of transactions, and a parser for their diagrams.
 
-use std::collections::BTreeMap;
-
-use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Time};
-use ordeal_checker::model::Model;
-use ordeal_checker::transaction::{Elements, Kind, Name, Step};
-
-use super::exhaustive;
-use super::levels::{apply, contents};
-use super::starts::starts;
+use ordeal_checker::history::History;
+use ordeal_checker::transaction::{Elements, Name, Step};
 
 /// A history of transactions.
 pub(crate) type Transactions = History<Vec<Step>, Vec<Step>>;
-
-/// A model of lists or registers, with this initial state.
-struct Serial(BTreeMap<Name, Vec<i64>>);
-
-impl Model for Serial {
-    type Op = Vec<Step>;
-    type Ret = Vec<Step>;
-    type State = BTreeMap<Name, Vec<i64>>;
-    type Key = ();
-
-    fn init(&self) -> Self::State {
-        self.0.clone()
-    }
-
-    fn step(
-        &self,
-        state: &Self::State,
-        op: &Vec<Step>,
-        ret: Option<&Vec<Step>>,
-    ) -> Option<Self::State> {
-        let mut state = state.clone();
-        for step in ret.unwrap_or(op) {
-            apply(&mut state, step);
-            if let Step::Read(name, Some(seen)) = step
-                && !seen.iter().eq(contents(&state, name))
-            {
-                return None;
-            }
-        }
-        Some(state)
-    }
-
-    fn key(&self, _: &Vec<Step>) {}
-}
-
-/// Returns true if an exhaustive search finds a serial order that respects real time, from any
-/// plausible initial state.
-pub(crate) fn is_strictly_serializable(kind: Kind, history: &Transactions) -> bool {
-    let mut starts = starts(kind, history.operations()).into_iter();
-    starts.any(|start| exhaustive(&Serial(start), history))
-}
 
 /// Returns `steps` as they appear in an invocation, without the results of reads.
 pub(crate) fn invocation_of(steps: &[Step]) -> Vec<Step> {
@@ -89,25 +41,4 @@ pub(crate) fn steps(text: &str, _: u64) -> (Vec<Step>, Vec<Step>) {
     };
     let steps: Vec<Step> = text.split(' ').map(step).collect();
     (invocation_of(&steps), steps)
-}
-
-/// Copies `history` into `builder`. Adds `processes` to each process number, and maps each time `t`
-/// to `start + nanoseconds * t`.
-pub(crate) fn copy_shifted(
-    builder: &mut HistoryBuilder<Vec<Step>, Vec<Step>>,
-    history: &Transactions,
-    (processes, start, nanoseconds): (u64, u64, u64),
-) {
-    for transaction in history.operations() {
-        let process = Process(processes + transaction.process().0);
-        let at = |time: Time| Time(start + nanoseconds * time.0);
-        let op = transaction.op().clone();
-        builder
-            .invoke(process, at(transaction.invoked()), op)
-            .unwrap();
-        if let Some(completed) = transaction.completed() {
-            let outcome: Outcome<Vec<Step>> = transaction.outcome().clone();
-            builder.complete(process, at(completed), outcome).unwrap();
-        }
-    }
 }

@@ -99,31 +99,3 @@ impl SumDurabilityChecker {
         })
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::check::{Axis, DEFAULT_BUDGET};
-    use crate::request::Request;
-    use crate::samples::history;
-    use crate::{Key, WorkloadName};
-    use serde_json::{Value, json};
-
-    #[test]
-    fn consecutive_lost_changes_are_reported_together() {
-        let add = |delta: i64| Request::of("add", Key(1), delta);
-        let adds = (0..40).map(|index| (1, add(1 << index), Some(Value::Null), ""));
-        let missing: i64 = (20..30).map(|index| 1_i64 << index).sum();
-        let read = Request::of("read", Key(1), Value::Null);
-        let last = (8, read, Some(json!((1_i64 << 40) - 1 - missing)), "final");
-        let lines: Vec<_> = adds.chain([last]).collect();
-        let workload = "counter".parse::<WorkloadName>().unwrap().build(2);
-        let mut checks = workload.checks().into_iter();
-        let sums = checks.find(|check| check.axis() == Axis::Durability);
-        let result = sums.unwrap().run(&history(&lines), &DEFAULT_BUDGET);
-        let anomaly = result.unwrap().finding.anomalies.remove(0);
-        assert_eq!(anomaly.details["suspects"]["count"], 10);
-        assert_eq!(anomaly.details["suspects"]["from"], 41_000_000_000_u64);
-        insta::assert_snapshot!(anomaly.details.to_string());
-        assert_eq!(anomaly.events.len(), 11, "the read and the ten lost writes");
-    }
-}

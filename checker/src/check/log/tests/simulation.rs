@@ -93,7 +93,7 @@ impl Simulation {
             if system.random.chance(4) {
                 timed_out.retain_mut(|running| !system.advance(running));
             }
-            let client = &mut clients[system.index(3)];
+            let client = &mut clients[system.random.index(3)];
             match client.running.take() {
                 None if system.calls.len() < count => {
                     let steps = system.choose_steps(client);
@@ -115,15 +115,14 @@ impl Simulation {
         system
     }
 
-    fn index(&mut self, bound: usize) -> usize {
-        usize::try_from(self.random.below(bound as u64)).unwrap()
-    }
-
     fn choose_steps(&mut self, client: &mut Client) -> Vec<Step> {
-        let (key, offset) = (self.index(KEYS), self.random.below(self.messages + 2));
+        let (key, offset) = (
+            self.random.index(KEYS),
+            self.random.below(self.messages + 2),
+        );
         let send = |system: &mut Self| {
             system.messages += 1;
-            Step::Send(system.index(KEYS), system.messages, None)
+            Step::Send(system.random.index(KEYS), system.messages, None)
         };
         if self.form == Form::Subscribed && self.random.chance(4) {
             client.positions.insert(key, offset);
@@ -234,7 +233,7 @@ impl Simulation {
         let limit = if is_complete {
             usize::MAX
         } else {
-            self.index(4)
+            self.random.index(4)
         };
         let log = self.logs[key].iter();
         let stable = log.take_while(|(.., call)| self.decisions[*call].is_some());
@@ -266,8 +265,8 @@ impl Simulation {
 
     /// Changes one outcome or one result at random. The history may remain correct.
     pub(super) fn corrupt(&mut self) {
-        let (at, number) = (self.index(self.calls.len()), self.random.below(6));
-        let (choice, step) = (self.random.below(7), self.index(3));
+        let (at, number) = (self.random.index(self.calls.len()), self.random.below(6));
+        let (choice, step) = (self.random.below(7), self.random.index(3));
         let call = &mut self.calls[at];
         let step = step % call.steps.len();
         let pairs = match (&mut call.steps[step], choice) {
@@ -373,10 +372,7 @@ fn event(form: Form, call: &Call, is_end: bool) -> Event {
         key: key.map(|key| json!(key)),
         value,
         time: Time(time * 1_000),
-        node: None,
-        term: None,
-        log_index: None,
-        error: None,
         phase: call.is_final.then(|| "final".to_owned()),
+        ..Event::blank()
     }
 }

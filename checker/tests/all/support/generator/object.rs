@@ -12,30 +12,37 @@ use ordeal_checker::model::{
 use super::super::{Random, Stutter};
 use super::HistoryGenerator;
 
-pub(super) fn registers_with_cas() -> HistoryGenerator<CasRegister> {
+pub(crate) fn registers_with_cas() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
         request: |random, _| match random.below(3) {
             0 => RegisterOp::Read,
-            1 => RegisterOp::Write(number(random, 3)),
+            1 => RegisterOp::Write(random.value(3)),
             _ => RegisterOp::Cas {
-                expect: (!random.chance(4)).then(|| number(random, 3)),
-                new: number(random, 3),
+                expect: (!random.chance(4)).then(|| random.value(3)),
+                new: random.value(3),
             },
         },
         response: |state, op, random| match op {
             RegisterOp::Read if random.chance(12) => RegisterRet::Value(None),
-            RegisterOp::Read => RegisterRet::Value(*state),
-            RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
-            RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect } => {
-                RegisterRet::Swapped(expect == state)
-            }
+            _ => register_result(*state, *op),
         },
     }
 }
 
+/// Returns the result of `op` on a correct register that holds `state`.
+pub(crate) fn register_result(state: Option<i64>, op: RegisterOp) -> RegisterRet {
+    match op {
+        RegisterOp::Read => RegisterRet::Value(state),
+        RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
+        RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect } => {
+            RegisterRet::Swapped(expect == state)
+        }
+    }
+}
+
 /// Like [`registers_with_cas`], but also writes and swaps in nil.
-pub(super) fn registers_emptied() -> HistoryGenerator<CasRegister> {
+pub(crate) fn registers_emptied() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
         request: |random, _| match random.below(3) {
@@ -48,16 +55,16 @@ pub(super) fn registers_emptied() -> HistoryGenerator<CasRegister> {
 }
 
 fn nil_or_number(random: &mut Random) -> Option<i64> {
-    (!random.chance(3)).then(|| number(random, 2))
+    (!random.chance(3)).then(|| random.value(2))
 }
 
 /// Writes only distinct values, so that the zone algorithm applies.
-pub(super) fn registers_of_distinct_values() -> HistoryGenerator<CasRegister> {
+pub(crate) fn registers_of_distinct_values() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
         request: |random, invoked| {
             let new = i64::try_from(invoked).unwrap();
-            let recent = number(random, invoked + 1) - 1;
+            let recent = random.value(invoked + 1) - 1;
             match random.below(3) {
                 0 => RegisterOp::Read,
                 1 => RegisterOp::Write(new),
@@ -77,13 +84,13 @@ pub(crate) fn generator_of_registers() -> HistoryGenerator<CasRegister> {
         model: CasRegister,
         request: |random, _| match random.below(2) {
             0 => RegisterOp::Read,
-            _ => RegisterOp::Write(number(random, 3)),
+            _ => RegisterOp::Write(random.value(3)),
         },
         response: registers_with_cas().response,
     }
 }
 
-pub(super) fn registers_under_keys() -> HistoryGenerator<PerKey<u8, CasRegister>> {
+pub(crate) fn registers_under_keys() -> HistoryGenerator<PerKey<u8, CasRegister>> {
     HistoryGenerator {
         model: PerKey::default(),
         request: |random, invoked| {
@@ -94,14 +101,10 @@ pub(super) fn registers_under_keys() -> HistoryGenerator<PerKey<u8, CasRegister>
     }
 }
 
-fn number(random: &mut Random, below: u64) -> i64 {
-    i64::try_from(random.below(below)).unwrap()
-}
-
 fn sequence_request(random: &mut Random, invoked: u64) -> SequenceOp {
     let distinct = i64::try_from(invoked).unwrap();
     let value = if random.chance(4) {
-        number(random, 2)
+        random.value(2)
     } else {
         distinct
     };
@@ -121,7 +124,7 @@ fn lock_request(random: &mut Random, _: u64) -> LockOp {
     }
 }
 
-pub(super) fn append_strings() -> HistoryGenerator<AppendString> {
+pub(crate) fn append_strings() -> HistoryGenerator<AppendString> {
     HistoryGenerator {
         model: AppendString,
         request: |random, invoked| match random.below(4) {
@@ -136,7 +139,7 @@ pub(super) fn append_strings() -> HistoryGenerator<AppendString> {
     }
 }
 
-pub(super) fn append_strings_of_few_values() -> HistoryGenerator<AppendString> {
+pub(crate) fn append_strings_of_few_values() -> HistoryGenerator<AppendString> {
     HistoryGenerator {
         model: AppendString,
         request: |random, _| {
@@ -151,7 +154,7 @@ pub(super) fn append_strings_of_few_values() -> HistoryGenerator<AppendString> {
     }
 }
 
-pub(super) fn append_strings_under_keys() -> HistoryGenerator<PerKey<u8, AppendString>> {
+pub(crate) fn append_strings_under_keys() -> HistoryGenerator<PerKey<u8, AppendString>> {
     HistoryGenerator {
         model: PerKey::default(),
         request: |random, invoked| {
@@ -163,7 +166,7 @@ pub(super) fn append_strings_under_keys() -> HistoryGenerator<PerKey<u8, AppendS
 }
 
 /// Adds and removes each element at most once, so that the set algorithm applies.
-pub(super) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
+pub(crate) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
     HistoryGenerator {
         model: Set,
         request: |random, invoked| {
@@ -171,7 +174,7 @@ pub(super) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
             match random.below(6) {
                 0..3 => SetOp::Add(new),
                 3 => SetOp::Remove(new - 1),
-                4 => SetOp::Contains(number(random, invoked + 1)),
+                4 => SetOp::Contains(random.value(invoked + 1)),
                 _ => SetOp::Read,
             }
         },
@@ -179,13 +182,13 @@ pub(super) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
     }
 }
 
-pub(super) fn sets() -> HistoryGenerator<Set> {
+pub(crate) fn sets() -> HistoryGenerator<Set> {
     HistoryGenerator {
         model: Set,
         request: |random, _| match random.below(5) {
-            0 | 1 => SetOp::Add(number(random, 3)),
-            2 => SetOp::Remove(number(random, 3)),
-            3 => SetOp::Contains(number(random, 3)),
+            0 | 1 => SetOp::Add(random.value(3)),
+            2 => SetOp::Remove(random.value(3)),
+            3 => SetOp::Contains(random.value(3)),
             _ => SetOp::Read,
         },
         response: |state, op, _| match op {
@@ -196,7 +199,7 @@ pub(super) fn sets() -> HistoryGenerator<Set> {
     }
 }
 
-pub(super) fn queues() -> HistoryGenerator<FifoQueue> {
+pub(crate) fn queues() -> HistoryGenerator<FifoQueue> {
     HistoryGenerator {
         model: FifoQueue,
         request: sequence_request,
@@ -208,7 +211,7 @@ pub(super) fn queues() -> HistoryGenerator<FifoQueue> {
 }
 
 /// Enqueues only distinct values, so that the queue algorithm applies.
-pub(super) fn queues_of_distinct_values() -> HistoryGenerator<FifoQueue> {
+pub(crate) fn queues_of_distinct_values() -> HistoryGenerator<FifoQueue> {
     HistoryGenerator {
         model: FifoQueue,
         request: |random, invoked| match random.below(2) {
@@ -234,11 +237,11 @@ pub(crate) fn stacks() -> HistoryGenerator<Stack> {
     }
 }
 
-pub(super) fn counters() -> HistoryGenerator<Counter> {
+pub(crate) fn counters() -> HistoryGenerator<Counter> {
     HistoryGenerator {
         model: Counter,
         request: |random, _| match random.below(2) {
-            0 => CounterOp::Add(number(random, 3)),
+            0 => CounterOp::Add(random.value(3)),
             _ => CounterOp::Read,
         },
         response: |state, op, _| match op {
@@ -248,7 +251,7 @@ pub(super) fn counters() -> HistoryGenerator<Counter> {
     }
 }
 
-pub(super) fn locks() -> HistoryGenerator<Mutex> {
+pub(crate) fn locks() -> HistoryGenerator<Mutex> {
     HistoryGenerator {
         model: Mutex,
         request: lock_request,
@@ -256,7 +259,7 @@ pub(super) fn locks() -> HistoryGenerator<Mutex> {
     }
 }
 
-pub(super) fn semaphores() -> HistoryGenerator<BinarySemaphore> {
+pub(crate) fn semaphores() -> HistoryGenerator<BinarySemaphore> {
     HistoryGenerator {
         model: BinarySemaphore,
         request: |random, _| match random.below(2) {
@@ -267,7 +270,7 @@ pub(super) fn semaphores() -> HistoryGenerator<BinarySemaphore> {
     }
 }
 
-pub(super) fn reentrant_locks() -> HistoryGenerator<ReentrantLock> {
+pub(crate) fn reentrant_locks() -> HistoryGenerator<ReentrantLock> {
     HistoryGenerator {
         model: ReentrantLock,
         request: lock_request,
@@ -276,15 +279,15 @@ pub(super) fn reentrant_locks() -> HistoryGenerator<ReentrantLock> {
 }
 
 /// Occasionally omits the version from a response, or returns a wrong one.
-pub(super) fn versioned_registers() -> HistoryGenerator<VersionedRegister> {
+pub(crate) fn versioned_registers() -> HistoryGenerator<VersionedRegister> {
     HistoryGenerator {
         model: VersionedRegister,
         request: |random, _| match random.below(3) {
             0 => VersionedOp::Read,
-            1 => VersionedOp::Write(number(random, 3)),
+            1 => VersionedOp::Write(random.value(3)),
             _ => VersionedOp::Cas {
-                expect: (!random.chance(4)).then(|| number(random, 3)),
-                new: number(random, 3),
+                expect: (!random.chance(4)).then(|| random.value(3)),
+                new: random.value(3),
             },
         },
         response: |(version, value), op, random| {
@@ -307,27 +310,27 @@ pub(super) fn versioned_registers() -> HistoryGenerator<VersionedRegister> {
     }
 }
 
-pub(super) fn fenced_locks() -> HistoryGenerator<FencedLock> {
+pub(crate) fn fenced_locks() -> HistoryGenerator<FencedLock> {
     HistoryGenerator {
         model: FencedLock,
         request: lock_request,
         response: |(_, largest), op, random| match op {
             LockOp::Acquire(_) => {
                 let next = largest.map_or(0, |largest| largest + 1);
-                LockRet::Done(Some(next - number(random, 10) / 9))
+                LockRet::Done(Some(next - random.value(10) / 9))
             }
             LockOp::Release(_) => LockRet::Done(None),
         },
     }
 }
 
-pub(super) fn transactions_on_registers() -> HistoryGenerator<Registers> {
+pub(crate) fn transactions_on_registers() -> HistoryGenerator<Registers> {
     HistoryGenerator {
         model: Registers,
         request: |random, invoked| {
             let step = |random: &mut Random| match random.below(2) {
-                0 => RegistersOp::Read(number(random, 2)),
-                _ => RegistersOp::Write(number(random, 2), i64::try_from(invoked).unwrap()),
+                0 => RegistersOp::Read(random.value(2)),
+                _ => RegistersOp::Write(random.value(2), i64::try_from(invoked).unwrap()),
             };
             vec![step(random), step(random)]
         },
@@ -347,13 +350,13 @@ pub(super) fn transactions_on_registers() -> HistoryGenerator<Registers> {
     }
 }
 
-pub(super) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
+pub(crate) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
     HistoryGenerator {
         model: Registers,
         request: |random, _| {
             let step = |random: &mut Random| match random.below(2) {
-                0 => RegistersOp::Read(number(random, 2)),
-                _ => RegistersOp::Write(number(random, 2), number(random, 2)),
+                0 => RegistersOp::Read(random.value(2)),
+                _ => RegistersOp::Write(random.value(2), random.value(2)),
             };
             let count = 1 + random.below(3);
             (0..count).map(|_| step(random)).collect()
@@ -362,18 +365,18 @@ pub(super) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
     }
 }
 
-pub(super) fn nondeterministic_objects() -> HistoryGenerator<AnyOf<Stutter>> {
+pub(crate) fn nondeterministic_objects() -> HistoryGenerator<AnyOf<Stutter>> {
     HistoryGenerator {
         model: AnyOf(Stutter),
         request: |random, _| match random.below(2) {
-            0 => CounterOp::Add(1 + number(random, 2)),
+            0 => CounterOp::Add(1 + random.value(2)),
             _ => CounterOp::Read,
         },
         response: |states: &BTreeSet<i64>, op, random| match op {
             CounterOp::Add(_) => CounterRet::Added,
             CounterOp::Read => {
                 let index = usize::try_from(random.below(states.len() as u64)).unwrap();
-                CounterRet::Value(*states.iter().nth(index).unwrap() + number(random, 9) / 8)
+                CounterRet::Value(*states.iter().nth(index).unwrap() + random.value(9) / 8)
             }
         },
     }
