@@ -299,7 +299,7 @@ pub(super) fn verify<M: TestModel<Key = ()>>(
 
 /// For a model and an algorithm, the minimum numbers of valid and invalid verdicts per 600
 /// histories. These guard against an algorithm that passes by never deciding.
-const EXPECTED: [(&str, &str, [u64; 2]); 18] = [
+const EXPECTED: [(&str, &str, [u64; 2]); 19] = [
     ("registers_with_cas", "backtracking", [50, 0]),
     ("registers_with_cas", "compact frontier", [50, 20]),
     ("registers_with_cas", "second compact frontier", [50, 20]),
@@ -316,7 +316,8 @@ const EXPECTED: [(&str, &str, [u64; 2]); 18] = [
     ("locks", "relaxed frontier", [0, 10]),
     ("registers_of_distinct_values", "tight", [10, 1]),
     ("stacks", "tight", [10, 1]),
-    ("sets", "tight", [10, 1]),
+    ("sets", "tight", [10, 0]),
+    ("sets_of_distinct_elements", "tight", [10, 1]),
     ("transactions_on_registers", "tight", [10, 1]),
 ];
 
