@@ -3,6 +3,7 @@
 mod admin;
 mod backend_failure;
 mod clock;
+mod disks;
 mod fakes;
 mod pacing;
 mod reservation;
@@ -70,13 +71,6 @@ impl Fixture {
             serving_timeout: Some(TIMEOUT),
             leader_timeout: Some(TIMEOUT),
             members_timeout: Some(TIMEOUT),
-            ..Self::default()
-        }
-    }
-
-    fn with_network(network: FakeNetwork) -> Self {
-        Self {
-            network: Arc::new(network),
             ..Self::default()
         }
     }
@@ -229,7 +223,8 @@ impl Fixture {
     }
 }
 
-fn planned(id: u32, text: &str) -> PlannedFault {
+/// Parses a fault that is written as `AT+FOR FAULT`.
+pub(crate) fn planned(id: u32, text: &str) -> PlannedFault {
     let (times, fault) = text.split_once(' ').unwrap();
     let (at_ms, for_ms) = times.split_once('+').unwrap();
     PlannedFault {
@@ -311,15 +306,6 @@ fn partition_without_drops_has_no_effect() {
 }
 
 #[test]
-fn failed_partition_is_indeterminate_and_run_continues() {
-    let fixture = Fixture::failing("cut");
-    let records = fixture.run(&["0+20 isolate n1", "5+20 pause n1"]);
-    assert_eq!(records[0].effect.status(), "indeterminate");
-    assert!(why(&records[0]).contains(BROKEN));
-    assert!(records[1].effect.is_installed());
-}
-
-#[test]
 fn failed_heal_is_reported_and_retried() {
     let fixture = Fixture::failing("heal");
     let records = fixture.run(&["0+20 isolate n1"]);
@@ -339,16 +325,6 @@ fn failed_heal_is_reported_and_retried() {
 }
 
 // ---------------------------------------------------------------- leaders
-
-#[test]
-fn leader_fault_is_skipped_without_a_leader() {
-    let fixture = Fixture::default();
-    fixture.set_leader(None);
-    let records = fixture.run(&["0+200 kill leader"]);
-    insta::assert_snapshot!(records[0].effect);
-    assert_eq!(fixture.steps_of(1), [FaultPhase::Skipped]);
-    assert!(fixture.all_run());
-}
 
 #[test]
 fn leader_fault_waits_for_a_late_leader() {
@@ -394,6 +370,7 @@ fn roles_are_resolved_at_injection_time() {
 fn fault_on_unmatched_role_is_skipped() {
     let mut lines = Vec::new();
     for (nodes, leader, fault) in [
+        (3, None, "kill leader"),
         (3, None, "pause followers"),
         (3, None, "packets followers: loss 5%"),
         (1, Some(Node(1)), "pause followers"),
@@ -433,16 +410,6 @@ fn kill_records_old_and_new_pids() {
     );
     assert_eq!(fixture.steps_of(1), LIFECYCLE);
     assert!(records[0].healed && fixture.all_run());
-}
-
-#[test]
-fn kill_without_recovery_is_indeterminate() {
-    let fixture = Fixture::default();
-    fixture.observer.serving.store(false, Relaxed);
-    let records = fixture.run(&["0+20 kill n1"]);
-    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
-    insta::assert_snapshot!(why(&records[0]));
-    assert!(records[0].healed, "the node was still restarted");
 }
 
 #[test]
@@ -521,19 +488,4 @@ fn pause_resumes_only_nodes_that_it_paused() {
     assert_eq!(records[0].effect.status(), "indeterminate");
     assert_eq!(fixture.processes.state(Node(1)), State::Paused { pid: 1 });
     assert_eq!(fixture.processes.state(Node(2)), State::Running { pid: 2 });
-}
-
-#[test]
-fn timed_out_pause_is_resumed_and_indeterminate() {
-    let fixture = Fixture::with_processes(FakeProcesses {
-        unpausable: Some(Node(1)),
-        ..FakeProcesses::default()
-    });
-    let records = fixture.run(&["0+20 pause n1"]);
-    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
-    assert_eq!(
-        why(&records[0]),
-        fakes::late("stop", Node(1), 1).to_string()
-    );
-    assert!(records[0].healed && fixture.all_run());
 }

@@ -474,20 +474,10 @@ fn schedule_round_trips_through_toml() {
 
 /// Validates `ID AT+FOR FAULT; …` for three nodes and a main phase of ten seconds.
 fn validate(faults: &str) -> Result<(), ScheduleError> {
-    let faults: Vec<PlannedFault> = faults
-        .split("; ")
-        .map(|line| {
-            let (id, rest) = line.split_once(' ').unwrap();
-            let (at_ms, rest) = rest.split_once('+').unwrap();
-            let (for_ms, fault) = rest.split_once(' ').unwrap();
-            PlannedFault {
-                id: id.parse().unwrap(),
-                at_ms: at_ms.parse().unwrap(),
-                for_ms: for_ms.parse().unwrap(),
-                fault: fault.parse().unwrap(),
-            }
-        })
-        .collect();
+    let faults = Vec::from_iter(faults.split("; ").map(|line| {
+        let (id, rest) = line.split_once(' ').unwrap();
+        crate::injector::planned(id.parse().unwrap(), rest)
+    }));
     Schedule { faults }.validate(3, 10_000)
 }
 

@@ -1,138 +1,19 @@
 //! Fails each backend call of each fault in turn. The fault must end as indeterminate with the
 //! backend's error, without delaying other faults or hanging the run.
 
-use std::{
-    collections::BTreeSet,
-    io,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
-};
+use std::collections::BTreeSet;
 
-use ordeal_nemesis::{
-    Damage, DiskFaultKind, Fault, FaultClass, Keep, Skew,
-    clock::{ClockError, Clocks, Reading},
-    disk::{DiskError, DiskFaultId, Disks},
-    proof::{Damaged, Lost},
-};
+use ordeal_nemesis::{Fault, FaultClass};
 
 use super::admin::{Behavior, FakeAdmin};
+use super::clock::FakeClocks;
+use super::disks::{FakeDisks, IDLE_DISK};
 use super::fakes::{LATE_KILL, SLOW_RENEWAL};
 use super::*;
-
-/// A pseudo-call for a disk fault that no request hits and that cannot be healed.
-const IDLE_DISK: &str = "an idle disk that cannot be healed";
 
 /// Returns the message for a kill of n1 that timed out.
 fn late_kill() -> String {
     fakes::late("exit", Node(1), 1).to_string()
-}
-
-/// Fake disks on which every damage changes one byte.
-#[derive(Default)]
-struct FakeDisks {
-    faults: Mutex<BTreeSet<DiskFaultId>>,
-    next: AtomicU64,
-    /// The name of a call that fails.
-    failing: &'static str,
-}
-
-impl FakeDisks {
-    fn call(&self, call: &'static str) -> Result<(), DiskError> {
-        if self.failing != call {
-            return Ok(());
-        }
-        let (what, why) = (call.to_owned(), BROKEN);
-        Err(DiskError::Unsupported { what, why })
-    }
-}
-
-impl Disks for FakeDisks {
-    fn remember(&self) {}
-
-    fn lose_power(&self, _: Node, _: Keep, _: u64) -> Result<Lost, DiskError> {
-        self.call("lose_power")?;
-        Ok(Lost::default())
-    }
-
-    fn install(&self, _: Node, _: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
-        self.call("install")?;
-        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
-        self.faults.lock().unwrap().insert(id);
-        Ok(id)
-    }
-
-    fn met(&self, _: DiskFaultId) -> Result<u64, DiskError> {
-        Ok(u64::from(self.failing != IDLE_DISK))
-    }
-
-    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
-        self.call("heal disk")?;
-        self.call(IDLE_DISK)?;
-        self.faults.lock().unwrap().take(&id).unwrap();
-        Ok(1)
-    }
-
-    fn ailments(&self) -> Vec<DiskFaultId> {
-        self.faults.lock().unwrap().iter().copied().collect()
-    }
-
-    fn damage(&self, _: Node, _: Damage, _: u64) -> Result<Damaged, DiskError> {
-        self.call("damage")?;
-        Ok(Damaged {
-            bytes: 1,
-            files: ["log".to_owned()].into(),
-        })
-    }
-
-    fn repair(&self, _: Node) -> Result<(), DiskError> {
-        self.call("repair")
-    }
-}
-
-/// Fake clocks that are either an hour ahead or correct.
-struct FakeClocks {
-    wrong: Mutex<BTreeSet<Node>>,
-    /// The name of a call that fails.
-    failing: &'static str,
-}
-
-impl FakeClocks {
-    /// Makes `change` unless `call` fails, and reads the clock.
-    fn call(
-        &self,
-        call: &str,
-        node: Node,
-        change: impl FnOnce(&mut BTreeSet<Node>),
-    ) -> Result<Option<Reading>, ClockError> {
-        if self.failing == call {
-            return Err(ClockError::Memory {
-                node,
-                pid: 1,
-                verb: "changed",
-                source: io::Error::other(BROKEN),
-            });
-        }
-        let mut wrong = self.wrong.lock().unwrap();
-        change(&mut wrong);
-        let ahead_ns = i64::from(wrong.contains(&node)) * 3_600_000_000_000;
-        Ok(Some(Reading { pid: 1, ahead_ns }))
-    }
-}
-
-impl Clocks for FakeClocks {
-    fn set(&self, node: Node, skew: Option<Skew>) -> Result<Option<Reading>, ClockError> {
-        match skew {
-            Some(_) => self.call("set", node, |wrong| _ = wrong.insert(node)),
-            None => self.call("reset", node, |wrong| _ = wrong.remove(&node)),
-        }
-    }
-
-    fn read(&self, node: Node) -> Result<Option<Reading>, ClockError> {
-        self.call("read", node, |_| {})
-    }
-
-    fn wrong(&self) -> Vec<Node> {
-        self.wrong.lock().unwrap().iter().copied().collect()
-    }
 }
 
 /// For each fault, the backend calls needed to inject it and those needed to heal it.
@@ -170,14 +51,12 @@ const CALLS: [(&str, &[&str], &[&str]); 20] = [
 /// Runs `fault` and the `later` faults. The call that the fixture fails also fails in the other
 /// backends.
 fn run(fixture: &Fixture, fault: &str, later: &[&str]) -> Vec<FaultRecord> {
-    let (failing, wrong) = (fixture.network.failing, Mutex::default());
+    let failing = fixture.network.failing;
+    let is_hit = move |_| failing != IDLE_DISK;
     let backends = FaultBackends {
-        disks: Some(Arc::new(FakeDisks {
-            failing,
-            ..FakeDisks::default()
-        })),
+        disks: Some(Arc::new(FakeDisks::new(failing, is_hit))),
         admin: Some(FakeAdmin::new(Behavior::Fails(failing))),
-        clocks: Some(Arc::new(FakeClocks { wrong, failing })),
+        clocks: Some(Arc::new(FakeClocks::failing(failing))),
         ..fixture.backends()
     };
     // A crash loop ends by itself, after its last kill.

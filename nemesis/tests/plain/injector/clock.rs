@@ -11,7 +11,8 @@ use ordeal_nemesis::{
 use super::*;
 
 /// A fake clock backend and observer. Reading a clock always returns the configured skew.
-struct ReportingClocks {
+#[derive(Default)]
+pub(crate) struct FakeClocks {
     /// The time, which advances by 3 ms whenever it is read.
     time_ns: AtomicU64,
     /// The active skew and the time at which it was set on the first node.
@@ -20,13 +21,42 @@ struct ReportingClocks {
     unskewed: &'static [Node],
     /// The nodes that report their time at all.
     reporting: &'static [Node],
+    /// The name of a call that fails.
+    failing: &'static str,
 }
 
 const MS: u64 = 1_000_000;
 const N1: Node = Node(1);
 const N2: Node = Node(2);
 
-impl ReportingClocks {
+impl FakeClocks {
+    pub(crate) fn failing(failing: &'static str) -> Self {
+        Self {
+            failing,
+            ..Self::default()
+        }
+    }
+
+    /// Makes `change` to the skew unless `call` fails, and reads the clock.
+    fn call(
+        &self,
+        call: &str,
+        node: Node,
+        change: impl FnOnce(&mut Option<(u64, Skew)>),
+    ) -> Result<Option<Reading>, ClockError> {
+        if self.failing == call {
+            return Err(ClockError::Memory {
+                node,
+                pid: 7,
+                verb: "changed",
+                source: std::io::Error::other(BROKEN),
+            });
+        }
+        change(&mut self.skew.lock().unwrap());
+        let ahead_ns = self.ahead_ns(self.now_ns());
+        Ok(Some(Reading { pid: 7, ahead_ns }))
+    }
+
     fn now_ns(&self) -> u64 {
         self.time_ns.fetch_add(3 * MS, Relaxed)
     }
@@ -51,11 +81,10 @@ impl ReportingClocks {
         reporting: &'static [Node],
         unskewed: &'static [Node],
     ) -> (FaultRecord, bool) {
-        let clocks = Arc::new(ReportingClocks {
-            time_ns: AtomicU64::new(0),
-            skew: Mutex::default(),
+        let clocks = Arc::new(FakeClocks {
             unskewed,
             reporting,
+            ..Self::default()
         });
         let backends = FaultBackends {
             clocks: Some(clocks.clone()),
@@ -78,25 +107,23 @@ impl ReportingClocks {
     }
 }
 
-impl Clocks for ReportingClocks {
+impl Clocks for FakeClocks {
     fn set(&self, node: Node, skew: Option<Skew>) -> Result<Option<Reading>, ClockError> {
-        let mut active = self.skew.lock().unwrap();
-        *active = skew.map(|skew| active.unwrap_or((self.now_ns(), skew)));
-        drop(active);
-        self.read(node)
+        self.call(skew.map_or("reset", |_| "set"), node, |active| {
+            *active = skew.map(|skew| active.unwrap_or((self.now_ns(), skew)));
+        })
     }
 
-    fn read(&self, _: Node) -> Result<Option<Reading>, ClockError> {
-        let ahead_ns = self.ahead_ns(self.now_ns());
-        Ok(Some(Reading { pid: 7, ahead_ns }))
+    fn read(&self, node: Node) -> Result<Option<Reading>, ClockError> {
+        self.call("read", node, |_| {})
     }
 
     fn wrong(&self) -> Vec<Node> {
-        Vec::new()
+        Vec::from_iter(self.skew.lock().unwrap().map(|_| N1))
     }
 }
 
-impl Observer for ReportingClocks {
+impl Observer for FakeClocks {
     fn leader(&self) -> Option<Node> {
         None
     }
@@ -134,7 +161,7 @@ fn skew_contradicted_by_node_is_indeterminate() {
         "clock n1: strobe +200ms every 40ms",
         "clock n1: strobe +200ms every 500ms",
     ] {
-        let (record, was_confirmed) = ReportingClocks::run(fault, &[N1], &[]);
+        let (record, was_confirmed) = FakeClocks::run(fault, &[N1], &[]);
         assert!(record.effect.is_installed(), "{fault}: {record:?}");
         assert!(was_confirmed, "{fault}");
         let Effect::Installed(Proof::Clocks { nodes }) = &record.effect else {
@@ -142,7 +169,7 @@ fn skew_contradicted_by_node_is_indeterminate() {
         };
         assert_ne!(nodes[0].told_ns.unwrap(), 0, "{fault}");
 
-        let (record, was_confirmed) = ReportingClocks::run(fault, &[N1], &[N1]);
+        let (record, was_confirmed) = FakeClocks::run(fault, &[N1], &[N1]);
         assert_eq!(record.effect.status(), "indeterminate", "{fault}");
         lines.push(format!("{fault} => {}", without_measurements(why(&record))));
         assert!(record.healed && !was_confirmed, "{fault}: {record:?}");
@@ -152,17 +179,17 @@ fn skew_contradicted_by_node_is_indeterminate() {
 
 #[test]
 fn one_contradicting_node_makes_skew_indeterminate() {
-    let (record, _) = ReportingClocks::run("clock n1 n2: rate 1.5", &[N1, N2], &[N2]);
+    let (record, _) = FakeClocks::run("clock n1 n2: rate 1.5", &[N1, N2], &[N2]);
     assert!(why(&record).contains("n2"), "{record:?}");
     insta::assert_snapshot!(without_measurements(why(&record)));
 }
 
 #[test]
 fn read_back_confirms_skew_without_node_reports() {
-    let (record, was_confirmed) = ReportingClocks::run("clock n1 n2: +900ms", &[], &[]);
+    let (record, was_confirmed) = FakeClocks::run("clock n1 n2: +900ms", &[], &[]);
     assert!(record.effect.is_installed() && was_confirmed, "{record:?}");
     // This offset is within the uncertainty of the node's report.
-    let (record, was_confirmed) = ReportingClocks::run("clock n1: +1ms", &[N1], &[N1]);
+    let (record, was_confirmed) = FakeClocks::run("clock n1: +1ms", &[N1], &[N1]);
     assert!(matches!(record.effect, Effect::Indeterminate(_)));
     insta::assert_snapshot!(without_measurements(why(&record)));
     assert!(!was_confirmed);

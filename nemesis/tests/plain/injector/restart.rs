@@ -1,5 +1,7 @@
 //! The outcomes of stops, crash loops, startup kills, CPU throttling and memory limits.
 
+use ordeal_nemesis::fault::PacketEffect;
+
 use super::*;
 
 #[test]
@@ -17,15 +19,43 @@ fn graceful_exit_and_restart_confirm_a_stop() {
 }
 
 #[test]
-fn unclean_exit_is_indeterminate_and_restarted() {
-    let fixture = Fixture::with_processes(FakeProcesses {
-        ignores_sigterm: true,
-        ..FakeProcesses::default()
+fn unconfirmed_fault_reports_why_and_is_healed() {
+    let mut lines = Vec::new();
+    let mut check = |fault: &str, status, prepare: fn(&mut FakeProcesses, &Fixture)| {
+        let (mut processes, mut fixture) = (FakeProcesses::default(), Fixture::default());
+        prepare(&mut processes, &fixture);
+        fixture.processes = Arc::new(processes);
+        let record = fixture.run(&[&format!("0+30 {fault}")]).remove(0);
+        assert_status(&record, status);
+        assert!(record.healed && fixture.all_run(), "{record:?}");
+        lines.push(format!("{fault} => {}", why(&record)));
+    };
+    // A node that never serves again is worse than no effect.
+    for fault in ["kill n1", "crash-loop n1: 4"] {
+        check(fault, "indeterminate", |_, it| {
+            it.observer.serving.store(false, Relaxed);
+        });
+    }
+    check("stop n1 n3", "indeterminate", |it, _| {
+        it.ignores_sigterm = true;
     });
-    let records = fixture.run(&["0+20 stop n1 n3"]);
-    insta::assert_snapshot!(why(&records[0]));
-    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
-    assert!(fixture.all_run() && records[0].healed);
+    check("pause n1", "indeterminate", |it, _| {
+        it.unpausable = Some(Node(1));
+    });
+    check("slow-cpu n1: 20%", "no effect", |it, _| {
+        it.stops_and_goes = false;
+    });
+    check(
+        "packets n1: delay 50ms, reorder 10%",
+        "no effect",
+        |_, it| {
+            *it.network.unhit.lock().unwrap() = Some(PacketEffect::Reorder);
+        },
+    );
+    // The observer reports every process as serving, so no kill lands during startup.
+    check("kill-starting n1: 1ms", "no effect", |_, _| {});
+    check("memory n1: 100mb", "no effect", |_, _| {});
+    insta::assert_snapshot!(lines.join("\n"));
 }
 
 #[test]
@@ -43,49 +73,11 @@ fn crash_loop_kills_repeatedly_then_recovers() {
 }
 
 #[test]
-fn crash_loop_without_recovery_is_indeterminate() {
-    let fixture = Fixture::default();
-    fixture.observer.serving.store(false, Relaxed);
-    let records = fixture.run(&["0+30 crash-loop n1: 4"]);
-    // The node is killed once and never serves again, which is worse than no effect.
-    assert_status(&records[0], "indeterminate");
-    insta::assert_snapshot!(why(&records[0]));
-    assert!(fixture.all_run() && records[0].healed);
-}
-
-#[test]
-fn kill_after_startup_has_no_effect() {
-    // The observer reports every process as serving, so no kill lands during startup.
-    let fixture = Fixture::default();
-    let records = fixture.run(&["0+30 kill-starting n1: 1ms"]);
-    insta::assert_snapshot!(why(&records[0]));
-    assert!(matches!(records[0].effect, Effect::NoEffect(_)));
-    assert!(fixture.all_run() && records[0].healed);
-}
-
-#[test]
-fn throttle_without_observed_stop_has_no_effect() {
-    let fixture = Fixture::with_processes(FakeProcesses {
-        stops_and_goes: false,
-        ..FakeProcesses::default()
-    });
-    let records = fixture.run(&["0+20 slow-cpu n1: 20%"]);
-    assert!(matches!(records[0].effect, Effect::NoEffect(_)));
-    insta::assert_snapshot!(why(&records[0]));
-    let records = Fixture::default().run(&["0+20 slow-cpu leader: 20%"]);
-    assert_status(&records[0], "installed");
-    assert!(records[0].healed);
-}
-
-#[test]
-fn memory_limit_must_be_reached_and_lifted() {
-    let met = Fixture::default().run(&["0+20 memory n1: 1mb"]);
-    assert!(met[0].effect.is_installed() && met[0].healed, "{met:?}");
-    let unhit = Fixture::default().run(&["0+20 memory n1: 100mb"]);
-    assert!(matches!(unhit[0].effect, Effect::NoEffect(_)), "{unhit:?}");
-    let stuck = Fixture::failing("allow_memory").run(&["0+20 memory n1: 1mb"]);
-    assert!(why(&stuck[0]).contains(BROKEN), "{stuck:?}");
-    assert!(!stuck[0].healed);
+fn observed_stop_or_reached_limit_confirms_the_fault() {
+    for fault in ["0+20 slow-cpu leader: 20%", "0+20 memory n1: 1mb"] {
+        let record = Fixture::default().run(&[fault]).remove(0);
+        assert!(record.effect.is_installed() && record.healed, "{record:?}");
+    }
 }
 
 #[test]

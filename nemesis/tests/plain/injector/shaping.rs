@@ -1,6 +1,6 @@
 //! Packet faults, which are confirmed once every effect has hit a packet.
 
-use ordeal_nemesis::{fault::PacketEffect, network::PacketSeed};
+use ordeal_nemesis::network::PacketSeed;
 
 use super::*;
 
@@ -22,28 +22,6 @@ fn packet_counts_confirm_a_packet_fault() {
 }
 
 #[test]
-fn one_unhit_effect_means_no_effect() {
-    let fixture = Fixture::with_network(FakeNetwork {
-        unhit: Mutex::new(Some(PacketEffect::Reorder)),
-        ..FakeNetwork::default()
-    });
-    let records = fixture.run(&["0+20 packets n1: delay 50ms, reorder 10%"]);
-    assert_eq!(records[0].effect.status(), "no effect");
-    insta::assert_snapshot!(why(&records[0]));
-    assert!(records[0].healed);
-}
-
-#[test]
-fn failed_install_or_heal_is_indeterminate() {
-    for (call, healed) in [("shape", true), ("unshape", false)] {
-        let records = Fixture::failing(call).run(&["0+20 packets all: loss 5%"]);
-        assert_eq!(records[0].effect.status(), "indeterminate");
-        assert!(why(&records[0]).contains(BROKEN));
-        assert_eq!(records[0].healed, healed);
-    }
-}
-
-#[test]
 fn packet_event_round_trips_through_json() {
     let fixture = Fixture::default();
     let _ = fixture.run(&["0+5 packets n1 -> n2: loss 5%"]);
@@ -60,10 +38,10 @@ fn packet_event_round_trips_through_json() {
 
 #[test]
 fn packet_fault_outlasts_a_partition_that_hides_it() {
-    let mut fixture = Fixture::with_network(FakeNetwork {
-        cuts_drop_everything: true,
-        ..FakeNetwork::default()
-    });
+    let mut fixture = Fixture::default();
+    Arc::get_mut(&mut fixture.network)
+        .unwrap()
+        .cuts_drop_everything = true;
     fixture.serving_timeout = Some(TIMEOUT);
     let records = fixture.run(&["0+1200 isolate n1", "300+300 packets all: delay 10ms"]);
     assert!(records[1].effect.is_installed(), "{records:?}");

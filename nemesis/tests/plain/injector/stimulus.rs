@@ -1,65 +1,13 @@
 //! Stimuli that force an idle node to hit a fault.
 
 use ordeal_nemesis::{
-    Damage, DiskFaultKind, Keep,
+    DiskFaultKind,
     backend::{Admin, AdminCommand, AdminError, NodeStatus},
-    disk::{DiskError, DiskFaultId, Disks},
     fault::PacketEffect,
-    proof::{Damaged, Lost},
 };
 
+use super::disks::FakeDisks;
 use super::*;
-
-/// A disk that a node uses only when it starts or takes a snapshot.
-struct IdleDisk {
-    processes: Arc<FakeProcesses>,
-    commands: Arc<RecordingAdmin>,
-    /// The active disk fault, and the state of n1's process when it was installed.
-    active_fault: Mutex<Option<(DiskFaultKind, State)>>,
-}
-
-impl Disks for IdleDisk {
-    fn remember(&self) {}
-
-    fn lose_power(&self, _: Node, _: Keep, _: u64) -> Result<Lost, DiskError> {
-        unreachable!("these tests inject no power loss")
-    }
-
-    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
-        *self.active_fault.lock().unwrap() = Some((kind, self.processes.state(node)));
-        Ok(DiskFaultId(1))
-    }
-
-    fn met(&self, _: DiskFaultId) -> Result<u64, DiskError> {
-        let (kind, before) = self.active_fault.lock().unwrap().clone().unwrap();
-        let met = match kind {
-            DiskFaultKind::Full | DiskFaultKind::FsyncError => {
-                !self.commands.0.lock().unwrap().is_empty()
-            }
-            _ => self.processes.state(Node(1)) != before,
-        };
-        Ok(met.into())
-    }
-
-    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
-        let met = self.met(id);
-        *self.active_fault.lock().unwrap() = None;
-        met
-    }
-
-    fn ailments(&self) -> Vec<DiskFaultId> {
-        let active_fault = self.active_fault.lock().unwrap().is_some();
-        active_fault.then_some(DiskFaultId(1)).into_iter().collect()
-    }
-
-    fn damage(&self, _: Node, _: Damage, _: u64) -> Result<Damaged, DiskError> {
-        unreachable!("these tests inject no damage")
-    }
-
-    fn repair(&self, _: Node) -> Result<(), DiskError> {
-        unreachable!("these tests inject no damage")
-    }
-}
 
 /// Accepts and records every command. A campaign generates network traffic.
 #[derive(Default)]
@@ -81,11 +29,12 @@ impl Admin for RecordingAdmin {
 
 fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<String>) {
     let commands = Arc::new(RecordingAdmin(Mutex::default(), fixture.network.clone()));
-    let disks = IdleDisk {
-        processes: fixture.processes.clone(),
-        commands: commands.clone(),
-        active_fault: Mutex::default(),
-    };
+    // Node n1 uses its disk only when it takes a snapshot or starts.
+    let (admin, processes) = (commands.clone(), fixture.processes.clone());
+    let disks = FakeDisks::new("", move |kind| match kind {
+        DiskFaultKind::Full | DiskFaultKind::FsyncError => !admin.0.lock().unwrap().is_empty(),
+        _ => processes.state(Node(1)) != State::Running { pid: 1 },
+    });
     let backends = FaultBackends {
         disks: Some(Arc::new(disks)),
         admin: has_admin.then(|| commands.clone() as Arc<dyn Admin>),
