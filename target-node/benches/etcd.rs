@@ -11,16 +11,14 @@
 //!
 //! The setup avoids putting etcd at a disadvantage:
 //! - etcd is accessed over gRPC, its native protocol, with the same header compression as its own
-//!   client. The gRPC client costs no more than the HTTP/1.1 client. `--gateway` measures etcd's
-//!   JSON gateway instead, which is closer to the node's API but slower.
+//!   client. The gRPC client costs no more than the HTTP/1.1 client.
 //! - Both use a 100 ms heartbeat interval, a 1 s election timeout, and otherwise their defaults.
 //! - Clients are spread over all nodes, starting with the leader, so a single client uses the
 //!   leader.
 //! - Each client has one connection and one request in flight. Puts write 100 bytes to one of 1,000
 //!   keys.
 //!
-//! etcd is taken from `PATH`. If it is not there, Debian's package is unpacked into Cargo's target
-//! directory, without being installed.
+//! etcd is taken from `PATH`.
 
 #![allow(clippy::unwrap_used, reason = "benchmarks panic on unexpected errors")]
 #![allow(
@@ -69,9 +67,7 @@ struct Args {
     /// Measure only this number of clients (1, 16 or 64)
     #[arg(long)]
     clients: Option<usize>,
-    /// Access etcd through its JSON gateway instead of gRPC
-    #[arg(long)]
-    gateway: bool,
+
     /// Measure only the bundled node
     #[arg(long)]
     alone: bool,
@@ -92,16 +88,11 @@ fn main() {
     let etcd = (!args.alone).then(Etcd::start);
     let mut subjects = vec![bundled_subject(&bundled)];
     if let Some(etcd) = &etcd {
-        let protocol = if args.gateway {
-            Protocol::Gateway
-        } else {
-            Protocol::Grpc
-        };
         subjects.push(Subject {
-            protocol,
+            protocol: Protocol::Grpc,
             nodes: etcd.nodes(),
         });
-        println!("etcd {} over {protocol:?}", etcd.version);
+        println!("etcd {}", etcd.version);
     }
     for subject in &subjects {
         client::fill(subject.protocol, subject.nodes[0]);

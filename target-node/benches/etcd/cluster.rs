@@ -1,8 +1,7 @@
 //! A three-node etcd cluster on loopback, run as child processes.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
@@ -22,8 +21,7 @@ pub(crate) struct Etcd {
 
 impl Etcd {
     pub(crate) fn start() -> Self {
-        let executable = find();
-        let version = version(&executable).expect("etcd --version should print a version");
+        let version = version().expect("etcd should be in PATH; install Debian's etcd-server");
         if version != VERSION {
             println!("warning: using etcd {version}, but this benchmark was written for {VERSION}");
         }
@@ -36,7 +34,7 @@ impl Etcd {
             let (name, peer) = (format!("n{index}"), format!("http://{}", peers[index]));
             let client = format!("http://{}", clients[index]);
             let data = dir.path().join(&name);
-            Command::new(&executable)
+            Command::new("etcd")
                 .args(["--name", &name, "--data-dir", data.to_str().unwrap()])
                 .args(["--listen-peer-urls", &peer])
                 .args(["--initial-advertise-peer-urls", &peer])
@@ -93,55 +91,8 @@ fn status(node: SocketAddr) -> Option<Value> {
     (response.status == 200).then_some(response.body)
 }
 
-/// Returns the etcd executable from `PATH`, or else from Debian's package, downloading it if
-/// needed.
-fn find() -> PathBuf {
-    let installed = PathBuf::from("etcd");
-    if version(&installed).is_some() {
-        return installed;
-    }
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-server");
-    let unpacked = dir.join("usr/bin/etcd");
-    if version(&unpacked).is_none() {
-        unpack(&dir);
-    }
-    unpacked
-}
-
-/// Downloads Debian's etcd package and unpacks it into `dir`. Needs no privileges and starts no
-/// service.
-fn unpack(dir: &Path) {
-    println!(
-        "etcd is not installed; unpacking Debian's etcd-server package into {}",
-        dir.display()
-    );
-    fs::create_dir_all(dir).unwrap();
-    run(Command::new("apt-get")
-        .args(["download", "etcd-server"])
-        .current_dir(dir));
-    let package = fs::read_dir(dir).unwrap().find_map(|entry| {
-        let path = entry.unwrap().path();
-        path.extension()
-            .is_some_and(|end| end == "deb")
-            .then_some(path)
-    });
-    let package = package.expect("apt-get should have downloaded a .deb file");
-    run(Command::new("dpkg-deb")
-        .arg("--extract")
-        .arg(package)
-        .arg(dir));
-}
-
-fn run(command: &mut Command) {
-    let status = command.status();
-    assert!(
-        status.is_ok_and(|status| status.success()),
-        "failed: {command:?}"
-    );
-}
-
-fn version(executable: &Path) -> Option<String> {
-    let output = Command::new(executable).arg("--version").output().ok()?;
+fn version() -> Option<String> {
+    let output = Command::new("etcd").arg("--version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     text.lines()
         .next()?

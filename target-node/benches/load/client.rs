@@ -31,8 +31,6 @@ pub(crate) enum Protocol {
     Bundled,
     /// etcd's gRPC API over HTTP/2.
     Grpc,
-    /// etcd's JSON gateway over HTTP/1.1.
-    Gateway,
 }
 
 /// A client's persistent connection to one node.
@@ -46,12 +44,7 @@ impl Connection {
         let stream = TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
         match protocol {
-            Protocol::Bundled => {
-                Self::Http(http::Connection::new(stream, http::Api::Bundled, operation))
-            }
-            Protocol::Gateway => {
-                Self::Http(http::Connection::new(stream, http::Api::Gateway, operation))
-            }
+            Protocol::Bundled => Self::Http(http::Connection::new(stream, operation)),
             Protocol::Grpc => Self::Grpc(grpc::Connection::open(stream, operation).await),
         }
     }

@@ -1,84 +1,42 @@
 //! A minimal HTTP/1.1 client: one request at a time, and responses must have a `Content-Length`.
 
-use std::borrow::Cow;
-use std::fmt::Write;
-
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::client::Operation;
 
-/// The JSON API to use.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Api {
-    Bundled,
-    /// etcd's JSON gateway, which takes keys and values in base64.
-    Gateway,
-}
-
-impl Api {
-    /// Encodes a key or value for a request body.
-    fn encode(self, text: &str) -> Cow<'_, str> {
-        match self {
-            Self::Bundled => text.into(),
-            Self::Gateway => BASE64_STANDARD.encode(text).into(),
-        }
-    }
-}
-
-/// A persistent HTTP/1.1 connection.
+/// A persistent connection to the bundled node's JSON API.
 pub(crate) struct Connection {
     stream: TcpStream,
-    api: Api,
+
     operation: Operation,
     buffer: Vec<u8>,
 }
 
 impl Connection {
-    pub(crate) fn new(stream: TcpStream, api: Api, operation: Operation) -> Self {
+    pub(crate) fn new(stream: TcpStream, operation: Operation) -> Self {
         Self {
             stream,
-            api,
             operation,
             buffer: Vec::new(),
         }
     }
 
     pub(crate) async fn call(&mut self, key: &str, value: &str) {
-        let request = self.request(key, value);
+        let (path, fields, expected) = match self.operation {
+            Operation::Put => ("put", format!(r#","value":"{value}""#), r#""index":"#),
+            Operation::Get => ("get", String::new(), value),
+        };
+        let body = format!(r#"{{"key":"{key}"{fields}}}"#);
+        let length = body.len();
+        let request = format!(
+            "POST /v1/kv/{path} HTTP/1.1\r\nhost: bench\r\ncontent-type: application/json\r\n\
+             content-length: {length}\r\n\r\n{body}"
+        );
         self.stream.write_all(request.as_bytes()).await.unwrap();
         let body = self.read_response().await;
-        let is_valid = match (self.api, self.operation) {
-            (Api::Bundled, Operation::Put) => contains(&body, b"\"index\":"),
-            (Api::Bundled, Operation::Get) => contains(&body, value.as_bytes()),
-            (Api::Gateway, Operation::Put) => contains(&body, b"\"revision\":"),
-            (Api::Gateway, Operation::Get) => contains(&body, b"\"value\":"),
-        };
+        let is_valid = contains(&body, expected.as_bytes());
         assert!(is_valid, "{}", String::from_utf8_lossy(&body));
-    }
-
-    fn request(&self, key: &str, value: &str) -> String {
-        let path = match (self.api, self.operation) {
-            (Api::Bundled, Operation::Put) => "/v1/kv/put",
-            (Api::Bundled, Operation::Get) => "/v1/kv/get",
-            (Api::Gateway, Operation::Put) => "/v3/kv/put",
-            (Api::Gateway, Operation::Get) => "/v3/kv/range",
-        };
-        let key = self.api.encode(key);
-        let body = match self.operation {
-            Operation::Put => format!(r#"{{"key":"{key}","value":"{}"}}"#, self.api.encode(value)),
-            Operation::Get => format!(r#"{{"key":"{key}"}}"#),
-        };
-        let mut request = String::with_capacity(300);
-        let length = body.len();
-        write!(
-            request,
-            "POST {path} HTTP/1.1\r\nhost: bench\r\ncontent-type: application/json\r\n\
-             content-length: {length}\r\n\r\n{body}"
-        )
-        .unwrap();
-        request
     }
 
     /// Reads a response and returns its body. Panics unless the status is 200.
