@@ -1,55 +1,186 @@
-//! Tests the audit on a valid synthetic trace and on variations that each violate one rule.
-
-mod invariants;
-mod messages;
+//! Tests the audit on a valid synthetic trace and on continuations that violate its invariants.
+//!
+//! A trace is written as records of the form `NODE EVENT ARGUMENT…`, separated by semicolons or
+//! line breaks. An entry is `INDEX@TERM`, and a vote of 0 is no vote.
+//!
+//! | event | arguments |
+//! |---|---|
+//! | `start` | term, vote, last entry |
+//! | `term`, `follower`, `candidate`, `leader` | term |
+//! | `vote` | term, candidate |
+//! | `append` | preceding entry, term, payload |
+//! | `truncate`, `persist-truncation`, `commit` | index |
+//! | `persist` | term, vote, optionally the last entry |
+//! | `send` | kind of [`Event::Promise`], recipient, term, optionally an index |
+//! | `apply` | entry, payload, state |
+//! | `receive`, `restore` | the snapshot's last entry |
+//! | `voters` | the voters, optionally followed by `/` and the outgoing voters |
 
 use super::*;
-use crate::trace::{HardStateView, SnapshotSource, TracedEntry};
 
-/// Builds a trace of several nodes, with records one nanosecond apart.
-#[derive(Default)]
-struct TraceBuilder {
-    records: Vec<Record>,
-    seqs: BTreeMap<NodeId, u64>,
+/// Three nodes elect node 1, which then commits one entry.
+const VALID: &str = "
+    1 start 0 0 0@0; 2 start 0 0 0@0; 3 start 0 0 0@0
+    1 term 1; 1 persist 1 1; 1 send vote 2 1
+    2 persist 1 1; 2 send vote_response 1 1
+    1 leader 1; 1 append 0@0 1 7
+    2 append 0@0 1 7; 2 persist 1 1 1@1; 2 send append_response 1 1 1
+    1 persist 1 1 1@1; 1 commit 1; 1 apply 1@1 7 5
+    2 term 1; 2 apply 1@1 7 5";
+
+/// The continuations of [`VALID`], each followed by `=>` and the invariants that it violates. All
+/// cases in a paragraph start with the records on its lines without `=>`.
+const CASES: &str = "
+    # Elections and restarts.
+    3 leader 1 => ElectionSafety
+    2 leader 2 =>
+    3 leader 2 => LeaderCompleteness
+    2 send vote_response 3 1 => PersistBeforePromise OneVote
+    1 persist 1 0 => Monotonic
+    1 persist 1 2 => Monotonic
+    2 start 1 1 1@1 =>
+    2 start 1 0 1@1 => Monotonic
+    2 start 1 1 0@0 => DurableStays
+    2 start 0 0 0@0 => Monotonic DurableStays
+
+    # Node 3 campaigns with an empty log. If it is no longer a candidate, it may have truncated its
+    # log since it requested the vote.
+    1 voters 1,2,3; 2 voters 1,2,3; 3 voters 1,2,3
+    3 term 2; 3 vote 2 3; 3 persist 2 3; 3 send vote 1 2; 2 vote 2 3; 2 persist 2 3
+    3 candidate 2; 2 send vote_response 3 2 => VoteForComplete
+    3 follower 2; 2 send vote_response 3 2 =>
+    3 leader 2; 2 send vote_response 3 2 => ElectedByMajority LeaderCompleteness VoteForComplete
+
+    # A new leader acts before it has committed an entry of its term.
+    1 append 1@1 1 9; 1 term 2; 1 candidate 2; 1 leader 2; 1 append 2@1 2 9
+    1 commit 2 => CommitOwnTerm
+    1 voters 1,2 => ChangeAfterCommit
+    1 commit 1; 1 voters 1,4,5 => CommitOwnTerm ChangeAfterCommit MajoritiesOverlap
+
+    # Changing several voters requires a joint configuration.
+    1 voters 1,2 =>
+    1 voters 1,2,4 => MajoritiesOverlap
+    1 voters 1,2,4/1,2,3 =>
+
+    # Only the leader has persisted an entry. It may commit under a configuration that the commit
+    # activates.
+    1 append 1@1 1 9; 1 persist 1 1 2@1
+    1 commit 2; 1 term 1 => CommitOnQuorum
+    1 voters 1/1,2,3; 1 commit 2; 1 voters 1 =>
+    1 voters 1,2/1,2,3; 1 commit 2; 1 voters 1,2 => CommitOnQuorum
+
+    # Changes of a log. An acknowledgement does not bind a follower in a later term.
+    3 append 0@0 1 8 => LogMatching
+    1 truncate 1 => LeaderAppendOnly
+    2 truncate 1 => KeepAcknowledged
+    2 receive 0@0 => KeepAcknowledged
+    2 term 2; 2 truncate 1 =>
+
+    # Node 3 acts on an entry that it may not have persisted.
+    3 term 1; 3 append 0@0 1 7
+    3 send append_response 1 1 1 => PersistBeforePromise
+    3 apply 1@1 7 5 => PersistBeforeApply
+    3 append 0@0 0 7; 3 append 0@0 1 7; 3 persist 1 1 1@1; 3 send append_response 1 1 1 =>
+
+    # The logs diverge.
+    1 append 1@1 1 9; 2 append 1@1 2 9
+    2 send append_response 1 1 2 => PersistBeforePromise AcknowledgeTheSame
+    2 persist 1 1 2@2; 2 send append_response 1 1 2 => AcknowledgeTheSame
+    3 append 1@3 2 9 => LogMatching TermsRise
+
+    # An acknowledgement may be sent after a later leader has overwritten its entry.
+    2 append 1@1 1 8; 2 term 2; 2 persist 2 0 2@1; 2 truncate 2; 2 persist-truncation 2
+    2 send append_response 1 1 2 =>
+    2 send append_response 1 2 2 => PersistBeforePromise
+
+    # Applied entries and snapshots differ from those of node 1, or are out of order.
+    2 persist 1 1 5@1; 3 persist 1 1 5@1
+    2 apply 3@1 7 5 => StateMachineSafety
+    2 apply 1@2 7 5 => StateMachineSafety StateMachineSafety
+    3 apply 1@2 7 5 => StateMachineSafety
+    3 apply 1@1 8 5 => StateMachineSafety
+    3 apply 1@1 7 6 => StateMachineSafety
+    3 restore 1@1 => StateMachineSafety
+    3 restore 1@2 => StateMachineSafety
+
+    # Responses to clients.
+    3 send question 9 1; 3 send answer 9 1 1 =>
+    3 send question 9 1; 3 send answer 9 1 0 => FreshRead
+    1 send acknowledgement 0 1 1 =>
+    1 send acknowledgement 0 1 2 => TrueAnswer
+    1 send acknowledgement 0 2 1 => TrueAnswer
+    1 send denial 0 2 1 =>
+    1 send denial 0 1 1 => TrueAnswer
+
+    # A violation that a node's monitor found keeps its peer, term and index.
+    2 send acknowledged_uncompared 1 4 9 => AcknowledgeTheSame";
+
+fn numbers(text: &str) -> Vec<u64> {
+    let words = text.split([' ', '@', ',', '/']);
+    words.filter_map(|word| word.parse().ok()).collect()
 }
 
-impl TraceBuilder {
-    fn push(&mut self, node: NodeId, event: Event) -> &mut Self {
-        let seq = self.seqs.entry(node).or_default();
-        *seq += 1;
-        let record = Record {
-            seq: *seq,
-            time_ns: self.records.len() as u64,
-            node,
-            boot: 1,
-            event,
-        };
-        self.records.push(record);
-        self
-    }
-
-    fn violated_rules(&self) -> Vec<Rule> {
-        let findings = audit(self.records.clone()).findings;
-        findings.iter().map(|finding| finding.rule).collect()
-    }
-
-    /// Returns the invariants that the trace violates, in order.
-    fn violated(&self) -> Vec<Invariant> {
-        let mut auditor = Auditor::default();
-        self.records.iter().for_each(|record| auditor.take(record));
-        let violations = auditor.finish().1.into_iter();
-        violations.map(|violation| violation.invariant).collect()
+fn event(text: &str) -> Event {
+    let (words, n) = (Vec::from_iter(text.split(' ')), numbers(text));
+    let entry = |at: usize| LogId::new(n[at + 1], n[at]);
+    let hard_state = || HardStateView {
+        term: n[0],
+        vote: Some(n[1]).filter(|&vote| vote > 0),
+    };
+    let role = |role| Event::Role {
+        role,
+        term: n[0],
+        leader: None,
+    };
+    let persisted = |hard_state, truncated, last| Event::Persisted {
+        batch: 1,
+        hard_state,
+        truncated,
+        installed: None,
+        last,
+    };
+    let snapshot = |source, state| Event::Snapshot {
+        last: entry(0),
+        source,
+        state,
+    };
+    match words[0] {
+        "start" => start(hard_state(), entry(2)),
+        "term" => Event::Term { term: n[0] },
+        "follower" => role(Role::Follower),
+        "candidate" => role(Role::Candidate),
+        "leader" => role(Role::Leader),
+        "vote" => Event::Vote {
+            term: n[0],
+            candidate: n[1],
+        },
+        "append" => append(entry(0), n[2], Digest(n[3])),
+        "truncate" => Event::Truncate { from: n[0] },
+        "persist-truncation" => persisted(None, Some(n[0]), None),
+        "persist" => persisted(Some(hard_state()), None, (n.len() > 2).then(|| entry(2))),
+        "commit" => Event::Commit { index: n[0] },
+        "send" => Event::Promise {
+            to: n[0],
+            kind: words[1].to_owned(),
+            term: n[1],
+            matched: n.get(2).copied(),
+        },
+        "apply" => apply(entry(0), Digest(n[2]), Digest(n[3])),
+        "receive" => snapshot(SnapshotSource::Received, None),
+        "restore" => snapshot(SnapshotSource::Restored, Some(StateHash::default())),
+        "voters" => {
+            let (voters, outgoing) = text.split_once('/').unwrap_or((text, ""));
+            let (voters, outgoing) = (numbers(voters), numbers(outgoing));
+            Event::Configuration { voters, outgoing }
+        }
+        _ => panic!("unknown event {text:?}"),
     }
 }
 
-fn start() -> Event {
-    restart(0, None, LogId::ZERO)
-}
-
-fn restart(term: Term, vote: Option<NodeId>, last: LogId) -> Event {
+fn start(hard_state: HardStateView, last: LogId) -> Event {
     Event::Start {
         cluster: "c".to_owned(),
-        hard_state: HardStateView { term, vote },
+        hard_state,
         base: LogId::ZERO,
         last,
         voters: vec![1, 2, 3],
@@ -57,286 +188,125 @@ fn restart(term: Term, vote: Option<NodeId>, last: LogId) -> Event {
     }
 }
 
-fn configuration(voters: &[NodeId]) -> Event {
-    Event::Configuration {
-        voters: voters.to_vec(),
-        outgoing: Vec::new(),
-    }
-}
-
-fn restored(last: LogId) -> Event {
-    Event::Snapshot {
-        last,
-        source: SnapshotSource::Restored,
-        state: Some(StateHash::default()),
-    }
-}
-
-fn lead(term: Term) -> Event {
-    role(Role::Leader, term)
-}
-
-fn role(role: Role, term: Term) -> Event {
-    Event::Role {
-        role,
-        term,
-        leader: None,
-    }
-}
-
-fn append(prev: LogId, term: Term, payload: u64) -> Event {
-    let entry = TracedEntry {
+fn append(prev: LogId, term: Term, payload: Digest) -> Event {
+    let entries = vec![TracedEntry {
         index: prev.index + 1,
         term,
-        payload: Digest(payload),
-    };
-    Event::Append {
-        prev,
-        entries: vec![entry],
-    }
+        payload,
+    }];
+    Event::Append { prev, entries }
 }
 
-fn persisted(term: Term, vote: Option<NodeId>, last: Option<LogId>) -> Event {
-    Event::Persisted {
-        batch: 1,
-        hard_state: Some(HardStateView { term, vote }),
-        truncated: None,
-        installed: None,
-        last,
-    }
-}
-
-fn promise(kind: &str, to: NodeId, term: Term, matched: Option<Index>) -> Event {
-    Event::Promise {
-        to,
-        kind: kind.to_owned(),
-        term,
-        matched,
-    }
-}
-
-fn apply(id: LogId, state: u64) -> Event {
+fn apply(id: LogId, payload: Digest, state: Digest) -> Event {
     let state = StateHash {
         index: id.index,
         chain: Digest(1),
-        state: Digest(state),
+        state,
         sessions: Digest(0),
     };
-    Event::Apply {
-        id,
-        payload: Digest(7),
-        state,
-    }
+    Event::Apply { id, payload, state }
 }
 
-/// Returns a valid trace in which three nodes elect node 1, which then commits one entry.
-fn valid_trace() -> TraceBuilder {
-    let mut trace = TraceBuilder::default();
-    let first = LogId::new(1, 1);
-    for node in 1..=3 {
-        trace.push(node, start());
-    }
-    trace
-        .push(1, Event::Term { term: 1 })
-        .push(1, persisted(1, Some(1), None))
-        .push(1, promise("vote", 2, 1, None))
-        .push(2, persisted(1, Some(1), None))
-        .push(2, promise("vote_response", 1, 1, None))
-        .push(1, lead(1))
-        .push(1, append(LogId::ZERO, 1, 7))
-        .push(2, append(LogId::ZERO, 1, 7))
-        .push(2, persisted(1, Some(1), Some(first)))
-        .push(2, promise("append_response", 1, 1, Some(1)))
-        .push(1, persisted(1, Some(1), Some(first)))
-        .push(1, Event::Commit { index: 1 })
-        .push(1, apply(first, 5))
-        .push(2, Event::Term { term: 1 })
-        .push(2, apply(first, 5));
-    trace
+/// Returns the records of [`VALID`] and of `continuation`, one nanosecond apart.
+fn trace(continuation: &str) -> Vec<Record> {
+    let texts = [VALID, continuation].map(|text| text.split([';', '\n']));
+    let texts = texts
+        .into_iter()
+        .flatten()
+        .filter_map(|text| text.trim().split_once(' '));
+    let mut seqs = BTreeMap::<NodeId, u64>::new();
+    let record = |(time_ns, (node, text)): (u64, (&str, &str))| {
+        let node = node.parse().unwrap();
+        let seq = seqs.entry(node).or_default();
+        *seq += 1;
+        Record {
+            seq: *seq,
+            time_ns,
+            node,
+            boot: 1,
+            event: event(text),
+        }
+    };
+    (0..).zip(texts).map(record).collect()
 }
 
-/// Returns the rules that the valid trace violates if `event` follows on `node`.
-fn rules_after(node: NodeId, event: Event) -> Vec<Rule> {
-    valid_trace().push(node, event).violated_rules()
+fn auditor(records: &[Record]) -> Auditor {
+    let mut auditor = Auditor::default();
+    records.iter().for_each(|record| auditor.take(record));
+    auditor
+}
+
+/// Returns the invariants that `records` violate, in order.
+fn violated(records: &[Record]) -> Vec<Invariant> {
+    let violations = auditor(records).violations.into_iter();
+    violations.map(|violation| violation.invariant).collect()
 }
 
 #[test]
 fn valid_trace_has_no_findings() {
-    let audit = audit(valid_trace().records);
+    let audit = audit(trace(""));
     assert_eq!(audit.findings, []);
     let counts = (audit.lives, audit.leaders, audit.commits, audit.applied);
     assert_eq!(counts, (3, 1, 1, 2));
     assert_eq!(audit.promises, 3);
 }
 
+/// The snapshot pins the wording of the violations, which appears in verdicts.
 #[test]
-fn detects_second_leader_and_second_vote() {
-    assert_eq!(rules_after(3, lead(1)), [Rule::ElectionSafety]);
-    let votes = rules_after(2, promise("vote_response", 3, 1, None));
-    assert_eq!(votes, [Rule::PersistBeforePromise, Rule::OneVote]);
-}
-
-#[test]
-fn detects_acknowledgement_before_persisting() {
-    let ahead = valid_trace()
-        .push(3, append(LogId::ZERO, 1, 7))
-        .push(3, promise("append_response", 1, 1, Some(1)))
-        .violated_rules();
-    assert_eq!(ahead, [Rule::PersistBeforePromise]);
-}
-
-#[test]
-fn allows_late_acknowledgement_of_overwritten_entry() {
-    let late = |term| {
-        let replaced = Event::Persisted {
-            batch: 3,
-            hard_state: None,
-            truncated: Some(2),
-            installed: None,
-            last: None,
-        };
-        valid_trace()
-            .push(2, append(LogId::new(1, 1), 1, 8))
-            .push(2, Event::Term { term: 2 })
-            .push(2, persisted(2, None, Some(LogId::new(1, 2))))
-            .push(2, Event::Truncate { from: 2 })
-            .push(2, replaced)
-            .push(2, promise("append_response", 1, term, Some(2)))
-            .violated_rules()
-    };
-    assert_eq!(late(1), []);
-    assert_eq!(late(2), [Rule::PersistBeforePromise]);
-}
-
-#[test]
-fn detects_log_mismatch() {
-    let other = rules_after(3, append(LogId::ZERO, 1, 8));
-    assert_eq!(other, [Rule::LogMatching]);
-}
-
-#[test]
-fn detects_leader_missing_a_committed_entry() {
-    let lost = rules_after(3, lead(2));
-    assert_eq!(lost, [Rule::LeaderCompleteness]);
-    let fine = rules_after(2, lead(2));
-    assert_eq!(fine, []);
-}
-
-#[test]
-fn detects_divergent_or_out_of_order_applies() {
-    for (node, event) in [
-        (3, apply(LogId::new(2, 1), 5)),
-        (3, apply(LogId::new(1, 1), 6)),
-        (2, apply(LogId::new(1, 3), 5)),
-        (3, restored(LogId::new(1, 1))),
-    ] {
-        let (mut trace, case) = (valid_trace(), format!("{event:?}"));
-        for node in 2..=3 {
-            trace.push(node, persisted(1, Some(1), Some(LogId::new(1, 5))));
-        }
-        let violated = trace.push(node, event).violated_rules();
-        assert_eq!(violated, [Rule::StateMachineSafety], "{case}");
-    }
-}
-
-#[test]
-fn detects_leader_committing_alone_or_truncating() {
-    let alone = valid_trace()
-        .push(1, append(LogId::new(1, 1), 1, 9))
-        .push(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
-        .push(1, Event::Commit { index: 2 })
-        .push(1, Event::Term { term: 1 })
-        .violated_rules();
-    assert_eq!(alone, [Rule::CommitOnQuorum]);
-    let cut = rules_after(1, Event::Truncate { from: 1 });
-    assert_eq!(cut, [Rule::LeaderAppendOnly]);
-}
-
-#[test]
-fn allows_commit_under_the_configuration_it_activates() {
-    let commits = |voters: &[NodeId]| {
-        let joint = Event::Configuration {
-            voters: voters.to_vec(),
-            outgoing: vec![1, 2, 3],
-        };
-        let mut trace = valid_trace();
-        trace
-            .push(1, joint)
-            .push(1, append(LogId::new(1, 1), 1, 9))
-            .push(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
-            .push(1, Event::Commit { index: 2 })
-            .push(1, configuration(voters));
-        trace.violated_rules()
-    };
-    assert_eq!(commits(&[1]), []);
-    assert_eq!(commits(&[1, 2]), [Rule::CommitOnQuorum]);
-}
-
-#[test]
-fn detects_changed_vote_and_missing_record() {
-    let back = rules_after(1, persisted(1, Some(2), None));
-    assert_eq!(back, [Rule::Monotonic]);
-    let mut trace = valid_trace();
-    trace.records.remove(5);
-    assert!(trace.violated_rules().contains(&Rule::Complete));
-}
-
-#[test]
-fn detects_persisted_entries_lost_on_restart() {
-    let again = |last| valid_trace().push(2, restart(1, Some(1), last)).violated();
-    assert_eq!(again(LogId::new(1, 1)), []);
-    assert_eq!(again(LogId::ZERO), [Invariant::DurableStays]);
-}
-
-/// Returns a valid trace in which nodes 1 and 2 persist and apply `entries` entries.
-fn long_trace(entries: u64) -> TraceBuilder {
-    let mut trace = valid_trace();
-    for index in 2..=entries {
-        let id = LogId::new(1, index);
-        for node in 1..=2 {
-            trace
-                .push(node, append(LogId::new(1, index - 1), 1, 7))
-                .push(node, persisted(1, Some(1), Some(id)))
-                .push(node, apply(id, 5));
+fn continuations_violate_the_expected_invariants() {
+    let mut messages = String::new();
+    for paragraph in CASES.split("\n\n") {
+        let lines = paragraph
+            .lines()
+            .map(str::trim)
+            .filter(|it| !it.starts_with('#'));
+        let (cases, shared): (Vec<_>, Vec<_>) = lines.partition(|line| line.contains("=>"));
+        for case in cases {
+            let (continuation, expected) = case.split_once("=>").unwrap();
+            let records = trace(&format!("{};{continuation}", shared.join(";")));
+            let found = Vec::from_iter(violated(&records).iter().map(|it| format!(" {it:?}")));
+            assert_eq!(found.concat(), expected, "{case}");
+            messages += &format!("{case}\n");
+            for finding in audit(records).findings {
+                messages += &format!("  {finding}\n");
+            }
         }
     }
-    trace
+    insta::assert_snapshot!(messages);
+}
+
+#[test]
+fn missing_records_and_extreme_numbers_are_reported_as_gaps() {
+    let mut records = trace("");
+    records.remove(5);
+    assert!(violated(&records).contains(&Invariant::Complete));
+
+    // A corrupted record can contain such numbers.
+    let far = format!("{}@1", Index::MAX);
+    let mut records = trace(&format!(
+        "2 persist 1 1 {far}; 2 apply {far} 7 5; 2 commit 2; 2 start 0 0 0@0"
+    ));
+    records.iter_mut().nth_back(1).unwrap().seq = u64::MAX;
+    assert!(violated(&records).contains(&Invariant::Complete));
 }
 
 #[test]
 fn audit_still_works_after_discarding_old_entries() {
     let entries = 2 * ENTRIES_MAX + 10;
-    let mut trace = long_trace(entries);
-    let mut auditor = Auditor::default();
-    trace.records.iter().for_each(|record| auditor.take(record));
-    assert_eq!(auditor.audit.findings, []);
+    let mut text = String::new();
+    for (index, node) in (2..=entries).flat_map(|index| [(index, 1), (index, 2)]) {
+        text += &format!("{node} append {}@1 1 7;", index - 1);
+        text += &format!("{node} persist 1 1 {index}@1; {node} apply {index}@1 7 5;");
+    }
+    let auditor = auditor(&trace(&text));
     let kept = (auditor.applied.len() as u64, auditor.entries.len() as u64);
     assert!(kept.0 < entries && kept.1 < entries, "{kept:?}");
 
     // A node with the full log can replay it from the start and become leader.
-    trace.push(2, restart(1, Some(1), LogId::new(1, entries)));
-    for index in 1..=entries {
-        trace.push(2, apply(LogId::new(1, index), 5));
-    }
-    assert_eq!(trace.push(2, lead(2)).violated_rules(), []);
+    text += &format!("2 start 1 1 {entries}@1;");
+    text.extend((1..=entries).map(|index| format!("2 apply {index}@1 7 5;")));
+    let records = trace(&(text + "2 leader 2; 3 leader 3"));
+    assert_eq!(violated(&records[..records.len() - 1]), []);
     // A node with an empty log cannot become leader.
-    assert_eq!(
-        trace.push(3, lead(3)).violated_rules(),
-        [Rule::LeaderCompleteness]
-    );
-}
-
-/// A corrupted record can contain such numbers.
-#[test]
-fn extreme_numbers_are_reported_as_gaps() {
-    let mut trace = valid_trace();
-    let far = LogId::new(1, Index::MAX);
-    trace
-        .push(2, persisted(1, Some(1), Some(far)))
-        .push(2, apply(far, 5))
-        .push(2, Event::Commit { index: 2 });
-    let last = trace.records.last_mut().unwrap();
-    last.seq = u64::MAX;
-    trace.push(2, start());
-    assert!(trace.violated_rules().contains(&Rule::Complete));
+    assert_eq!(violated(&records), [Invariant::LeaderCompleteness]);
 }
