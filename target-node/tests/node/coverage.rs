@@ -7,7 +7,6 @@ use std::path::Path;
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
-        rules_are_unique_and_cite_code_and_tests,
         referenced_code_and_tests_exist,
         every_script_and_simulated_invariant_is_referenced,
     ]
@@ -20,33 +19,16 @@ fn read(path: &str) -> String {
     fs::read_to_string(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// One row of a table in TESTING.md.
-struct Rule {
-    summary: String,
-    enforced_in: String,
-    shown_by: String,
-}
-
-fn rules() -> Vec<Rule> {
+/// Returns the rows of the tables in TESTING.md: each rule, its code and its tests.
+fn rules() -> Vec<[String; 3]> {
     let document = read("TESTING.md");
     let tables = document.split(HEADER).skip(1);
     let lines = tables.flat_map(|table| {
         let lines = table.lines().skip(2);
         lines.take_while(|line| line.starts_with('|'))
     });
-    lines.map(rule).collect()
-}
-
-fn rule(line: &str) -> Rule {
-    let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
-    let [summary, enforced_in, shown_by] = cells[..] else {
-        panic!("expected three cells in {line:?}")
-    };
-    Rule {
-        summary: summary.to_owned(),
-        enforced_in: enforced_in.to_owned(),
-        shown_by: shown_by.to_owned(),
-    }
+    let cells = |line: &str| Vec::from_iter(line.trim_matches('|').split(" | ").map(String::from));
+    lines.map(|line| cells(line).try_into().unwrap()).collect()
 }
 
 /// Returns the spans of `cell` that are enclosed in backticks.
@@ -67,31 +49,20 @@ fn simulated_invariants() -> BTreeSet<String> {
     variants.map(str::to_owned).collect()
 }
 
-fn rules_are_unique_and_cite_code_and_tests() {
-    let mut summaries = BTreeSet::new();
-    for rule in rules() {
-        assert!(
-            names(&rule.enforced_in).next().is_some(),
-            "{}",
-            rule.summary
-        );
-        assert!(names(&rule.shown_by).next().is_some(), "{}", rule.summary);
-        assert!(summaries.insert(rule.summary.clone()), "{}", rule.summary);
-    }
-    assert!(!summaries.is_empty());
-}
-
 fn referenced_code_and_tests_exist() {
     let simulated = simulated_invariants();
     let audited = read("src/invariant.rs");
-    for rule in rules() {
-        let summary = &rule.summary;
-        for name in names(&rule.enforced_in) {
+    let mut summaries = BTreeSet::new();
+    for [summary, enforced_in, shown_by] in rules() {
+        assert!(summaries.insert(summary.clone()), "{summary}: repeated");
+        assert!(names(&enforced_in).next().is_some(), "{summary}: no code");
+        assert!(names(&shown_by).next().is_some(), "{summary}: no tests");
+        for name in names(&enforced_in) {
             let (file, item) = name.split_once("::").unwrap_or((name, ""));
             let exists = read(&format!("src/{file}")).contains(item);
             assert!(exists, "{summary}: {file} does not contain {item}");
         }
-        for name in names(&rule.shown_by) {
+        for name in names(&shown_by) {
             if let Some((file, test)) = name.split_once("::") {
                 let exists = read(file).contains(&format!("fn {test}("));
                 assert!(exists, "{summary}: {file} has no test {test}");
@@ -118,32 +89,11 @@ fn referenced_code_and_tests_exist() {
 
 fn every_script_and_simulated_invariant_is_referenced() {
     let rules = rules();
-    let shown: BTreeSet<&str> = rules
-        .iter()
-        .flat_map(|rule| names(&rule.shown_by))
-        .collect();
-    for name in simulated_invariants() {
-        assert!(
-            shown.contains(name.as_str()),
-            "TESTING.md does not reference {name}"
-        );
-    }
-    let mut directories = vec!["testdata".to_owned()];
-    while let Some(directory) = directories.pop() {
-        let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("tests")
-            .join(&directory);
-        for entry in fs::read_dir(dir).unwrap() {
-            let entry = entry.unwrap();
-            let name = format!("{directory}/{}", entry.file_name().into_string().unwrap());
-            if entry.file_type().unwrap().is_dir() {
-                directories.push(name);
-            } else {
-                assert!(
-                    shown.contains(name.as_str()),
-                    "TESTING.md does not reference {name}"
-                );
-            }
-        }
+    let shown = BTreeSet::from_iter(rules.iter().flat_map(|[.., shown_by]| names(shown_by)));
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    let scripts = crate::purity::files(&tests.join("testdata")).into_iter();
+    let scripts = scripts.map(|path| path.strip_prefix(&tests).unwrap().display().to_string());
+    for name in scripts.chain(simulated_invariants()) {
+        assert!(shown.contains(&*name), "TESTING.md lacks {name}");
     }
 }

@@ -46,14 +46,15 @@
 //! | `write 1 x 2`, `unset 1 x` | node 1 coordinates a write of 2 to register x, or its deletion |
 //! | `read 1 [x]` | starts a read; a leaderless cluster needs the register name |
 
-mod cluster;
+pub(crate) mod cluster;
 mod command_args;
 mod cores;
 mod primary_backup;
-mod quorum;
+pub(crate) mod quorum;
 mod raft;
 mod script;
 
+use script::run_all;
 use target_node::primary_backup::PrimaryBackup;
 
 pub(crate) fn cases() -> Vec<crate::Case> {
@@ -62,13 +63,6 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         primary_backup_scripts_match_expected_output,
         quorum_scripts_match_expected_output,
     ]
-}
-
-fn run_all<C: cores::Core>(directory: &str) {
-    script::run_all(directory, || {
-        let mut cluster = cluster::Cluster::<C>::default();
-        move |line: &str| cluster.execute(line)
-    });
 }
 
 fn raft_scripts_match_expected_output() {

@@ -14,7 +14,6 @@
 //! seed, which shows that the simulation can detect it. Set `ORDEAL_SEEDS=FROM..TO` to
 //! run other seeds.
 
-mod counterexample;
 mod primary_backup;
 mod quorum;
 mod world;
@@ -22,12 +21,15 @@ mod world;
 use std::ops::Range;
 
 use ordeal_checker::budget::Budget;
+use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::linearizability::check;
-use ordeal_checker::model::{CasRegister, PerKey};
+use ordeal_checker::model::{CasRegister, Keyed, PerKey, RegisterOp, RegisterRet};
 use ordeal_checker::verdict::Validity;
 use target_node::primary_backup::Acknowledge;
 use target_node::quorum::Repair;
 use world::{ClientHistory, Environment, World};
+
+use crate::datadriven::{self, cluster::Cluster};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -223,20 +225,37 @@ fn linearizability_requires_both_abd_and_overlap() {
     }
 }
 
+/// The textbook counterexample that shows that overlapping quorums are not linearizable. Three
+/// replicas hold x = 1, and a write of 2 reaches only node 1. Without repair, a read that includes
+/// that replica returns 2, and a later read from the other two returns 1.
 fn read_repair_prevents_new_old_inversion() {
-    for repair in [Repair::None, Repair::Async, Repair::Abd] {
-        let (values, history) = counterexample::run(repair);
-        let (validity, explanation) = check_history(&history);
-        let (expected, seen) = match repair {
-            // The second read returns the old value, and the third returns the new one again.
-            Repair::None => (Validity::Invalid, [Some(2), Some(1), Some(2)]),
-            Repair::Async | Repair::Abd => (Validity::Valid, [Some(2); 3]),
-        };
-        assert_eq!(
-            (validity, values),
-            (expected, seen),
-            "{repair:?}\n{explanation}"
-        );
+    for (repair, seen, expected) in [
+        ("none", [2, 1, 2], Validity::Invalid),
+        ("async", [2, 2, 2], Validity::Valid),
+        ("abd", [2, 2, 2], Validity::Valid),
+    ] {
+        let mut cluster = Cluster::<datadriven::quorum::Node>::new(&format!("repair={repair}"));
+        let mut run =
+            |script: &str| String::from_iter(script.split(';').map(|it| cluster.execute(it)));
+        assert!(run("settle; write 1 x 1; settle").contains("written"));
+        assert!(!run("mute 1 kind=store; write 1 x 2; settle; unmute 1").contains("written"));
+        let mut operations = vec![
+            (RegisterOp::Write(1), Outcome::Ok(RegisterRet::Written)),
+            (RegisterOp::Write(2), Outcome::Info(Reason("lost".into()))),
+        ];
+        for ((at, cut), value) in [(2, 3), (3, 1), (2, 3)].into_iter().zip(seen) {
+            let output = run(&format!("isolate {cut}; read {at} x; settle; heal {cut}"));
+            assert!(output.contains(&format!("read \"{value}\"")), "{output}");
+            let read = Outcome::Ok(RegisterRet::Value(Some(value)));
+            operations.push((RegisterOp::Read, read));
+        }
+        let mut history = HistoryBuilder::new();
+        for (n, (op, outcome)) in (0..).zip(operations) {
+            let (process, op) = (Process(n), Keyed::new(0, op));
+            history.invoke(process, Time(2 * n), op).unwrap();
+            history.complete(process, Time(2 * n + 1), outcome).unwrap();
+        }
+        assert_eq!(check_history(&history.finish()).0, expected, "{repair}");
     }
 }
 

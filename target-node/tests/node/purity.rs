@@ -39,21 +39,22 @@ const BANNED: &[(&str, &str)] = &[
     ("println!", "the core must emit events instead of printing"),
 ];
 
-fn sources(path: &Path) -> Vec<PathBuf> {
+/// Returns `path` if it is a file, and otherwise all files under it.
+pub(crate) fn files(path: &Path) -> Vec<PathBuf> {
     if path.is_file() {
         return vec![path.to_owned()];
     }
     let entries = fs::read_dir(path)
         .unwrap()
         .map(|entry| entry.unwrap().path());
-    entries.flat_map(|entry| sources(&entry)).collect()
+    entries.flat_map(|entry| files(&entry)).collect()
 }
 
 fn cores_use_no_io_or_nondeterminism() {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let files: Vec<PathBuf> = PURE
         .iter()
-        .flat_map(|name| sources(&src.join(name)))
+        .flat_map(|name| files(&src.join(name)))
         .collect();
     assert!(files.len() > 15, "{files:?}");
     for file in files {
@@ -67,7 +68,7 @@ fn cores_use_no_io_or_nondeterminism() {
 
 /// Without libtest, the compiler silently drops a function that has the `test` attribute.
 fn no_test_relies_on_libtest() {
-    for file in sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/node")) {
+    for file in files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/node")) {
         let text = fs::read_to_string(&file).unwrap();
         let has_attribute = text.lines().any(|line| line.trim() == "#[test]");
         assert!(

@@ -54,13 +54,12 @@ fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Summary {
     let next = AtomicU64::new(seeds.start);
     let work = || -> Result<Summary, Violation> {
         let mut total = Summary::default();
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds.end {
-                return Ok(total);
-            }
+        while let seed = next.fetch_add(1, Ordering::Relaxed)
+            && seed < seeds.end
+        {
             total += simulate(seed, plan)?;
         }
+        Ok(total)
     };
     let (mut total, mut violations) = (Summary::default(), Vec::new());
     thread::scope(|scope| {

@@ -153,20 +153,24 @@ fn crash_failpoint_kills_the_node_without_data_loss() {
 }
 
 fn log_error_stops_the_node_without_acknowledging() {
-    let mut cluster = Cluster::single(&[]);
-    let before = cluster.node(1).put("x", "before").ok();
-    assert!(before["meta"]["index"].is_u64());
-    let error = json!({"site": "before_sync", "action": {"error": "EIO"}, "limit": 1});
-    cluster.node(1).set_failpoint(&error);
-    let put = json!({"key": "x", "value": "lost"});
-    let response = try_post(cluster.node(1).client, "/v1/kv/put", &put);
-    assert!(response.is_err() || response.unwrap().status != 200);
-    assert_eq!(cluster.wait(1).code(), Some(70));
-    let log = cluster.log(1);
-    assert!(log.contains("0000000000000001.wal"), "{log}");
-    cluster.restart(1);
-    cluster.leader();
-    assert!(cluster.node(1).get("x").ok()["found"].as_bool().unwrap());
+    for (site, error, code) in [("before_sync", "EIO", 70), ("before_write", "ENOSPC", 73)] {
+        let mut cluster = Cluster::single(&[]);
+        let before = cluster.node(1).put("x", "kept").ok();
+        assert!(before["meta"]["index"].is_u64());
+        let failpoint = json!({"site": site, "action": {"error": error}, "limit": 1});
+        cluster.node(1).set_failpoint(&failpoint);
+        let put = json!({"key": "y", "value": 1});
+        let response = try_post(cluster.node(1).client, "/v1/kv/put", &put);
+        assert!(response.is_err() || response.unwrap().status != 200);
+        assert_eq!(cluster.wait(1).code(), Some(code));
+        let log = cluster.log(1);
+        assert!(log.contains("0000000000000001.wal"), "{log}");
+        cluster.restart(1);
+        cluster.leader();
+        assert_eq!(cluster.node(1).value("x"), "kept");
+        // A record that was written but not synced may be recovered.
+        assert!(site == "before_sync" || cluster.node(1).get("y").ok()["found"] == false);
+    }
 }
 
 fn failpoints_are_validated_counted_and_cleared() {

@@ -18,7 +18,6 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         multi_node_change_requires_joint_consensus: 3,
         truncated_membership_change_is_rolled_back,
         direct_change_causes_split_brain_unlike_joint_consensus: 6,
-        traces_of_membership_changes_pass_the_audit,
     ]
 }
 
@@ -220,7 +219,10 @@ fn removed_leader_commits_its_removal_and_steps_down() {
 
 fn multi_node_change_requires_joint_consensus() {
     concurrently(EFFECTS, |effect| {
-        let cluster = start(5, "joint", effect);
+        // Trace from the start. A trace that begins during an election is not consistent.
+        let dir = tempfile::tempdir().unwrap();
+        let trace = format!("--trace={}/{{id}}", dir.path().display());
+        let cluster = start_with(5, &["--conf-effective", effect, &trace]);
         let leader = cluster.leader_of(&[1, 2, 3]);
         cluster.node(leader).put("x", 1).ok();
         let voters = [leader, 4, 5];
@@ -229,6 +231,10 @@ fn multi_node_change_requires_joint_consensus() {
         change(cluster.node(leader), "change", &json!({"voters": voters}));
         wait_for(&cluster, &voters, &sorted, &[]);
         assert_eq!(cluster.node(4).value("x"), 1);
+        cluster.node(leader).put("x", 2).ok();
+        let records = (1..=5).flat_map(|id| read(&dir.path().join(id.to_string())));
+        let found = audit(records.collect());
+        assert!(found.findings.is_empty() && found.commits > 3, "{found:?}");
         let removed = leader % 3 + 1;
         check_outside(&cluster, removed, &voters);
 
@@ -339,27 +345,4 @@ fn direct_change_causes_split_brain_unlike_joint_consensus() {
     concurrently(cases, |(algorithm, expected)| {
         assert_eq!(split(algorithm), expected);
     });
-}
-
-fn traces_of_membership_changes_pass_the_audit() {
-    for effect in EFFECTS {
-        let dir = tempfile::tempdir().unwrap();
-        let file = |id: usize| dir.path().join(format!("n{id}.trace"));
-        // Trace from the start. A trace that begins during an election is not consistent.
-        let pattern = dir.path().join("n{id}.trace");
-        let pattern = pattern.to_str().unwrap();
-        let cluster = start_with(5, &["--conf-effective", effect, "--trace", pattern]);
-        let leader = cluster.leader_of(&[1, 2, 3]);
-        let node = cluster.node(leader);
-        node.put("x", 1).ok();
-        let voters = [leader, 4, 5];
-        change(node, "change", &json!({"voters": voters}));
-        let mut sorted = voters;
-        sorted.sort_unstable();
-        wait_for(&cluster, &voters, &sorted, &[]);
-        node.put("x", 2).ok();
-        let found = audit((1..=5).flat_map(|id| read(&file(id))).collect());
-        assert!(found.findings.is_empty(), "{:?}", found.findings);
-        assert!(found.commits > 3, "{found:?}");
-    }
 }

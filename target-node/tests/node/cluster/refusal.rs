@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::process::{
     Cluster, Node, TIMEOUT, assert_exits, exchange, free_addresses, lone_node, mask_numbers,
-    node_command, try_post, wait_until,
+    node_command, wait_until,
 };
 
 pub(crate) fn cases() -> Vec<crate::Case> {
@@ -19,9 +19,7 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         each_startup_failure_has_its_exit_code,
         peers_with_foreign_cluster_or_unknown_id_are_rejected,
         node_with_wiped_data_directory_exits_with_65,
-        invalid_flags_create_no_data_directory,
-        invalid_flags_exit_with_64_naming_the_value,
-        full_disk_exits_with_73_without_data_loss,
+        invalid_flags_exit_with_64_and_create_no_directory,
         mutated_bodies_return_success_or_an_error_code,
         peer_port_tolerates_garbage_and_idle_connections,
         server_survives_arbitrary_bytes,
@@ -104,7 +102,6 @@ fn each_startup_failure_has_its_exit_code() {
     cluster.node(1).put("x", 1).ok();
     let data = cluster.data(1);
     assert_exits(node_command().arg("--help"), 0, &[]);
-    assert_exits(node_command().args(["--id", "one"]), 64, &[]);
     let taken = cluster.node(1).client.to_string();
     let mut on_taken = node_command();
     on_taken.args(["--id=1", "--cluster=test", "--listen-client", &taken]);
@@ -161,7 +158,7 @@ fn node_with_wiped_data_directory_exits_with_65() {
     insta::assert_snapshot!(mask_numbers(message));
 }
 
-fn invalid_flags_create_no_data_directory() {
+fn invalid_flags_exit_with_64_and_create_no_directory() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let [peer, client] = free_addresses(2)[..] else {
@@ -171,81 +168,44 @@ fn invalid_flags_create_no_data_directory() {
     let listen = format!("--listen-client={client}");
     let data_dir = format!("--data-dir={}", data.display());
     let good = ["--id=1", "--cluster=c", &peer, &listen, &data_dir];
-    let wrong: &[&[&str]] = &[
-        &["--replication=semisync"],
-        &["--replication=quorum", "--w=0"],
-        &["--listen-client=nowhere"],
-        &["--listen-admin=127.0.0.1:99999"],
-        &["--cluster=c (quorum)"],
+    let no_site = r#"--failpoint={"site":"nowhere","action":"crash"}"#;
+    // The flags that replace or extend the good ones, and the texts that the message must contain.
+    let wrong: &[(&[&str], &[&str])] = &[
+        (&["--replication=semisync"], &[]),
+        (&["--replication=quorum", "--w=0"], &[]),
+        (&["--listen-client=nowhere"], &[]),
+        (&["--listen-admin=127.0.0.1:99999"], &[]),
+        (&["--cluster=c (quorum)"], &[]),
+        (&["--id=one"], &[]),
+        (&[&peer, "--peer=1=127.0.0.1:2"], &["--peer"]),
+        (&[&peer, "--peer=2=nowhere"], &["nowhere"]),
+        (&["--client-routing=guess"], &["redirect"]),
+        (&["--snapshot-entries=0"], &["--snapshot-entries"]),
+        (&["--defect=gremlins"], &["gremlins", "read_leader_local"]),
+        (&["--seed=x"], &["--seed"]),
+        (&["--failpoint=crash"], &["--failpoint"]),
+        (&[no_site], &["before_recover"]),
+        (&["--turbo"], &["--turbo"]),
     ];
-    for extra in wrong {
+    for (extra, texts) in wrong {
         let kept = |flag: &&&str| {
             let name = flag.split('=').next();
             !extra.iter().any(|other| other.split('=').next() == name)
         };
         let flags = good.iter().filter(kept).chain(*extra);
-        assert_exits(node_command().args(flags), 64, &[]);
+        assert_exits(node_command().args(flags), 64, texts);
         assert!(!data.exists(), "{extra:?}");
     }
-}
-
-fn invalid_flags_exit_with_64_naming_the_value() {
-    let good = ["--id=1", "--cluster=c", "--peer=1=127.0.0.1:1"];
-    let rest = ["--listen-client=127.0.0.1:0", "--data-dir=/nonexistent"];
-    let wrong: &[(&[&str], &str)] = &[
-        (&["--peer=1=127.0.0.1:2"], "--peer"),
-        (&["--peer=2=nowhere"], "nowhere"),
-        (&["--client-routing=guess"], "redirect"),
-        (&["--snapshot-entries=0"], "--snapshot-entries"),
-        (&["--defect=gremlins"], "gremlins"),
-        (&["--seed=x"], "--seed"),
-        (&["--failpoint=crash"], "--failpoint"),
-        (
-            &[r#"--failpoint={"site":"nowhere","action":"crash"}"#],
-            "before_recover",
-        ),
-        (&["--turbo"], "--turbo"),
-    ];
-    for (extra, expected) in wrong {
-        let flags = good.iter().chain(&rest).chain(*extra);
-        assert_exits(node_command().args(flags), 64, &[expected]);
-    }
     assert_exits(&mut node_command(), 64, &[]);
-}
-
-fn full_disk_exits_with_73_without_data_loss() {
-    let mut cluster = Cluster::single(&[]);
-    cluster.node(1).put("x", "kept").ok();
-    let full = json!({"site": "before_write", "action": {"error": "ENOSPC"}});
-    cluster.node(1).set_failpoint(&full);
-    let put = json!({"key": "y", "value": 1});
-    let response = try_post(cluster.node(1).client, "/v1/kv/put", &put);
-    assert!(response.map_or(true, |response| response.status != 200));
-    assert_eq!(cluster.wait(1).code(), Some(73));
-    let log = cluster.log(1);
-    assert!(log.contains("0000000000000001.wal"), "{log}");
-    cluster.restart(1);
-    cluster.leader();
-    assert_eq!(cluster.node(1).value("x"), "kept");
-    assert_eq!(cluster.node(1).get("y").ok()["found"], false);
 }
 
 /// Generates raw requests: a valid one with a few bytes changed, random bytes, or a valid header
 /// with a random body.
 fn mangled() -> impl Strategy<Value = Vec<u8>> {
-    let head = "POST /v1/txn HTTP/1.1\r\nhost: t\r\ncontent-length: 40\r\n\r\n";
-    let body = r#"{"then":[["add","n",1],["r","n",null]]}  "#;
-    let request = [head.as_bytes(), body.as_bytes()].concat();
-    let changes = proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..8);
-    let changed = (Just(request), changes).prop_map(|(mut request, changes)| {
-        for (index, byte) in changes {
-            let index = index.index(request.len());
-            request[index] = byte;
-        }
-        request
-    });
+    const REQUEST: &str = "POST /v1/txn HTTP/1.1\r\nhost: t\r\ncontent-length: 40\r\n\r\n\
+        {\"then\":[[\"add\",\"n\",1],[\"r\",\"n\",null]]}  ";
     prop_oneof![
-        changed,
+        mutated(&[("", REQUEST)]).prop_map(|(_, request)| request),
         proptest::collection::vec(any::<u8>(), 0..300),
         proptest::collection::vec(any::<u8>(), 0..60).prop_map(move |body| {
             let length = body.len();

@@ -3,16 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use target_node::raft::{
-    Batch, BatchId, Entry, HardState, LogId, Moment, NodeId, Payload, Recovered,
-};
+use target_node::raft::{Entry, HardState, LogId, NodeId, Payload, Recovered};
 
 use super::command_args::{CommandArgs, MessageFilter};
-use super::cores::{Core, CoreOutput, format_batch};
-use crate::inputs::{Boot, write};
+use super::cores::{Core, CoreOutput, format_batch, is_major};
+use crate::inputs::Host;
 
 pub(crate) struct Cluster<C: Core> {
-    settings: Option<C::Settings>,
+    settings: C::Settings,
     /// The filters for messages that are dropped when they are sent.
     muted: Vec<MessageFilter>,
     ids: BTreeSet<NodeId>,
@@ -24,47 +22,41 @@ pub(crate) struct Cluster<C: Core> {
     is_quiet: bool,
 }
 
-struct Host<C: Core> {
-    core: Option<C>,
-    disk: Recovered,
-    pending: Vec<Batch>,
-    held: Vec<(BatchId, C::Message)>,
-    durable: BatchId,
-    life: u64,
-    /// The node's clock, in thousandths of a tick.
-    now: Moment,
-}
-
-impl<C: Core> Default for Cluster<C> {
-    fn default() -> Self {
-        Self {
-            settings: None,
+impl<C: Core> Cluster<C> {
+    /// Creates the cluster that the options of a `cluster` command describe.
+    pub(crate) fn new(options: &str) -> Self {
+        let args = CommandArgs::new(options.split_whitespace());
+        let mut cluster = Self {
+            settings: C::parse_settings(&args),
             muted: Vec::new(),
-            ids: BTreeSet::new(),
+            ids: (1..=args.number("nodes", 3)).collect(),
             nodes: BTreeMap::new(),
             in_flight: Vec::new(),
             isolated: BTreeSet::new(),
             transcript: String::new(),
             is_quiet: false,
+        };
+        for id in cluster.ids.clone() {
+            cluster.nodes.insert(id, Host::new(Recovered::default()));
+            cluster.start(id);
         }
+        cluster
     }
-}
 
-impl<C: Core> Cluster<C> {
     /// Executes one command and returns its output.
     pub(crate) fn execute(&mut self, line: &str) -> String {
         let mut args = line.split_whitespace();
         let name = args.next().unwrap();
         let args = CommandArgs::new(args);
         match name {
-            "cluster" => self.reset(&args),
+            "cluster" => *self = Self::new(line),
             "tick" => {
                 for _ in 0..args.number("times", 1) {
                     self.tick(args.node());
                 }
             }
             "node" => self.restart_with_state(&args),
-            "set" => C::set(self.settings.as_mut().unwrap(), &args),
+            "set" => C::set(&mut self.settings, &args),
             "pause" => self.advance_clock(args.node(), args.number("ticks", 1)),
             "quiet" => self.quiet(&args),
             "mute" => self.muted.push(MessageFilter::of(&args)),
@@ -81,7 +73,7 @@ impl<C: Core> Cluster<C> {
             "heal" => {
                 self.isolated.remove(&args.node());
             }
-            "crash" => self.crash(args.node()),
+            "crash" => self.nodes.get_mut(&args.node()).unwrap().crash(0),
             "restart" => self.start(args.node()),
             "flight" => {
                 for message in self.in_flight.clone() {
@@ -108,32 +100,9 @@ impl<C: Core> Cluster<C> {
         }
     }
 
-    fn reset(&mut self, args: &CommandArgs<'_>) {
-        self.settings = Some(C::parse_settings(args));
-        self.muted.clear();
-        self.ids = (1..=args.number("nodes", 3)).collect();
-        self.in_flight.clear();
-        self.isolated.clear();
-        self.nodes.clear();
-        for id in self.ids.clone() {
-            self.nodes.insert(id, Host::new(Recovered::default(), 0, 0));
-            self.start(id);
-        }
-    }
-
     fn start(&mut self, id: NodeId) {
         let host = self.nodes.get_mut(&id).unwrap();
-        host.life += 1;
-        let boot = Boot {
-            disk: host.disk.clone(),
-            life: host.life,
-        };
-        host.core = Some(C::make(
-            self.settings.as_ref().unwrap(),
-            &self.ids,
-            id,
-            boot,
-        ));
+        host.start(|boot| C::make(&self.settings, id, boot));
         self.input(id, |_| {});
     }
 
@@ -154,7 +123,7 @@ impl<C: Core> Cluster<C> {
             entries: entries.collect(),
             ..Recovered::default()
         };
-        self.nodes.insert(args.node(), Host::new(disk, 0, 0));
+        self.nodes.insert(args.node(), Host::new(disk));
         self.start(args.node());
     }
 
@@ -184,11 +153,6 @@ impl<C: Core> Cluster<C> {
         self.input(id, |core| core.observe(now));
     }
 
-    fn crash(&mut self, id: NodeId) {
-        let host = self.nodes.get_mut(&id).unwrap();
-        *host = Host::new(std::mem::take(&mut host.disk), host.life, host.now);
-    }
-
     fn input(&mut self, id: NodeId, execute: impl FnOnce(&mut C)) {
         let Some(core) = &mut self.nodes.get_mut(&id).unwrap().core else {
             return;
@@ -200,15 +164,15 @@ impl<C: Core> Cluster<C> {
     }
 
     /// Executes and prints a core's output, as a driver would.
-    fn handle_output(&mut self, id: NodeId, output: CoreOutput<C::Message>) {
+    fn handle_output(&mut self, id: NodeId, (output, after): CoreOutput<C::Message>) {
         for event in output.events {
-            if event.is_major || !self.is_quiet {
-                writeln!(self.transcript, "n{id}: {}", event.text).unwrap();
+            if is_major(&event) || !self.is_quiet {
+                writeln!(self.transcript, "n{id}: {}", C::describe(&event)).unwrap();
             }
         }
         if let Some(batch) = output.batch {
             self.print(&format!("n{id}: persists {}", format_batch::<C>(&batch)));
-            self.nodes.get_mut(&id).unwrap().pending.push(batch);
+            self.nodes.get_mut(&id).unwrap().pending.push_back(batch);
         }
         for message in output.send_now {
             self.send(message);
@@ -222,10 +186,10 @@ impl<C: Core> Cluster<C> {
                     output.barrier
                 ));
                 let held = &mut self.nodes.get_mut(&id).unwrap().held;
-                held.push((output.barrier, message));
+                held.push_back((output.barrier, message));
             }
         }
-        for line in output.after {
+        for line in after {
             self.print(&format!("n{id}: {line}"));
         }
     }
@@ -245,18 +209,10 @@ impl<C: Core> Cluster<C> {
 
     fn persist(&mut self, id: NodeId) {
         let host = self.nodes.get_mut(&id).unwrap();
-        let Some(last) = host.pending.last().map(|batch| batch.id) else {
+        let Some(last) = host.pending.back().map(|batch| batch.id) else {
             return;
         };
-        for batch in std::mem::take(&mut host.pending) {
-            write(&mut host.disk, batch);
-        }
-        host.durable = last;
-        let (free, held) = std::mem::take(&mut host.held)
-            .into_iter()
-            .partition::<Vec<_>, _>(|&(barrier, _)| barrier <= last);
-        host.held = held;
-        for (_, message) in free {
+        for message in host.sync(last) {
             self.send(message);
         }
         self.input(id, |core| core.persisted(last));
@@ -294,20 +250,6 @@ impl<C: Core> Cluster<C> {
             let core = self.nodes[&id].core.as_ref();
             let status = core.map_or_else(|| "down".to_owned(), C::status);
             self.print(&format!("n{id}: {status}"));
-        }
-    }
-}
-
-impl<C: Core> Host<C> {
-    fn new(disk: Recovered, life: u64, now: Moment) -> Self {
-        Self {
-            core: None,
-            disk,
-            pending: Vec::new(),
-            held: Vec::new(),
-            durable: 0,
-            life,
-            now,
         }
     }
 }

@@ -1,8 +1,11 @@
 //! Argument parsing for the commands of a data-driven test.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::str::FromStr;
 
-use target_node::raft::{Change, NodeId};
+use clap::ValueEnum;
+use target_node::raft::{Change, NodeId, Opaque};
 
 use crate::inputs::Inputs;
 
@@ -47,10 +50,19 @@ impl<'a> CommandArgs<'a> {
         })
     }
 
-    pub(crate) fn number(&self, key: &str, default: u64) -> u64 {
-        self.options
-            .get(key)
-            .map_or(default, |value| value.parse().unwrap())
+    pub(crate) fn number<T: FromStr<Err: Debug>>(&self, key: &str, default: T) -> T {
+        let value = self.options.get(key);
+        value.map_or(default, |value| value.parse().unwrap())
+    }
+
+    /// Parses an option that has the same values as one of the node's flags.
+    pub(crate) fn choice<T: ValueEnum>(&self, key: &str) -> Option<T> {
+        Some(T::from_str(self.options.get(key)?, false).unwrap())
+    }
+
+    /// Returns the state of a `compact` command.
+    pub(crate) fn state(&self) -> Opaque {
+        Opaque::from(self.options.get("state").unwrap_or(&"").as_bytes())
     }
 }
 

@@ -1,48 +1,40 @@
 //! The data-driven test adapter for primary-backup replication.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 
 use target_node::primary_backup::{Acknowledge, Config, Message, PrimaryBackup};
 use target_node::raft::{Event, NodeId, Opaque, Role};
 
 use super::command_args::CommandArgs;
-use super::cores::{Core, CoreOutput, format_entries};
+use super::cores::{Core, CoreOutput, describe, format_entries, of_log};
 use crate::inputs::{Boot, inputs};
-
-#[derive(Clone, Copy)]
-pub(crate) struct Settings {
-    acknowledge: Acknowledge,
-    trailing: u64,
-    chunk_bytes: usize,
-}
 
 inputs!(Message, PrimaryBackup);
 
 impl Core for PrimaryBackup {
-    type Settings = Settings;
+    type Settings = Config;
 
-    fn parse_settings(args: &CommandArgs<'_>) -> Settings {
-        let patience_ticks = u32::try_from(args.number("timeout", 5)).unwrap();
-        Settings {
-            acknowledge: match args.options["mode"] {
-                "sync" => Acknowledge::All,
-                "semisync" => Acknowledge::One { patience_ticks },
-                "async" => Acknowledge::Own,
-                other => panic!("unknown mode {other:?}; expected sync, semisync or async"),
-            },
-            trailing: args.number("trailing", 0),
-            chunk_bytes: usize::try_from(args.number("chunk-bytes", 4)).unwrap(),
+    fn parse_settings(args: &CommandArgs<'_>) -> Config {
+        let patience_ticks = args.number("timeout", 5);
+        let acknowledge = match args.options["mode"] {
+            "sync" => Acknowledge::All,
+            "semisync" => Acknowledge::One { patience_ticks },
+            "async" => Acknowledge::Own,
+            other => panic!("unknown mode {other:?}; expected sync, semisync or async"),
+        };
+        Config {
+            heartbeat_ticks: 3,
+            trailing_entries: args.number("trailing", 0),
+            chunk_bytes_max: args.number("chunk-bytes", 4),
+            ..Config::new(1, (1..=args.number("nodes", 3)).collect(), acknowledge)
         }
     }
 
-    fn make(settings: &Settings, ids: &BTreeSet<NodeId>, own: NodeId, boot: Boot) -> Self {
+    fn make(settings: &Config, id: NodeId, boot: Boot) -> Self {
         let config = Config {
-            heartbeat_ticks: 3,
-            trailing_entries: settings.trailing,
-            chunk_bytes_max: settings.chunk_bytes,
+            id,
             first_read: boot.life * 100,
-            ..Config::new(own, ids.clone(), settings.acknowledge)
+            ..settings.clone()
         };
         PrimaryBackup::new(config, boot.disk).unwrap()
     }
@@ -54,10 +46,7 @@ impl Core for PrimaryBackup {
                 let epoch = args.options.get("epoch");
                 self.promote(epoch.map(|epoch| epoch.parse().unwrap()))?;
             }
-            "compact" => {
-                let state = args.options.get("state").copied().unwrap_or("");
-                self.compact(Opaque::from(state.as_bytes()));
-            }
+            "compact" => self.compact(args.state()),
             "read" => _ = self.read()?,
             _ => panic!("unknown command {name:?}"),
         }
@@ -65,8 +54,16 @@ impl Core for PrimaryBackup {
     }
 
     fn take(&mut self) -> Vec<CoreOutput<Message>> {
-        let output = self.take_output();
-        vec![CoreOutput::of_log(output, self.snapshot(), describe)]
+        vec![of_log(self.take_output(), self.snapshot())]
+    }
+
+    fn describe(event: &Event) -> String {
+        match event {
+            Event::BecameLeader { term, last } => {
+                format!("becomes primary in epoch {term}, log ends at {last}")
+            }
+            other => describe(other).replace(" in term ", " in epoch "),
+        }
     }
 
     fn status(&self) -> String {
@@ -92,21 +89,5 @@ impl Core for PrimaryBackup {
             self.durable(),
             format_entries(self.entries(1, u64::MAX)),
         )
-    }
-}
-
-fn describe(event: &Event) -> String {
-    match event {
-        Event::BecameLeader { term, last } => {
-            format!("becomes primary in epoch {term}, log ends at {last}")
-        }
-        Event::BecameFollower { term } => format!("steps down in epoch {term}"),
-        Event::Follows { term, leader } => format!("follows n{leader} in epoch {term}"),
-        Event::Compacted { last } => format!("takes a snapshot at {last}"),
-        Event::Installed { last } => format!("installs the snapshot at {last}"),
-        Event::Truncated { from, last } => format!("truncates {from} to {last}"),
-        Event::WentAlone { last, .. } => format!("falls back to async, log ends at {last}"),
-        Event::Accompanied { .. } => "returns to semisync".to_owned(),
-        other => panic!("unexpected event from a primary-backup core: {other:?}"),
     }
 }

@@ -1,102 +1,52 @@
-//! Parses and runs data-driven test files.
+//! Runs data-driven test files.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// One block of a test file: the preceding comments, the commands, and the expected output.
-struct Block {
-    comments: String,
-    commands: Vec<String>,
-    expected: String,
-}
+use super::cluster::Cluster;
+use super::cores::Core;
 
-fn parse(text: &str) -> Vec<Block> {
-    let mut blocks = Vec::new();
-    let mut comments = String::new();
+/// Runs the script `text`, and returns it with its actual output in place of the expected output.
+fn run<C: Core>(text: &str) -> String {
+    // Every script starts with a `cluster` command, which replaces this cluster.
+    let mut cluster = Cluster::<C>::new("mode=sync");
+    let (mut rewritten, mut output) = (String::new(), String::new());
     let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {
-        if line.is_empty() || line.starts_with('#') {
-            comments += &format!("{line}\n");
-            continue;
-        }
-        let mut commands = vec![line.to_owned()];
-        commands.extend(
-            lines
-                .by_ref()
-                .take_while(|line| *line != "----")
-                .map(str::to_owned),
-        );
-        let mut expected = String::new();
-        while let Some(line) = lines.next_if(|line| !line.is_empty()) {
-            expected += &format!("{line}\n");
-        }
-        blocks.push(Block {
-            comments: std::mem::take(&mut comments),
-            commands,
-            expected,
-        });
-    }
-    blocks
-}
-
-/// Runs the script `text`. Returns the script with its actual output in place of the expected
-/// output, and a description of the first mismatch, if any.
-fn run(text: &str, mut execute: impl FnMut(&str) -> String) -> (String, Option<String>) {
-    let mut rewritten = String::new();
-    let mut difference = None;
-    for Block {
-        comments,
-        commands,
-        expected,
-    } in parse(text)
-    {
-        let actual: String = commands.iter().map(|command| execute(command)).collect();
-        let actual = if actual.is_empty() {
-            "(no output)\n".to_owned()
-        } else {
-            actual
-        };
-        let commands = commands.join("\n");
-        rewritten += &format!("{comments}{commands}\n----\n{actual}");
-        if actual != expected && difference.is_none() {
-            difference = Some(format!(
-                "{commands}\n---- expected\n{expected}---- actual\n{actual}"
-            ));
+        rewritten += &format!("{line}\n");
+        if line == "----" {
+            while lines.next_if(|expected| !expected.is_empty()).is_some() {}
+            rewritten += if output.is_empty() {
+                "(no output)\n"
+            } else {
+                &output
+            };
+            output.clear();
+        } else if !line.is_empty() && !line.starts_with('#') {
+            output += &cluster.execute(line);
         }
     }
-    (rewritten, difference)
+    rewritten + &output
 }
 
-/// Returns the test files in a subdirectory of `tests/testdata`, sorted by name.
-fn files(directory: &str) -> Vec<PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/testdata")
-        .join(directory);
-    let entries = fs::read_dir(dir)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> = entries.filter(|path| path.is_file()).collect();
-    files.sort();
-    files
-}
-
-/// Runs each test file in `directory` on a new cluster, and panics if any output differs from the
-/// expected output. With `INSTA_UPDATE=always`, rewrites the expected output instead.
-pub(crate) fn run_all<A: FnMut(&str) -> String>(
-    directory: &str,
-    mut new_cluster: impl FnMut() -> A,
-) {
+/// Runs each test file in a subdirectory of `tests/testdata`, and panics if any output differs from
+/// the expected output. With `INSTA_UPDATE=always`, rewrites the expected output instead.
+pub(crate) fn run_all<C: Core>(directory: &str) {
     let is_update = std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always");
-    let mut failures = String::new();
-    let files = files(directory);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata");
+    let entries = fs::read_dir(root.join(directory)).unwrap();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    let files = Vec::from_iter(paths.filter(|path| path.is_file()));
     assert!(!files.is_empty(), "no test files in {directory:?}");
+    let mut failures = String::new();
     for path in files {
-        let text = fs::read_to_string(&path).unwrap();
-        let (rewritten, difference) = run(&text, new_cluster());
+        let expected = fs::read_to_string(&path).unwrap();
+        let actual = run::<C>(&expected);
+        let mut blocks = expected.split("\n\n").zip(actual.split("\n\n"));
         if is_update {
-            fs::write(&path, rewritten).unwrap();
-        } else if let Some(difference) = difference {
-            failures += &format!("{}:\n{difference}\n", path.display());
+            fs::write(&path, actual).unwrap();
+        } else if let Some((expected, actual)) = blocks.find(|(one, other)| one != other) {
+            failures += &format!("{path:?}: expected\n{expected}\n\nactual\n{actual}\n\n");
         }
     }
     assert!(failures.is_empty(), "{failures}");

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_checker::model::RegisterOp;
 use target_node::primary_backup::{Acknowledge, Body, Config, Message, PrimaryBackup};
-use target_node::raft::{Entry, Event, Index, LogId, NodeId, Opaque, Output, Payload, Role, Term};
+use target_node::raft::{
+    Entry, Event, Index, LogId, NodeId, Opaque, Output, Payload, Role, Snapshot, Term,
+};
 
 use super::world::{Answer, Node, NodeOutput, Op};
 use crate::inputs::{Boot, inputs};
@@ -17,6 +19,11 @@ pub(crate) struct Setting {
 }
 
 type State = BTreeMap<u8, i64>;
+
+fn state_of(snapshot: Option<&Snapshot>) -> State {
+    let state = snapshot.map(|snapshot| postcard::from_bytes(snapshot.state.as_bytes()));
+    state.map_or_else(State::new, |state| state.expect("the snapshot is valid"))
+}
 
 pub(crate) struct Host {
     pub(crate) core: PrimaryBackup,
@@ -71,10 +78,7 @@ impl Host {
         }
         if output.rebuild {
             log.rebuilt += 1;
-            let snapshot = self.core.snapshot();
-            let state = snapshot.map(|snapshot| postcard::from_bytes(snapshot.state.as_bytes()));
-            self.state =
-                state.map_or_else(State::new, |state| state.expect("the snapshot is valid"));
+            self.state = state_of(self.core.snapshot());
         }
         for entry in &output.committed {
             self.apply(entry);
@@ -87,7 +91,7 @@ impl Host {
                 None => {}
             }
         }
-        for read in output.reads {
+        for read in &output.reads {
             let (request, key) = self.reads.remove(&read.name).expect("the read is pending");
             answers.push((request, Answer::Read(self.state.get(&key).copied())));
         }
@@ -96,13 +100,7 @@ impl Host {
             let state = postcard::to_stdvec(&self.state).expect("the state is serializable");
             self.core.compact(Opaque::from(state));
         }
-        NodeOutput {
-            batch: output.batch,
-            send_now: output.send_now,
-            send_durable: output.send_durable,
-            barrier: output.barrier,
-            answers,
-        }
+        (output, answers)
     }
 }
 
@@ -167,10 +165,8 @@ impl Node for Host {
             first_read: boot.life << 32,
             ..Config::new(own, members.clone(), setting.acknowledge)
         };
-        let snapshot = boot.disk.snapshot.as_ref();
-        let state = snapshot.map(|snapshot| postcard::from_bytes(snapshot.state.as_bytes()));
         Self {
-            state: state.map_or_else(State::new, |state| state.expect("the snapshot is valid")),
+            state: state_of(boot.disk.snapshot.as_ref()),
             core: PrimaryBackup::new(config, boot.disk).expect("the configuration is valid"),
             setting: *setting,
             writes: BTreeMap::new(),

@@ -9,7 +9,7 @@ use target_node::quorum::{
 use target_node::raft::{NodeId, Opaque};
 
 use super::world::{Answer, Node, NodeOutput, Op};
-use crate::inputs::{Boot, inputs};
+use crate::inputs::{Boot, drain, inputs};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setting {
@@ -97,31 +97,13 @@ impl Node for Host {
     }
 
     fn take_output(&mut self, log: &mut Log) -> Vec<NodeOutput<Message>> {
-        let mut all = Vec::new();
-        loop {
-            let output = self.core.take_output();
-            if output.is_empty() {
-                return all;
-            }
-            log.check_messages(&output.send_now);
-            for decision in output.decisions {
-                let (_, value) = self.requests[&decision.operation];
-                let value = value.expect("only writes need a decision").to_string();
-                let change = Some(Some(Opaque::from(value.as_bytes())));
-                self.core.decide(decision.operation, change);
-            }
-            let answers = output.answers.into_iter();
-            let answers = answers.map(|(operation, result)| {
-                let (request, _) = self.requests[&operation];
-                (request, answer(result))
-            });
-            all.push(NodeOutput {
-                batch: output.batch,
-                send_now: output.send_now,
-                send_durable: output.send_durable,
-                barrier: output.barrier,
-                answers: answers.collect(),
-            });
-        }
+        let value = |operation| Some(self.requests[&operation].1?.to_string().into_bytes().into());
+        let outputs = drain(&mut self.core, value).into_iter().map(|(io, rest)| {
+            log.check_messages(&io.send_now);
+            let answers = rest.answers.into_iter();
+            let answers = answers.map(|(op, result)| (self.requests[&op].0, answer(result)));
+            (io, answers.collect())
+        });
+        outputs.collect()
     }
 }

@@ -1,15 +1,15 @@
 //! A simulator for any replication core. It injects partitions, message loss, delay and
 //! duplication, and crashes that lose unsynced writes, and it records the clients' history.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::model::{Keyed, RegisterOp, RegisterRet};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use target_node::raft::{Batch, BatchId, NodeId, Recovered};
+use target_node::raft::{BatchId, NodeId, Output, Recovered};
 
-use crate::inputs::{Boot, Inputs, write};
+use crate::inputs::{Boot, Host, Inputs};
 
 /// A register operation with its key.
 pub(crate) type Op = Keyed<u8, RegisterOp>;
@@ -33,14 +33,8 @@ pub(crate) enum Answer {
     Indeterminate,
 }
 
-/// The I/O that a core requests and the operations that it has completed.
-pub(crate) struct NodeOutput<M> {
-    pub(crate) batch: Option<Batch>,
-    pub(crate) send_now: Vec<M>,
-    pub(crate) send_durable: Vec<M>,
-    pub(crate) barrier: BatchId,
-    pub(crate) answers: Vec<(u64, Answer)>,
-}
+/// The I/O that a core requests, and the requests that it has completed, by ID.
+pub(crate) type NodeOutput<M> = (Output<M>, Vec<(u64, Answer)>);
 
 /// A replication core together with the state that its driver would hold.
 pub(crate) trait Node: Inputs + Sized {
@@ -77,16 +71,6 @@ enum ScheduledEvent<M> {
     Restart(NodeId),
 }
 
-struct Host<N: Node> {
-    node: Option<N>,
-    disk: Recovered,
-    pending: VecDeque<Batch>,
-    held: VecDeque<(BatchId, Vec<N::Message>)>,
-    durable: BatchId,
-    life: u64,
-    last_sync: u64,
-}
-
 pub(crate) struct World<N: Node> {
     setting: N::Setting,
     environment: Environment,
@@ -95,6 +79,8 @@ pub(crate) struct World<N: Node> {
     sequence: u64,
     event_queue: BTreeMap<(u64, u64), ScheduledEvent<N::Message>>,
     hosts: BTreeMap<NodeId, Host<N>>,
+    /// The time at which each node's last sync completes.
+    last_sync: BTreeMap<NodeId, u64>,
     partitioned: BTreeSet<NodeId>,
     loss: f64,
     delay_max: u64,
@@ -135,6 +121,7 @@ impl<N: Node> World<N> {
             sequence: 0,
             event_queue: BTreeMap::new(),
             hosts: BTreeMap::new(),
+            last_sync: BTreeMap::new(),
             partitioned: BTreeSet::new(),
             history: HistoryBuilder::new(),
             processes: BTreeMap::new(),
@@ -145,7 +132,7 @@ impl<N: Node> World<N> {
             log: N::Log::default(),
         };
         for id in 1..=environment.nodes {
-            world.hosts.insert(id, Host::new());
+            world.hosts.insert(id, Host::new(Recovered::default()));
             world.start(id);
             world.schedule(TICK, ScheduledEvent::Tick(id));
         }
@@ -160,7 +147,7 @@ impl<N: Node> World<N> {
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &N> {
-        self.hosts.values().filter_map(|host| host.node.as_ref())
+        self.hosts.values().filter_map(|host| host.core.as_ref())
     }
 
     fn simulate(&mut self) {
@@ -212,7 +199,7 @@ impl<N: Node> World<N> {
 
     fn input(&mut self, id: NodeId, act: impl FnOnce(&mut N)) {
         let host = self.hosts.get_mut(&id).expect("the node exists");
-        let Some(node) = &mut host.node else {
+        let Some(node) = &mut host.core else {
             return;
         };
         act(node);
@@ -221,14 +208,15 @@ impl<N: Node> World<N> {
         }
     }
 
-    fn handle_output(&mut self, id: NodeId, out: NodeOutput<N::Message>) {
+    fn handle_output(&mut self, id: NodeId, (out, answers): NodeOutput<N::Message>) {
         let sync = self.rng.random_range(0..=self.sync_max);
         let now = self.now;
         let host = self.hosts.get_mut(&id).expect("the node exists");
         if let Some(batch) = out.batch {
             // Syncs complete in the order in which they started.
-            host.last_sync = host.last_sync.max(now + sync);
-            let (delay, life, number) = (host.last_sync - now, host.life, batch.id);
+            let last_sync = self.last_sync.entry(id).or_default();
+            *last_sync = (now + sync).max(*last_sync);
+            let (delay, life, number) = (*last_sync - now, host.life, batch.id);
             host.pending.push_back(batch);
             self.schedule(delay, ScheduledEvent::Synced(id, life, number));
         }
@@ -237,10 +225,11 @@ impl<N: Node> World<N> {
         if out.barrier <= host.durable {
             messages.extend(out.send_durable);
         } else {
-            host.held.push_back((out.barrier, out.send_durable));
+            let held = out.send_durable.into_iter();
+            host.held.extend(held.map(|message| (out.barrier, message)));
         }
         self.send(messages);
-        for (request, answer) in out.answers {
+        for (request, answer) in answers {
             self.complete(request, answer);
         }
     }
@@ -266,17 +255,10 @@ impl<N: Node> World<N> {
 
     fn synced(&mut self, id: NodeId, life: u64, batch: BatchId) {
         let host = self.hosts.get_mut(&id).expect("the node exists");
-        if host.life != life || host.node.is_none() {
+        if host.life != life || host.core.is_none() {
             return;
         }
-        while let Some(first) = host.pending.pop_front_if(|first| first.id <= batch) {
-            write(&mut host.disk, first);
-        }
-        host.durable = batch;
-        let mut free = Vec::new();
-        while let Some((_, messages)) = host.held.pop_front_if(|held| held.0 <= batch) {
-            free.extend(messages);
-        }
+        let free = host.sync(batch);
         self.send(free);
         self.input(id, |node| node.persisted(batch));
     }
@@ -284,16 +266,11 @@ impl<N: Node> World<N> {
     fn start(&mut self, id: NodeId) {
         let members: BTreeSet<NodeId> = (1..=self.environment.nodes).collect();
         let host = self.hosts.get_mut(&id).expect("the node exists");
-        if host.node.is_some() {
+        if host.core.is_some() {
             return;
         }
-        host.life += 1;
-        (host.durable, host.last_sync) = (0, self.now);
-        let boot = Boot {
-            disk: host.disk.clone(),
-            life: host.life,
-        };
-        host.node = Some(N::start(&self.setting, &members, id, boot));
+        self.last_sync.remove(&id);
+        host.start(|boot| N::start(&self.setting, &members, id, boot));
         self.input(id, |_| {});
     }
 
@@ -301,14 +278,10 @@ impl<N: Node> World<N> {
     fn crash(&mut self, id: NodeId) {
         let kept = self.rng.random_range(0..3);
         let host = self.hosts.get_mut(&id).expect("the node exists");
-        if host.node.take().is_none() {
+        if host.core.is_none() {
             return;
         }
-        for batch in host.pending.drain(..).take(kept) {
-            write(&mut host.disk, batch);
-        }
-        host.pending.clear();
-        host.held.clear();
+        host.crash(kept);
         let pause = self.rng.random_range(1..=40 * TICK);
         self.schedule(pause, ScheduledEvent::Restart(id));
     }
@@ -328,7 +301,7 @@ impl<N: Node> World<N> {
             2 => self.partitioned.clear(),
             _ if self.environment.promotions => {
                 let host = self.hosts.get_mut(&victim).expect("the node exists");
-                if let Some(node) = &mut host.node {
+                if let Some(node) = &mut host.core {
                     node.promote(&mut self.log);
                 }
                 self.input(victim, |_| {});
@@ -364,7 +337,7 @@ impl<N: Node> World<N> {
             .insert(request, (worker, process, op.clone()));
         self.schedule(CLIENT_TIMEOUT, ScheduledEvent::Timeout(request));
         let id = self.any_node();
-        if self.hosts[&id].node.is_none() {
+        if self.hosts[&id].core.is_none() {
             return self.complete(request, Answer::Failed);
         }
         self.input(id, |node| node.invoke(request, &op));
@@ -388,19 +361,5 @@ impl<N: Node> World<N> {
         };
         let completed = self.history.complete(process, Time(self.now), outcome);
         completed.expect("an operation completes only once");
-    }
-}
-
-impl<N: Node> Host<N> {
-    fn new() -> Self {
-        Self {
-            node: None,
-            disk: Recovered::default(),
-            pending: VecDeque::new(),
-            held: VecDeque::new(),
-            durable: 0,
-            life: 0,
-            last_sync: 0,
-        }
     }
 }
