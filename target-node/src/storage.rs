@@ -55,7 +55,7 @@ use thiserror::Error;
 pub(crate) use identity::Identity;
 pub(crate) use inspect::{Condition, inspect};
 pub(crate) use recover::Repair;
-pub(crate) use simulated::{ExitKind, SimulatedStorage};
+pub(crate) use simulated::{ExitKind, SimulatedStorage, apply_records, record_count};
 pub(crate) use writer::Writer;
 
 use crate::defect::Defects;
@@ -64,7 +64,7 @@ use crate::raft::{NodeId, Recovered};
 use crate::trace::Tracer;
 use segment::CAPACITY;
 use snapshot::SnapshotStore;
-use vfs::{Direct, Files, Vfs};
+use vfs::{Direct, Files, Vfs, memory::Memory};
 use wal::Wal;
 
 /// The damage reported for a non-empty log without an identity file.
@@ -237,6 +237,19 @@ fn load(
         wal.mark_durable()?;
     }
     Ok((wal, recovered, repair))
+}
+
+/// Opens the log on the in-memory `disk`. New segments have at least `capacity` bytes.
+fn open_memory(disk: &Memory, capacity: u64) -> Result<(Wal, Recovered, Repair), StorageError> {
+    let files: Files = Arc::new(disk.clone());
+    let dir = PathBuf::from("/data");
+    let identity = Identity {
+        cluster: "simulation".to_owned(),
+        node: 1,
+        founders: [1].into(),
+    };
+    make_dir(&*files, &dir)?;
+    load(&files, &dir, &identity, capacity)
 }
 
 fn lock(dir: &Path) -> Result<File, StorageError> {

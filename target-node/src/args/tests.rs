@@ -11,25 +11,21 @@ struct Cli {
     node: NodeArgs,
 }
 
-fn settings(extra: &[&str]) -> Result<Settings, Box<dyn std::error::Error>> {
-    let flags = ["node", "--listen-client", "127.0.0.1:0", "--data-dir", "d"];
-    let cli = Cli::try_parse_from(flags.iter().chain(extra))?;
+fn settings(line: &str) -> Result<Settings, Box<dyn std::error::Error>> {
+    let line = format!("node --listen-client 127.0.0.1:0 --data-dir d {line}");
+    let cli = Cli::try_parse_from(line.split_whitespace())?;
     Ok(cli.node.into_settings()?)
+}
+
+/// Returns the settings of node 1 of four, with the additional `flags`.
+fn of(flags: &str) -> Settings {
+    let peers = "--peer 1=a:1 --peer 2=[::1]:2 --peer 3=a:3 --peer 4=a:4";
+    settings(&format!("--id 1 --cluster demo {peers} {flags}")).unwrap()
 }
 
 #[test]
 fn valid_flags_are_parsed() {
-    let line = [
-        "--id",
-        "2",
-        "--cluster",
-        "demo",
-        "--peer",
-        "1=a:1",
-        "--peer",
-        "2=[::1]:2",
-    ];
-    let settings = settings(&line).unwrap();
+    let settings = of("");
     assert_eq!(settings.membership.addresses[&2], "[::1]:2");
     assert_eq!(settings.raft.election_ticks, 30);
     assert_eq!(settings.routing, Routing::Forward);
@@ -38,58 +34,42 @@ fn valid_flags_are_parsed() {
 
 #[test]
 fn modes_reflect_election_flags() {
-    let base = ["--id", "1", "--cluster", "demo", "--peer", "1=a:1"];
-    let modes = |extra: &[&str]| settings(&[&base[..], extra].concat()).unwrap().modes();
-    assert!(modes(&[]).pre_vote && modes(&[]).check_quorum);
-    let off = modes(&["--pre-vote", "off", "--check-quorum", "off"]);
+    let on = of("").modes();
+    assert!(on.pre_vote && on.check_quorum);
+    assert_eq!(on.client_routing, "forward");
+    let off = of("--pre-vote off --check-quorum off --election-jitter sofa").modes();
     assert!(!off.pre_vote && !off.check_quorum);
-    assert_eq!(
-        modes(&["--election-jitter", "sofa"]).election_jitter,
-        "sofa"
-    );
-    assert_eq!(modes(&[]).client_routing, "forward");
+    assert_eq!(off.election_jitter, "sofa");
 }
 
 #[test]
 fn profile_sets_timing_and_flags_override_it() {
-    let base = ["--id", "1", "--cluster", "demo", "--peer", "1=a:1"];
-    let of = |extra: &[&str]| settings(&[&base[..], extra].concat()).unwrap();
-    let etcd = of(&["--profile", "fast", "--profile", "etcd-default"]);
+    let etcd = of("--profile fast --profile etcd-default");
     assert_eq!((etcd.raft.election_ticks, etcd.raft.pre_vote), (10, true));
     assert_eq!(
         etcd.tick * etcd.raft.heartbeat_ticks,
         Duration::from_millis(100)
     );
-    let source = of(&["--profile", "source-defaults"]);
+    let source = of("--profile source-defaults");
     assert!(!source.raft.pre_vote && source.raft.check_quorum);
-    assert!(
-        of(&["--profile", "source-defaults", "--pre-vote", "on"])
-            .raft
-            .pre_vote
-    );
+    assert!(of("--profile source-defaults --pre-vote on").raft.pre_vote);
 }
 
 #[test]
 fn quorum_sizes_default_to_a_majority() {
-    let mut line = vec!["--id", "1", "--cluster", "demo", "--replication", "quorum"];
-    for peer in ["1=a:1", "2=a:2", "3=a:3", "4=a:4"] {
-        line.extend(["--peer", peer]);
-    }
-    let quorum = |extra: &[&str]| {
-        let config = settings(&[&line[..], extra].concat()).unwrap().quorum(0);
+    let quorum = |flags: &str| {
+        let config = of(&format!("--replication quorum {flags}")).quorum(0);
         (config.replicas, config.writes, config.reads, config.repair)
     };
-    assert_eq!(quorum(&[]), (4, 3, 3, Repair::None));
-    let flags = ["--n", "3", "--r", "1", "--read-repair", "abd"];
-    assert_eq!(quorum(&flags), (3, 2, 1, Repair::Abd));
+    assert_eq!(quorum(""), (4, 3, 3, Repair::None));
+    let abd = quorum("--n 3 --r 1 --read-repair abd");
+    assert_eq!(abd, (3, 2, 1, Repair::Abd));
 }
 
 #[test]
 fn replication_flags_are_summarized() {
     let summaries = ["semisync", "quorum", "quorum --n 3 --r 1 --read-repair abd"].map(|flags| {
-        let peers = "--peer 1=a:1 --peer 2=a:2 --peer 3=a:3 --peer 4=a:4";
-        let line = format!("--id 1 --cluster demo {peers} --replication {flags}");
-        let settings = settings(&line.split(' ').collect::<Vec<_>>()).unwrap();
+        let settings = of(&format!("--replication {flags}"));
         format!("{flags} => {}", settings.replication_flags())
     });
     insta::assert_snapshot!(summaries.join("\n"));
@@ -97,7 +77,7 @@ fn replication_flags_are_summarized() {
 
 /// Returns the first paragraph of the error message for the command line `line`.
 fn error_message(line: &str) -> String {
-    let error = settings(&line.split(' ').collect::<Vec<_>>()).unwrap_err();
+    let error = settings(line).unwrap_err();
     error.to_string().split("\n\n").next().unwrap().to_owned()
 }
 
@@ -133,10 +113,4 @@ fn invalid_flags_are_rejected() {
     ]
     .map(|line| format!("{line} => {}", error_message(line)));
     insta::assert_snapshot!([&extended[..], &complete].concat().join("\n"));
-}
-
-#[test]
-fn unknown_defect_error_lists_valid_names() {
-    let error = settings(&["--defect", "gremlins"]).unwrap_err().to_string();
-    assert!(error.contains("read_leader_local"), "{error}");
 }

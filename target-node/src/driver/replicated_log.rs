@@ -69,8 +69,65 @@ pub(crate) trait ReplicatedLog {
     }
 }
 
+/// Implements the methods of [`ReplicatedLog`] that every core has under the same name.
+macro_rules! inherent_methods {
+    () => {
+        fn tick(&mut self) {
+            self.tick();
+        }
+
+        fn step(&mut self, message: Self::Message) {
+            self.step(message);
+        }
+
+        fn persisted(&mut self, batch: BatchId) {
+            self.persisted(batch);
+        }
+
+        fn take_output(&mut self) -> Output<Self::Message> {
+            self.take_output()
+        }
+
+        fn propose(&mut self, command: Opaque) -> Result<LogId, ProposeError> {
+            self.propose(command)
+        }
+
+        fn cancel_read(&mut self, read: u64) {
+            self.cancel_read(read);
+        }
+
+        fn compact(&mut self, state: Opaque) {
+            self.compact(state);
+        }
+
+        fn drop_entries(&mut self, kept: u64) {
+            self.drop_entries(kept);
+        }
+
+        fn log(&self) -> &Log {
+            self.log()
+        }
+
+        fn role(&self) -> Role {
+            self.role()
+        }
+
+        fn leader(&self) -> Option<NodeId> {
+            self.leader()
+        }
+
+        fn term(&self) -> Term {
+            self.term()
+        }
+    };
+}
+
+pub(super) use inherent_methods;
+
 impl ReplicatedLog for Raft {
     type Message = crate::raft::Message;
+
+    inherent_methods!();
 
     fn message(message: PeerMessage) -> Option<Self::Message> {
         match message {
@@ -79,48 +136,8 @@ impl ReplicatedLog for Raft {
         }
     }
 
-    fn tick(&mut self) {
-        self.tick();
-    }
-
-    fn step(&mut self, message: Self::Message) {
-        self.step(message);
-    }
-
-    fn persisted(&mut self, batch: BatchId) {
-        self.persisted(batch);
-    }
-
-    fn take_output(&mut self) -> Output {
-        self.take_output()
-    }
-
-    fn propose(&mut self, command: Opaque) -> Result<LogId, ProposeError> {
-        self.propose(command)
-    }
-
     fn read(&mut self, mode: ReadMode) -> Result<u64, NoLeader> {
         self.read(mode)
-    }
-
-    fn cancel_read(&mut self, read: u64) {
-        self.cancel_read(read);
-    }
-
-    fn compact(&mut self, state: Opaque) {
-        self.compact(state);
-    }
-
-    fn drop_entries(&mut self, kept: u64) {
-        self.drop_entries(kept);
-    }
-
-    fn log(&self) -> &Log {
-        self.log()
-    }
-
-    fn role(&self) -> Role {
-        self.role()
     }
 
     fn raft(&self) -> Option<&Raft> {
@@ -129,13 +146,5 @@ impl ReplicatedLog for Raft {
 
     fn raft_mut(&mut self) -> Option<&mut Raft> {
         Some(self)
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        self.leader()
-    }
-
-    fn term(&self) -> Term {
-        self.term()
     }
 }

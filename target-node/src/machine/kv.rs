@@ -332,14 +332,58 @@ mod tests {
     }
 
     #[test]
-    fn writes_update_version_and_mod_index() {
+    fn commands_update_the_key_unless_they_fail() {
+        let cas = |expect| cas("x", expect, json!(1));
+        let add = |delta| Command::Add {
+            key: "x".to_owned(),
+            delta,
+        };
+        let push = |list| append("x", json!("a"), list);
+        let stored = |version| Outcome::Put {
+            version,
+            prev: None,
+        };
+        let compared = |succeeded, current| Outcome::Cas { succeeded, current };
+        let deleted = |deleted, prev| Outcome::Delete { deleted, prev };
+        let appended = |length, list| Outcome::Append { length, list };
+        let refused = || Outcome::refused("");
+        let (one, twice) = (|| Some(json!(1)), || Some(json!(["a", "a"])));
+        // Each command's outcome, and then the key's `version`, `create_index` and `mod_index`.
+        let steps = [
+            (cas(Expect::Absent), compared(true, None), (1, 1, 1)),
+            (
+                cas(Expect::Value(9.into())),
+                compared(false, one()),
+                (1, 1, 1),
+            ),
+            (cas(Expect::Absent), compared(false, one()), (1, 1, 1)),
+            (cas(Expect::Version(2)), compared(false, one()), (1, 1, 1)),
+            (cas(Expect::Version(1)), compared(true, one()), (2, 1, 5)),
+            (push(false), refused(), (2, 1, 5)),
+            (delete("x"), deleted(true, one()), (0, 0, 0)),
+            (delete("x"), deleted(false, None), (0, 0, 0)),
+            (push(false), appended(1, None), (1, 9, 9)),
+            (push(true), appended(2, twice()), (2, 9, 10)),
+            (delete("x"), deleted(true, twice()), (0, 0, 0)),
+            (add(5), Outcome::Add { value: 5 }, (1, 12, 12)),
+            (add(-7), Outcome::Add { value: -2 }, (2, 12, 13)),
+            (put("x", json!(i64::MAX)), stored(3), (3, 12, 14)),
+            (add(1), refused(), (3, 12, 14)),
+            (put("x", json!("1")), stored(4), (4, 12, 16)),
+            (add(1), refused(), (4, 12, 16)),
+        ];
         let mut kv = Kv::default();
-        kv.apply(4, put("x", json!(1)));
-        kv.apply(7, put("x", json!(2)));
-        let found = kv.get("x").unwrap();
-        assert_eq!((&found.value, found.version), (&json!(2), 2));
-        assert_eq!((found.create_index, found.mod_index), (4, 7));
-        assert_eq!(kv.get("y"), None);
+        for (index, (command, expected, metadata)) in (1..).zip(steps) {
+            let before = kv.clone();
+            match kv.apply(index, command) {
+                Outcome::Refused { .. } => assert_eq!((expected, &kv), (refused(), &before)),
+                outcome => assert_eq!(outcome, expected, "index {index}"),
+            }
+            match kv.get("x") {
+                Some(it) => assert_eq!((it.version, it.create_index, it.mod_index), metadata),
+                None => assert_eq!((metadata, &kv), ((0, 0, 0), &Kv::default())),
+            }
+        }
     }
 
     #[test]
@@ -365,52 +409,6 @@ mod tests {
     }
 
     #[test]
-    fn recreated_key_restarts_at_version_one() {
-        let mut kv = Kv::default();
-        kv.apply(1, put("x", json!(1)));
-        let deleted = |deleted, prev| Outcome::Delete { deleted, prev };
-        assert_eq!(kv.apply(2, delete("x")), deleted(true, Some(json!(1))));
-        assert_eq!(kv, Kv::default());
-        assert_eq!(kv.apply(3, delete("x")), deleted(false, None));
-        kv.apply(4, put("x", json!(2)));
-        let found = kv.get("x").unwrap();
-        assert_eq!((found.create_index, found.version), (4, 1));
-    }
-
-    #[test]
-    fn failed_cas_returns_current_value_unchanged() {
-        let mut kv = Kv::default();
-        let mut cas = |index, expect, value| {
-            let Outcome::Cas { succeeded, current } =
-                kv.apply(index, cas("x", expect, json!(value)))
-            else {
-                panic!()
-            };
-            (succeeded, current)
-        };
-        assert_eq!(cas(1, Expect::Absent, 1), (true, None));
-        assert_eq!(cas(2, Expect::Value(json!(9)), 2), (false, Some(json!(1))));
-        assert_eq!(cas(3, Expect::Absent, 2), (false, Some(json!(1))));
-        assert_eq!(cas(4, Expect::Version(2), 2), (false, Some(json!(1))));
-        assert_eq!(cas(5, Expect::Version(1), 2), (true, Some(json!(1))));
-        assert_eq!(kv.get("x").unwrap().mod_index, 5);
-    }
-
-    #[test]
-    fn append_creates_lists_and_rejects_other_types() {
-        let mut kv = Kv::default();
-        let appended = |length, list| Outcome::Append { length, list };
-        let first = kv.apply(1, append("l", json!("a"), false));
-        assert_eq!(first, appended(1, None));
-        let second = kv.apply(2, append("l", json!("a"), true));
-        assert_eq!(second, appended(2, Some(json!(["a", "a"]))));
-        kv.apply(3, put("x", json!(1)));
-        let refused = kv.apply(4, append("x", json!("a"), false));
-        assert!(matches!(refused, Outcome::Refused { .. }));
-        assert_eq!(kv.get("x").unwrap().version, 1);
-    }
-
-    #[test]
     fn append_enforces_the_list_size_limit() {
         let mut kv = Kv::default();
         let append = |bytes: usize| append("l", json!("x".repeat(bytes)), false);
@@ -429,24 +427,6 @@ mod tests {
         let fits = kv.apply(18, append(left - 3));
         assert!(matches!(fits, Outcome::Append { length: 16, .. }));
         assert_eq!(kv, Kv::from_keys(kv.keys().clone()));
-    }
-
-    #[test]
-    fn add_starts_at_zero_and_rejects_overflow() {
-        let mut kv = Kv::default();
-        let add = |key: &str, delta| Command::Add {
-            key: key.to_owned(),
-            delta,
-        };
-        assert_eq!(kv.apply(1, add("n", 5)), Outcome::Add { value: 5 });
-        assert_eq!(kv.apply(2, add("n", -7)), Outcome::Add { value: -2 });
-        kv.apply(3, put("n", json!(i64::MAX)));
-        kv.apply(3, put("text", json!("1")));
-        let before = kv.clone();
-        for refused in [add("n", 1), add("text", 1)] {
-            assert!(matches!(kv.apply(4, refused), Outcome::Refused { .. }));
-        }
-        assert_eq!(kv, before);
     }
 
     #[test]

@@ -225,19 +225,11 @@ mod tests {
     }
 
     #[test]
-    fn incomplete_frame_decodes_to_none() {
-        let bytes = frames();
-        let (_, _, used) = decode(&bytes).unwrap().unwrap();
-        for length in 0..used {
-            assert_eq!(decode(&bytes[..length]).unwrap(), None);
-        }
-    }
-
-    #[test]
-    fn corrupted_frame_never_decodes() {
+    fn incomplete_or_corrupted_frame_never_decodes() {
         let (_, _, used) = decode(&frames()).unwrap().unwrap();
         for offset in 0..used {
             let mut bytes = frames();
+            assert_eq!(decode(&bytes[..offset]), Ok(None));
             bytes[offset] ^= 0x10;
             assert!(!matches!(decode(&bytes), Ok(Some(_))), "byte {offset}");
         }

@@ -151,30 +151,25 @@ impl Durability {
 
 #[cfg(test)]
 mod tests {
-    use super::super::entry::{LogId, Payload};
+    use super::super::{LogId, Recovered};
     use super::*;
-    use std::ops::RangeInclusive;
 
     const HARD: HardState = HardState {
         term: 1,
         vote: None,
     };
 
-    fn entries(indexes: RangeInclusive<Index>) -> Vec<Entry> {
-        let entry = |index| Entry {
-            id: LogId::new(1, index),
-            payload: Payload::Noop,
-        };
-        indexes.map(entry).collect()
+    fn entries(after: Index, count: usize) -> Vec<Entry> {
+        Recovered::of_terms(LogId::new(1, after), &vec![1; count]).entries
     }
 
     #[test]
     fn entries_replaced_in_flight_are_not_durable() {
         let mut durability = Durability::new(0, HARD);
-        let first = durability.hand_out(5, entries(1..=5), HARD).unwrap();
+        let first = durability.hand_out(5, entries(0, 5), HARD).unwrap();
         durability.truncated(3);
         assert_eq!(durability.submitted(), 2);
-        let second = durability.hand_out(6, entries(3..=6), HARD).unwrap();
+        let second = durability.hand_out(6, entries(2, 4), HARD).unwrap();
         assert_eq!(second.truncate_from, Some(3));
         durability.persisted(first.id);
         assert_eq!(durability.durable(), 2);

@@ -243,19 +243,10 @@ const ENTRY_OVERHEAD: usize = 24;
 
 #[cfg(test)]
 mod tests {
-    use super::super::entry::Payload;
     use super::*;
 
     fn log(terms: &[Term]) -> Log {
-        let entries = terms.iter().zip(1..);
-        let entry = |(&term, index)| Entry {
-            id: LogId::new(term, index),
-            payload: Payload::Noop,
-        };
-        Log::new(Recovered {
-            entries: entries.map(entry).collect(),
-            ..Recovered::default()
-        })
+        Log::new(Recovered::of_terms(LogId::ZERO, terms))
     }
 
     #[test]

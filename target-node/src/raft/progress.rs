@@ -312,14 +312,8 @@ mod tests {
         progress.sent(6, 0);
         progress.accepted(6);
         progress.rejected(5, 2);
-        assert_eq!(
-            (
-                progress.match_index(),
-                progress.next_index(),
-                progress.state()
-            ),
-            (6, 7, "replicate")
-        );
+        assert_eq!((progress.match_index(), progress.next_index()), (6, 7));
+        assert_eq!(progress.state(), "replicate");
     }
 
     #[test]

@@ -315,25 +315,19 @@ mod tests {
         let config = Config::new(1, [1, 2, 3].into());
         let rng = ChaCha8Rng::seed_from_u64(1);
         let mut raft = Raft::new(config, Recovered::default(), rng).unwrap();
-        let append = |from, term: Term, indexes: std::ops::RangeInclusive<Index>| {
-            let entry = |index| Entry {
-                id: LogId::new(term, index),
-                payload: Payload::Noop,
-            };
-            Message {
-                from,
-                to: 1,
-                term,
-                body: Body::Append {
-                    prev: LogId::ZERO,
-                    entries: indexes.map(entry).collect(),
-                    commit: 0,
-                },
-            }
+        let append = |from, terms: &[Term]| Message {
+            from,
+            to: 1,
+            term: terms[0],
+            body: Body::Append {
+                prev: LogId::ZERO,
+                entries: Recovered::of_terms(LogId::ZERO, terms).entries,
+                commit: 0,
+            },
         };
         // The core processes both appends before its output is taken.
-        raft.step(append(2, 1, 1..=3));
-        raft.step(append(3, 2, 1..=1));
+        raft.step(append(2, &[1, 1, 1]));
+        raft.step(append(3, &[2]));
         let promises = raft.take_output().send_durable.into_iter();
         let promises: Vec<(NodeId, Term)> =
             promises.map(|message| (message.to, message.term)).collect();

@@ -179,6 +179,22 @@ impl Raft {
 }
 
 #[cfg(test)]
+impl Recovered {
+    /// Returns a log with one no-op entry after `base` for each element of `terms`.
+    pub(crate) fn of_terms(base: LogId, terms: &[u64]) -> Self {
+        let entry = |(&term, index)| Entry {
+            id: LogId::new(term, index),
+            payload: super::Payload::Noop,
+        };
+        Self {
+            base,
+            entries: terms.iter().zip(base.index + 1..).map(entry).collect(),
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use rand::SeedableRng;
     use rand::rngs::ChaCha8Rng;

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use super::summary::Count;
 use crate::raft::{Batch, BatchId, Recovered};
-use crate::storage::{ExitKind, SimulatedStorage};
+use crate::storage::{ExitKind, SimulatedStorage, apply_records, record_count};
 
 /// A node's disk: the synced state and the batches that are written but not synced yet.
 #[derive(Debug, Default)]
@@ -32,17 +32,12 @@ impl Disk {
 
     /// Makes all batches up to and including `upto` durable.
     pub(super) fn sync(&mut self, upto: BatchId) -> Result<(), String> {
-        if self.files.is_some() {
-            let due = self.pending.iter().take_while(|batch| batch.id <= upto);
-            let group: Vec<Batch> = due.cloned().collect();
-            if let Some(files) = self.files.as_mut().filter(|_| !group.is_empty()) {
-                files.write(&group).map_err(|error| error.to_string())?;
-            }
+        let due = std::iter::from_fn(|| self.pending.pop_front_if(|batch| batch.id <= upto));
+        let group: Vec<Batch> = due.collect();
+        if let Some(files) = self.files.as_mut().filter(|_| !group.is_empty()) {
+            files.write(&group).map_err(|error| error.to_string())?;
         }
-        while let Some(batch) = self.pending.pop_front_if(|batch| batch.id <= upto) {
-            let mut all = size(&batch);
-            apply_records(&mut self.synced, batch, &mut all);
-        }
+        apply_records(&mut self.synced, &group, usize::MAX);
         Ok(())
     }
 
@@ -52,7 +47,7 @@ impl Disk {
     /// records are durable from then on, regardless of how the process exited.
     pub(super) fn crash(&mut self, kind: ExitKind, random: u8) -> Result<Vec<Count>, String> {
         let group: Vec<Batch> = self.pending.drain(..).collect();
-        let count: usize = group.iter().map(size).sum();
+        let count: usize = group.iter().map(record_count).sum();
         let mut counts = Vec::new();
         let kept = if let Some(files) = &mut self.files {
             // A group commit takes three file operations: write, sync, and mark as durable.
@@ -62,7 +57,11 @@ impl Disk {
             };
             let found = files.end(&group, u64::from(operations), kind);
             let (found, is_torn) = found.map_err(|error| error.to_string())?;
-            let is_match = |&records: &usize| is_same(&found, &self.kept(&group, records));
+            let is_match = |&records: &usize| {
+                let mut predicted = self.synced.clone();
+                apply_records(&mut predicted, &group, records);
+                is_same(&found, &predicted)
+            };
             let Some(records) = (0..=count).find(is_match) else {
                 return Err(format!(
                     "recovered {found:?}, which cannot result from the synced state {:?} and the \
@@ -75,12 +74,12 @@ impl Disk {
             records
         } else {
             let records = usize::from(random) % (count + 1);
-            self.synced = self.kept(&group, records);
+            apply_records(&mut self.synced, &group, records);
             records
         };
         if count > 0 {
             let mut ends = group.iter().scan(0, |end, batch| {
-                *end += size(batch);
+                *end += record_count(batch);
                 Some(*end)
             });
             counts.extend(match kept {
@@ -90,15 +89,6 @@ impl Disk {
             });
         }
         Ok(counts)
-    }
-
-    /// Returns the disk's state if only the first `records` records of `group` survive.
-    fn kept(&self, group: &[Batch], mut records: usize) -> Recovered {
-        let mut state = self.synced.clone();
-        for batch in group {
-            apply_records(&mut state, batch.clone(), &mut records);
-        }
-        state
     }
 
     pub(super) fn synced(&self) -> &Recovered {
@@ -144,60 +134,13 @@ fn is_same(found: &Recovered, predicted: &Recovered) -> bool {
         && found.entries[rest(found)] == predicted.entries[rest(predicted)]
 }
 
-fn size(batch: &Batch) -> usize {
-    let state = usize::from(batch.hard_state.is_some());
-    let marks = usize::from(batch.truncate_from.is_some()) + usize::from(batch.snapshot.is_some());
-    state + marks + batch.append.len()
-}
-
-/// Applies up to `left` records of `batch` to `state` in log order, and subtracts them from `left`.
-fn apply_records(state: &mut Recovered, batch: Batch, left: &mut usize) {
-    let mut take_record = || {
-        let is_left = *left > 0;
-        *left = left.saturating_sub(1);
-        is_left
-    };
-    if let Some(hard_state) = batch.hard_state
-        && take_record()
-    {
-        state.hard_state = hard_state;
-    }
-    if let Some(first) = batch.truncate_from
-        && take_record()
-    {
-        state.entries.retain(|entry| entry.id.index < first);
-    }
-    if let Some(snapshot) = batch.snapshot
-        && take_record()
-    {
-        if batch.drops_log {
-            (state.base, state.entries) = (snapshot.last, Vec::new());
-        }
-        state.snapshot = Some(snapshot);
-    }
-    for entry in batch.append {
-        if take_record() {
-            state.entries.push(entry);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Entry, LogId, Payload};
+    use crate::raft::LogId;
 
-    fn log(base: (u64, u64), terms: &[u64]) -> Recovered {
-        let id = |term, index| LogId { term, index };
-        let entries = (base.1 + 1..).zip(terms).map(|(index, term)| Entry {
-            id: id(*term, index),
-            payload: Payload::Noop,
-        });
-        Recovered {
-            base: id(base.0, base.1),
-            entries: entries.collect(),
-            ..Recovered::default()
-        }
+    fn log((term, index): (u64, u64), terms: &[u64]) -> Recovered {
+        Recovered::of_terms(LogId::new(term, index), terms)
     }
 
     #[test]

@@ -140,37 +140,27 @@ mod tests {
     }
 
     #[test]
-    fn stored_initial_voters_override_later_flags() {
-        let dir = tempfile::tempdir().unwrap();
-        node(1).claim(&Direct::default(), dir.path()).unwrap();
-        let later = Identity {
-            founders: [1].into(),
-            ..node(1)
-        };
-        assert_eq!(
-            later.find(&Direct::default(), dir.path()).unwrap(),
-            Some(node(1))
-        );
-        let found = Identity::read(&Direct::default(), dir.path()).unwrap();
-        assert_eq!(found, Some(node(1)));
+    fn directory_belongs_to_the_node_that_claims_it() {
+        let (dir, files) = (tempfile::tempdir().unwrap(), Direct::default());
+        let find = |identity: Identity| identity.find(&files, dir.path());
+        assert_eq!(find(node(1)).unwrap(), None);
+        fs::write(dir.path().join("thesis.tex"), "").unwrap();
+        let error = find(node(1)).unwrap_err();
+        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
+        assert!(error.to_string().contains("thesis.tex"), "{error}");
+
+        node(1).claim(&files, dir.path()).unwrap();
+        assert_eq!(find(node(1)).unwrap(), Some(node(1)));
+        let error = find(node(2)).unwrap_err();
+        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
+
+        // The stored initial voters override later flags.
         let joiner = Identity {
             founders: BTreeSet::new(),
-            ..node(4)
+            ..node(1)
         };
+        assert_eq!(find(joiner.clone()).unwrap(), Some(node(1)));
         assert_eq!(Identity::parse(&joiner.text()), Some(joiner));
-    }
-
-    #[test]
-    fn claimed_directory_rejects_other_nodes() {
-        let dir = tempfile::tempdir().unwrap();
-        assert_eq!(node(1).find(&Direct::default(), dir.path()).unwrap(), None);
-        node(1).claim(&Direct::default(), dir.path()).unwrap();
-        assert_eq!(
-            node(1).find(&Direct::default(), dir.path()).unwrap(),
-            Some(node(1))
-        );
-        let error = node(2).find(&Direct::default(), dir.path()).unwrap_err();
-        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
     }
 
     #[test]
@@ -189,14 +179,5 @@ mod tests {
                 "byte {offset}: {error}"
             );
         }
-    }
-
-    #[test]
-    fn directory_with_unrelated_files_is_rejected() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("thesis.tex"), "").unwrap();
-        let error = node(1).find(&Direct::default(), dir.path()).unwrap_err();
-        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
-        assert!(error.to_string().contains("thesis.tex"), "{error}");
     }
 }

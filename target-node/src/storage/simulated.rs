@@ -1,14 +1,9 @@
 //! Storage for a simulated node: the real storage code on an in-memory disk that loses and tears
-//! unsynced writes.
+//! unsynced writes, and a model that predicts the contents of its log.
 
-use std::path::PathBuf;
-use std::sync::Arc;
-
-use super::recover::Repair;
-use super::vfs::Files;
 use super::vfs::memory::{Fault, Memory};
 use super::wal::Wal;
-use super::{Identity, StorageError, load, make_dir};
+use super::{StorageError, open_memory};
 use crate::raft::{Batch, Recovered};
 
 /// The segment size in bytes. It is small so that the log rotates often.
@@ -38,7 +33,7 @@ impl SimulatedStorage {
     /// Creates a disk with an empty log. `seed` determines which unsynced writes survive a crash.
     pub(crate) fn new(seed: u64) -> Result<Self, StorageError> {
         let disk = Memory::new(seed);
-        let (wal, ..) = open(&disk)?;
+        let (wal, ..) = open_memory(&disk, CAPACITY)?;
         Ok(Self { disk, wal })
     }
 
@@ -68,20 +63,36 @@ impl SimulatedStorage {
             ExitKind::PowerLoss => self.disk.crash(),
             ExitKind::Kill | ExitKind::DiskError => self.disk.restart(),
         }
-        let (wal, recovered, repair) = open(&self.disk)?;
+        let (wal, recovered, repair) = open_memory(&self.disk, CAPACITY)?;
         self.wal = wal;
         Ok((recovered, repair.torn_bytes > 0))
     }
 }
 
-fn open(disk: &Memory) -> Result<(Wal, Recovered, Repair), StorageError> {
-    let files: Files = Arc::new(disk.clone());
-    let dir = PathBuf::from("/data");
-    let identity = Identity {
-        cluster: "simulation".to_owned(),
-        node: 1,
-        founders: [1].into(),
-    };
-    make_dir(&*files, &dir)?;
-    load(&files, &dir, &identity, CAPACITY)
+/// Returns the number of log records in `batch`.
+pub(crate) fn record_count(batch: &Batch) -> usize {
+    let state = usize::from(batch.hard_state.is_some());
+    let marks = usize::from(batch.truncate_from.is_some()) + usize::from(batch.snapshot.is_some());
+    state + marks + batch.append.len()
+}
+
+/// Applies the first `records` records of `batches` to `state`, in log order.
+pub(crate) fn apply_records(state: &mut Recovered, batches: &[Batch], records: usize) {
+    let mut left = 0..records;
+    for batch in batches {
+        if let Some(hard_state) = batch.hard_state.filter(|_| left.next().is_some()) {
+            state.hard_state = hard_state;
+        }
+        if let Some(first) = batch.truncate_from.filter(|_| left.next().is_some()) {
+            state.entries.retain(|entry| entry.id.index < first);
+        }
+        if let Some(snapshot) = batch.snapshot.as_ref().filter(|_| left.next().is_some()) {
+            if batch.drops_log {
+                (state.base, state.entries) = (snapshot.last, Vec::new());
+            }
+            state.snapshot = Some(snapshot.clone());
+        }
+        let entries = batch.append.iter().take_while(|_| left.next().is_some());
+        state.entries.extend(entries.cloned());
+    }
 }

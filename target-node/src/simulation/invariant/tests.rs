@@ -8,7 +8,7 @@ use rand::rngs::ChaCha8Rng;
 use super::super::{Broken, Invariant};
 use super::*;
 use crate::protocol::Digest;
-use crate::raft::{AppendOutcome, Body, Config, Entry, HardState, Message, Opaque, Payload};
+use crate::raft::{AppendOutcome, Body, Config, HardState, Message, Opaque, Payload};
 
 const GRANTED: Body = Body::VoteResponse {
     granted: true,
@@ -17,15 +17,16 @@ const GRANTED: Body = Body::VoteResponse {
 
 /// Returns disk contents with one no-op entry for each element of `terms`.
 fn disk(hard_state: HardState, terms: &[Term]) -> Recovered {
-    let entry = |(index, &term)| Entry {
-        id: LogId::new(term, index),
-        payload: Payload::Noop,
-    };
     Recovered {
         hard_state,
-        entries: (1..).zip(terms).map(entry).collect(),
-        ..Recovered::default()
+        ..Recovered::of_terms(LogId::ZERO, terms)
     }
+}
+
+/// Returns the hard state of a node that voted for `candidate` in `term`.
+fn voted(term: Term, candidate: NodeId) -> HardState {
+    let vote = Some(candidate);
+    HardState { term, vote }
 }
 
 fn in_term(term: Term) -> HardState {
@@ -99,24 +100,39 @@ fn message_from(from: NodeId, to: NodeId, term: Term, body: Body) -> Message {
 }
 
 #[test]
-fn detects_two_leaders_in_one_term() {
-    let (one, two) = (lone_leader(1, 4, &[]), lone_leader(2, 4, &[]));
-    assert_eq!(broken_by(&[&one, &two]), Some(Invariant::ElectionSafety));
-    assert_eq!(broken_by(&[&one, &lone_leader(2, 5, &[])]), None);
+fn detects_conflicts_between_two_observations() {
+    use Invariant::{ElectionSafety, LeaderAppendOnly, LeaderCompleteness, LogMatching, Order};
+    let with_log = |id, terms| follower(id, disk(in_term(4), terms));
+    let mut other_payload = disk(in_term(4), &[1, 1]);
+    other_payload.entries[1].payload = Payload::Command(Opaque::from(&b"x"[..]));
+    let (leader, committer) = (lone_leader(1, 4, &[]), lone_committer(1, 4, &[]));
+    let (long, short) = (lone_leader(1, 4, &[1, 1]), lone_leader(1, 4, &[1]));
+    let (same_log, other_log) = (with_log(1, &[1, 1]), with_log(1, &[1, 3]));
+    let two_commits = Invariant::StateMachineSafety;
+    for (first, second, expected) in [
+        (&leader, lone_leader(2, 4, &[]), Some(ElectionSafety)),
+        (&leader, lone_leader(2, 5, &[]), None),
+        (&long, lone_leader(1, 4, &[1]), Some(LeaderAppendOnly)),
+        (&short, lone_leader(1, 4, &[1]), None),
+        (&same_log, follower(2, other_payload), Some(LogMatching)),
+        (&other_log, with_log(2, &[2, 3]), Some(LogMatching)),
+        (&committer, lone_committer(2, 3, &[]), Some(two_commits)),
+        (&committer, lone_leader(2, 5, &[]), Some(LeaderCompleteness)),
+        (&committer, lone_leader(2, 5, &[5]), None),
+        (&committer, follower(1, disk(in_term(6), &[5])), Some(Order)),
+    ] {
+        assert_eq!(broken_by(&[first, &second]), expected, "{second:?}");
+    }
 }
 
 #[test]
 fn detects_second_vote_after_a_crash() {
     let mut invariants = Invariants::new(3);
-    let vote = |vote| HardState {
-        term: 4,
-        vote: Some(vote),
-    };
     let granted = |to| message_from(1, to, 4, GRANTED);
-    let first = invariants.sent(&granted(2), None, &disk(vote(2), &[]));
+    let first = invariants.sent(&granted(2), None, &disk(voted(4, 2), &[]));
     assert_eq!(first, Ok(()));
     invariants.crashed(1);
-    let second = invariants.sent(&granted(3), None, &disk(vote(3), &[]));
+    let second = invariants.sent(&granted(3), None, &disk(voted(4, 3), &[]));
     assert_eq!(invariant(second), Some(Invariant::OneVote));
 }
 
@@ -143,25 +159,19 @@ fn detects_term_or_vote_regression() {
 
 #[test]
 fn detects_message_sent_before_persisting() {
-    let accepted = Body::AppendResponse(AppendOutcome::Accepted { matched: 3 });
-    let granted = GRANTED;
     let vote = Body::Vote {
         last: LogId::ZERO,
         is_transfer: false,
         committed: LogId::ZERO,
     };
-    let voted = |vote| HardState {
-        term: 4,
-        vote: Some(vote),
-    };
     for (body, has, lacks) in [
         (
-            accepted,
+            accepted_to(3),
             disk(in_term(4), &[1, 1, 4]),
             disk(in_term(4), &[1, 1]),
         ),
-        (granted, disk(voted(2), &[]), disk(in_term(4), &[])),
-        (vote, disk(voted(1), &[]), disk(in_term(3), &[])),
+        (GRANTED, disk(voted(4, 2), &[]), disk(in_term(4), &[])),
+        (vote, disk(voted(4, 1), &[]), disk(in_term(3), &[])),
     ] {
         let message = message_from(1, 2, 4, body);
         let sent = |disk| invariant(Invariants::new(3).sent(&message, None, disk));
@@ -184,27 +194,6 @@ fn accepted_to(matched: Index) -> Body {
 }
 
 #[test]
-fn detects_leader_truncating_its_log() {
-    let (long, short) = (lone_leader(1, 4, &[1, 1]), lone_leader(1, 4, &[1]));
-    let broken = broken_by(&[&long, &short]);
-    assert_eq!(broken, Some(Invariant::LeaderAppendOnly));
-    assert_eq!(broken_by(&[&short, &short]), None);
-}
-
-#[test]
-fn detects_conflicting_payload_or_predecessor() {
-    let mut other = disk(in_term(4), &[1, 1]);
-    other.entries[1].payload = Payload::Command(Opaque::from(&b"x"[..]));
-    let (one, two) = (follower(1, disk(in_term(4), &[1, 1])), follower(2, other));
-    assert_eq!(broken_by(&[&one, &two]), Some(Invariant::LogMatching));
-    let (one, two) = (
-        follower(1, disk(in_term(4), &[1, 3])),
-        follower(2, disk(in_term(4), &[2, 3])),
-    );
-    assert_eq!(broken_by(&[&one, &two]), Some(Invariant::LogMatching));
-}
-
-#[test]
 fn full_log_check_detects_modified_old_entry() {
     let mut changed = disk(in_term(4), &[1, 1]);
     changed.entries[0].payload = Payload::Command(Opaque::from(&b"x"[..]));
@@ -214,21 +203,6 @@ fn full_log_check_detects_modified_old_entry() {
     assert_eq!(whole, Ok(()));
     let whole = invariants.check_whole_log(&follower(1, changed));
     assert_eq!(invariant(whole), Some(Invariant::LogMatching));
-}
-
-#[test]
-fn detects_conflicting_commits_at_one_index() {
-    let (one, two) = (lone_committer(1, 4, &[]), lone_committer(2, 3, &[]));
-    let broken = broken_by(&[&one, &two]);
-    assert_eq!(broken, Some(Invariant::StateMachineSafety));
-}
-
-#[test]
-fn detects_leader_missing_a_committed_entry() {
-    let (one, two) = (lone_committer(1, 4, &[]), lone_leader(2, 5, &[]));
-    let broken = broken_by(&[&one, &two]);
-    assert_eq!(broken, Some(Invariant::LeaderCompleteness));
-    assert_eq!(broken_by(&[&one, &lone_leader(2, 5, &[5])]), None);
 }
 
 #[test]
@@ -268,14 +242,6 @@ fn detects_invalid_applies_and_snapshots() {
         let result = committed().restored(2, last, hash);
         assert_eq!(invariant(result), Some(Invariant::SnapshotEquality));
     }
-}
-
-#[test]
-fn detects_decreasing_commit_index() {
-    let committed = lone_committer(1, 4, &[]);
-    let fallen = follower(1, disk(in_term(6), &[5]));
-    let broken = broken_by(&[&committed, &fallen]);
-    assert_eq!(broken, Some(Invariant::Order));
 }
 
 #[test]
@@ -326,15 +292,11 @@ fn detects_pre_vote_changing_term_or_vote() {
         hard_state,
         ..NodeState::of(&raft)
     };
-    let voted = HardState {
-        term: 5,
-        vote: Some(1),
-    };
     let cases = [
         (in_term(4), None),
         (in_term(5), None),
         (in_term(6), Some(Invariant::PreVoteIsFree)),
-        (voted, Some(Invariant::PreVoteIsFree)),
+        (voted(5, 1), Some(Invariant::PreVoteIsFree)),
     ];
     for (hard_state, expected) in cases {
         let result = check_steps(

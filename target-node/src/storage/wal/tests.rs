@@ -3,16 +3,14 @@
 
 mod crash;
 mod damage;
-mod enumeration;
 mod purge;
 
-use std::fs;
+use std::{fs, slice};
 
-use self::purge::apply_batch;
 use super::super::vfs::{self, Direct};
 use super::*;
 use crate::raft::{Entry, LogId, Members, Opaque, Payload, Snapshot, Term};
-use crate::storage::{Damage, recover};
+use crate::storage::{Damage, apply_records, record_count, recover};
 
 const OWNER: u64 = 42;
 const SMALL: u64 = 4096;
@@ -90,34 +88,85 @@ fn history() -> Vec<Batch> {
     ]
 }
 
-/// Returns the expected state after the first `count` batches of `history`.
-fn after(count: usize) -> Recovered {
-    let mut recovered = Recovered::default();
-    for batch in &history()[..count] {
-        apply_batch(&mut recovered, batch);
+/// Returns batches that span four segments, with elections, entries and a snapshot of a prefix.
+fn long_history() -> Vec<Batch> {
+    let mut batches = vec![
+        batch(1, Some((1, 2)), None, &[]),
+        batch(2, None, None, &[(1, 1), (1, 2)]),
+        batch(3, None, None, &[(1, 3), (1, 4)]),
+        with_snapshot(4, (1, 2), &[(1, 5), (1, 6)]),
+        batch(5, None, None, &[(1, 7), (1, 8)]),
+        batch(6, Some((3, 1)), Some(8), &[(3, 8), (3, 9)]),
+        batch(7, None, None, &[(3, 10), (3, 11), (3, 12)]),
+        batch(8, None, None, &[(3, 13)]),
+    ];
+    for entry in batches.iter_mut().flat_map(|batch| &mut batch.append) {
+        let byte = u8::try_from(entry.id.index).unwrap();
+        entry.payload = Payload::Command(Opaque::from(vec![byte; 650]));
     }
+    batches
+}
+
+/// Returns the expected state after `batches`.
+fn after(batches: &[Batch]) -> Recovered {
+    let mut recovered = Recovered::default();
+    apply_records(&mut recovered, batches, usize::MAX);
     recovered
 }
 
-/// Writes `history` with one sync per batch. Returns the segment's contents before the first batch
-/// and after each batch.
-fn write_history(dir: &Path) -> Vec<Vec<u8>> {
+/// Returns the states that recovery may produce: the state after the first `acknowledged` groups,
+/// followed by any prefix of the next group's records.
+fn allowed(start: &Recovered, groups: &[Vec<Batch>], acknowledged: usize) -> Vec<Recovered> {
+    let count = |n| -> usize { groups.iter().take(n).flatten().map(record_count).sum() };
+    let batches = groups.concat();
+    let state = |records| {
+        let mut state = start.clone();
+        apply_records(&mut state, &batches, records);
+        state
+    };
+    (count(acknowledged)..=count(acknowledged + 1))
+        .map(state)
+        .collect()
+}
+
+/// Returns true if `found` equals `state`, ignoring entries that may have been purged.
+fn is_same(found: &Recovered, state: &Recovered) -> bool {
+    let kept = state
+        .entries
+        .iter()
+        .filter(|entry| entry.id.index > found.base.index);
+    (found.hard_state, &found.snapshot) == (state.hard_state, &state.snapshot)
+        && found.last() == state.last()
+        && kept.eq(&found.entries)
+}
+
+/// Writes `batches` with one sync each. Returns the segments before the first batch and after each
+/// batch.
+fn write_images(dir: &Path, batches: &[Batch]) -> Vec<Segments> {
     let (mut wal, ..) = open(dir).unwrap();
-    let path = segment::path(dir, 1);
-    let mut images = vec![fs::read(&path).unwrap()];
-    for batch in history() {
-        assert_eq!(wal.write(std::slice::from_ref(&batch)).unwrap(), batch.id);
-        images.push(fs::read(&path).unwrap());
+    let files = Direct::default();
+    let image = || read_segments(&files, dir, &sequences(&files, dir).unwrap()).unwrap();
+    let mut images = vec![image()];
+    for batch in batches {
+        assert_eq!(wal.write(slice::from_ref(batch)).unwrap(), batch.id);
+        images.push(image());
     }
     images
 }
 
-/// Writes the first `count` batches of `history`, with one sync per batch.
-fn write_prefix(dir: &Path, count: usize) {
-    let (mut wal, ..) = open(dir).unwrap();
-    for batch in &history()[..count] {
-        wal.write(std::slice::from_ref(batch)).unwrap();
-    }
+/// Writes the first `count` batches of `history`, and returns the contents of the only segment.
+fn write_prefix(dir: &Path, count: usize) -> Vec<u8> {
+    let mut image = write_images(dir, &history()[..count]).pop().unwrap();
+    image.pop().unwrap().1
+}
+
+/// Returns `history` and `long_history`, each with the result of [`write_images`].
+fn written_histories() -> [(Vec<Batch>, Vec<Segments>); 2] {
+    [(history(), 1), (long_history(), 4)].map(|(batches, segments)| {
+        let images = write_images(tempfile::tempdir().unwrap().path(), &batches);
+        assert_eq!(images[batches.len()].len(), segments);
+        (batches, images)
+    })
 }
 
 /// Writes `count` entries with one sync each. A few hundred entries span several segments.
@@ -131,12 +180,17 @@ fn write_entries(dir: &Path, count: u64) -> Wal {
     wal
 }
 
-/// Replays a log whose only segment contains `bytes`. Returns the state and the torn tail's size.
-fn reread(bytes: &[u8]) -> Result<(Recovered, usize), recover::Corruption> {
-    let mut replay = recover::replay(&[(1, bytes.to_vec())], OWNER)?;
+/// Replays `segments`. Returns the state and the torn tail's size.
+fn replay(segments: &[(u64, Vec<u8>)]) -> Result<(Recovered, usize), recover::Corruption> {
+    let mut replay = recover::replay(segments, OWNER)?;
     let referenced = replay.snapshot.map(|last| snapshot(last.term, last.index));
     replay.recovered.snapshot = referenced;
     Ok((replay.recovered, replay.torn_bytes))
+}
+
+/// Replays a log whose only segment contains `bytes`.
+fn reread(bytes: &[u8]) -> Result<(Recovered, usize), recover::Corruption> {
+    replay(&[(1, bytes.to_vec())])
 }
 
 /// Returns the offsets at which two images of a segment differ.
@@ -160,71 +214,86 @@ fn expect_corrupt(error: StorageError) -> Damage {
 
 #[test]
 fn log_is_recovered_after_every_batch() {
-    let dir = tempfile::tempdir().unwrap();
-    for (count, bytes) in write_history(dir.path()).iter().enumerate() {
-        assert_eq!(reread(bytes), Ok((after(count), 0)));
+    for (batches, images) in written_histories() {
+        for (count, image) in images.iter().enumerate() {
+            assert_eq!(replay(image), Ok((after(&batches[..count]), 0)));
+        }
+    }
+}
+
+/// Simulates a power loss during a batch, which leaves only a prefix of its changes to one segment.
+#[test]
+fn batch_torn_at_any_byte_is_discarded() {
+    for (batches, images) in written_histories() {
+        for (count, pair) in images.windows(2).enumerate() {
+            let states = allowed(
+                &after(&batches[..count]),
+                &[vec![batches[count].clone()]],
+                0,
+            );
+            for (file, (_, written)) in pair[1].iter().enumerate() {
+                // A new segment is initialized and synced under a temporary name before it is
+                // renamed, so its start cannot be torn. Any later tear must recover.
+                let old = pair[0].get(file).map(|(_, bytes)| bytes.clone());
+                let mut must_recover = old.is_some();
+                let old = old.unwrap_or_else(|| vec![0; written.len()]);
+                for cut in differences(&old, written) {
+                    let mut torn = pair[1].clone();
+                    torn[file].1[cut..].copy_from_slice(&old[cut..]);
+                    let found = replay(&torn).map(|(found, _)| found);
+                    must_recover |= found.is_ok();
+                    let is_allowed = found
+                        .as_ref()
+                        .map_or(!must_recover, |it| states.contains(it));
+                    assert!(
+                        is_allowed,
+                        "batch {count}, file {file}, byte {cut}: {found:?}"
+                    );
+                }
+            }
+        }
     }
 }
 
 #[test]
-fn torn_write_is_discarded_and_earlier_data_kept() {
-    let dir = tempfile::tempdir().unwrap();
-    let images = write_history(dir.path());
-    for (count, pair) in images.windows(2).enumerate() {
-        let (changed, written) = (differences(&pair[0], &pair[1]), &pair[1]);
-        for cut in changed[0]..=*changed.last().unwrap() {
-            let mut torn = written.clone();
-            torn[cut..].fill(0);
-            let (recovered, _) = reread(&torn).unwrap();
-            let (old, new) = (after(count), after(count + 1));
+fn truncated_or_missing_segment_is_rejected() {
+    for (batches, images) in written_histories() {
+        let intact = &images[batches.len()];
+        for file in 0..intact.len() {
+            let mut damaged = intact.clone();
+            while damaged[file].1.pop().is_some() {
+                let length = damaged[file].1.len();
+                assert!(replay(&damaged).is_err(), "file {file} of {length} bytes");
+            }
+            damaged.remove(file);
             assert!(
-                is_between(&old, &recovered, &new),
-                "batch {count} torn at byte {cut}: {recovered:?}"
+                file == 0 || replay(&damaged).is_err(),
+                "file {file} is missing"
             );
         }
     }
 }
 
-/// Returns true if `found` could result from writing a prefix of the records in the batch that
-/// changes `old` into `new`.
-fn is_between(old: &Recovered, found: &Recovered, new: &Recovered) -> bool {
-    let is_state_known = [old.hard_state, new.hard_state].contains(&found.hard_state);
-    let is_prefix_of = |state: &Recovered| {
-        (state.base, &state.snapshot) == (found.base, &found.snapshot)
-            && state.entries.starts_with(&found.entries)
-    };
-    is_state_known && (is_prefix_of(new) || is_prefix_of(old))
-}
-
 #[test]
-fn truncated_segment_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
-    let bytes = write_history(dir.path()).pop().unwrap();
-    for length in 0..bytes.len() {
-        assert!(reread(&bytes[..length]).is_err(), "{length} bytes");
-    }
-}
-
-#[test]
-fn changed_byte_in_durable_data_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
-    let bytes = write_history(dir.path()).pop().unwrap();
-    let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
-    let last_mark = end / 8 * 8 - 16;
-    for offset in 0..bytes.len() {
-        for flip in [0x01, 0x80, 0xff] {
-            let mut bad = bytes.clone();
-            bad[offset] ^= flip;
-            match reread(&bad) {
-                // Damage in or after the last mark is indistinguishable from a torn write.
-                Ok((recovered, _)) => {
-                    assert!(
-                        offset >= last_mark,
-                        "the change at byte {offset} was not detected"
-                    );
-                    assert_eq!(recovered, after(history().len()), "byte {offset}");
-                }
-                Err(_) => assert!(offset <= end, "byte {offset} is past the last record"),
+fn changed_byte_is_rejected_or_harmless() {
+    let flips: [&[u8]; 2] = [&[0x01, 0x80, 0xff], &[0x41]];
+    for ((batches, images), flips) in written_histories().into_iter().zip(flips) {
+        let (intact, expected) = (&images[batches.len()], after(&batches));
+        for (file, (_, bytes)) in intact.iter().enumerate() {
+            let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
+            // A change may go undetected only in a segment's last record. In the last segment, that
+            // is a mark that no later mark covers. In the others, it is the reference to the next
+            // segment, which is redundant while that segment exists.
+            let unprotected = end / 8 * 8 - if file + 1 == intact.len() { 16 } else { 8 };
+            for (at, flip) in (0..bytes.len()).flat_map(|at| flips.iter().map(move |it| (at, it))) {
+                let mut bad = intact.clone();
+                bad[file].1[at] ^= flip;
+                let found = replay(&bad);
+                let is_allowed = match &found {
+                    Ok((found, _)) => at >= unprotected && *found == expected,
+                    Err(_) => at <= end,
+                };
+                assert!(is_allowed, "file {file}, byte {at}: {found:?}");
             }
         }
     }
@@ -233,7 +302,7 @@ fn changed_byte_in_durable_data_is_rejected() {
 #[test]
 fn zeroed_durable_records_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let mut bytes = write_history(dir.path()).pop().unwrap();
+    let mut bytes = write_prefix(dir.path(), 8);
     bytes[HEADER_BYTES + 48..HEADER_BYTES + 96].fill(0);
     assert!(reread(&bytes).is_err());
     fs::write(segment::path(dir.path(), 1), bytes).unwrap();
@@ -243,8 +312,8 @@ fn zeroed_durable_records_are_rejected() {
 #[test]
 fn torn_tail_does_not_reappear_after_an_append() {
     let dir = tempfile::tempdir().unwrap();
-    let images = write_history(dir.path());
-    let (before, written) = (&images[1], &images[2]);
+    let images = write_images(dir.path(), &history()[..2]);
+    let (before, written) = (&images[1][0].1, &images[2][0].1);
     // Of the two entries in batch 2, only the second reached the disk.
     let first = differences(before, written)[0];
     let mut torn = written.clone();
@@ -254,7 +323,7 @@ fn torn_tail_does_not_reappear_after_an_append() {
     fs::write(segment::path(dir.path(), 1), &torn).unwrap();
 
     let (mut wal, recovered, repair) = open(dir.path()).unwrap();
-    assert_eq!(recovered, after(1));
+    assert_eq!(recovered, after(&history()[..1]));
     assert!(repair.torn_bytes > 0);
     wal.write(&[batch(9, None, None, &[(1, 1)])]).unwrap();
     let (_, recovered, _) = open(dir.path()).unwrap();
@@ -297,7 +366,7 @@ fn oversized_write_gets_a_larger_segment() {
     let (mut wal, ..) = open(dir.path()).unwrap();
     let mut large = batch(1, Some((1, 1)), None, &[(1, 1)]);
     large.append[0].payload = Payload::Command(Opaque::from(vec![7; 3 * 4096]));
-    wal.write(std::slice::from_ref(&large)).unwrap();
+    wal.write(slice::from_ref(&large)).unwrap();
     let (_, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered.entries, large.append);
 }
@@ -305,17 +374,17 @@ fn oversized_write_gets_a_larger_segment() {
 #[test]
 fn temporary_file_of_interrupted_rotation_is_removed() {
     let dir = tempfile::tempdir().unwrap();
-    write_history(dir.path());
+    write_prefix(dir.path(), 8);
     fs::write(dir.path().join("next.tmp"), "half").unwrap();
     let (_, recovered, _) = open(dir.path()).unwrap();
-    assert_eq!(recovered, after(history().len()));
+    assert_eq!(recovered, after(&history()));
     assert!(!dir.path().join("next.tmp").exists());
 }
 
 #[test]
 fn log_of_another_node_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    write_history(dir.path());
+    write_prefix(dir.path(), 8);
     let (dir, other) = (dir.path(), OWNER + 1);
     let error = Wal::open(dir, store(dir, other), other, true, SMALL).unwrap_err();
     insta::assert_snapshot!(expect_corrupt(error).reason);

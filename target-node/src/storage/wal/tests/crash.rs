@@ -4,59 +4,99 @@
 //! Recovery must return all acknowledged writes and everything that an earlier startup recovered.
 //! It may also return a prefix of the unacknowledged writes, but nothing else.
 
-use std::path::PathBuf;
-
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-use super::super::super::identity::Identity;
-use super::super::super::load;
-use super::super::super::vfs::Files;
-use super::super::super::vfs::memory::{Fault, Memory};
-use super::purge::next_batch;
 use super::*;
+use crate::storage::open_memory;
+use crate::storage::vfs::memory::{Fault, Memory};
 
-/// Groups of batches. Each group is written with a single sync.
-type History = Vec<Vec<Batch>>;
-
-fn random_history(seed: u64, groups: usize) -> History {
-    let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    let mut node = Recovered::default();
-    let first = batch(1, Some((1, 1)), None, &[]);
-    apply_batch(&mut node, &first);
-    let mut history = vec![vec![first]];
-    let (mut id, mut committed) = (1, 0);
-    for _ in 1..groups {
-        let mut group = Vec::new();
-        for _ in 0..rng.random_range(1..=3) {
-            id += 1;
-            let batch = next_batch(&mut rng, id, &node, committed);
-            apply_batch(&mut node, &batch);
-            let floor = committed.max(node.base.index);
-            committed = rng.random_range(floor..=node.last().index);
-            group.push(batch);
-        }
-        history.push(group);
-    }
-    history
+/// A generator of batches that a correct node could write.
+pub(super) struct RandomBatches {
+    pub(super) rng: ChaCha8Rng,
+    /// The state after all generated batches.
+    pub(super) node: Recovered,
+    /// The index up to which entries are never replaced.
+    committed: u64,
 }
 
-fn open_memory(disk: &Memory) -> Result<(Wal, Recovered, Repair), StorageError> {
-    let files: Files = std::sync::Arc::new(disk.clone());
-    let identity = Identity {
-        cluster: "demo".to_owned(),
-        node: 1,
-        founders: [1].into(),
+impl RandomBatches {
+    /// Starts at the state `node`. As after a restart, only its snapshot is known to be committed.
+    pub(super) fn after(node: Recovered, seed: u64) -> Self {
+        Self {
+            rng: ChaCha8Rng::seed_from_u64(seed),
+            committed: node.snapshot.as_ref().map_or(0, |it| it.last.index),
+            node,
+        }
+    }
+
+    /// Generates `count` batches, to be written with a single sync.
+    pub(super) fn group(&mut self, count: usize) -> Vec<Batch> {
+        let next = |_| {
+            let batch = match self.node.hard_state.term {
+                0 => batch(1, Some((1, 1)), None, &[]),
+                _ => next_batch(&mut self.rng, &self.node, self.committed),
+            };
+            apply_records(&mut self.node, slice::from_ref(&batch), usize::MAX);
+            let floor = self.committed.max(self.node.base.index);
+            self.committed = self.rng.random_range(floor..=self.node.last().index);
+            batch
+        };
+        (0..count).map(next).collect()
+    }
+}
+
+/// Generates a random batch that can follow the state `node` and keeps all entries up to
+/// `committed`.
+fn next_batch(rng: &mut ChaCha8Rng, node: &Recovered, committed: u64) -> Batch {
+    let mut state = node.hard_state;
+    if rng.random_bool(0.1) {
+        state.term += 1;
+    }
+    let term = state.term;
+    let last = node.last().index;
+    let mut batch = batch(1, None, None, &[]);
+    batch.hard_state = (state != node.hard_state).then_some(HardState { term, vote: None });
+    let mut first = last + 1;
+    match rng.random_range(0..20) {
+        0 if batch.hard_state.is_some() || last > committed => {
+            first = rng.random_range(committed + 1..=last + 1);
+            batch.truncate_from = (first <= last).then_some(first);
+        }
+        1 if committed > node.snapshot.as_ref().map_or(0, |s| s.last.index) => {
+            let entry = node
+                .entries
+                .iter()
+                .find(|entry| entry.id.index == committed);
+            batch.snapshot = entry.map(|entry| snapshot(entry.id.term, committed));
+        }
+        2 => {
+            let index = committed + rng.random_range(1..60);
+            (batch.snapshot, batch.drops_log) = (Some(snapshot(term, index)), true);
+            first = index + 1;
+        }
+        _ => {}
+    }
+    let count = rng.random_range(0..6);
+    batch.append = (first..first + count)
+        .map(|index| entry(term, index))
+        .collect();
+    batch
+}
+
+fn random_history(seed: u64, groups: usize) -> Vec<Vec<Batch>> {
+    let mut random = RandomBatches::after(Recovered::default(), seed);
+    let group = |_| {
+        let count = random.rng.random_range(1..=3);
+        random.group(count)
     };
-    let dir = PathBuf::from("/data");
-    make_dir(&*files, &dir)?;
-    load(&files, &dir, &identity, SMALL)
+    (0..groups).map(group).collect()
 }
 
 /// Writes `history` until an operation fails. Returns the number of acknowledged groups and the
 /// error.
 fn write(disk: &Memory, history: &[Vec<Batch>]) -> (usize, Option<StorageError>) {
-    let mut wal = match open_memory(disk) {
+    let mut wal = match open_memory(disk, SMALL) {
         Ok((wal, ..)) => wal,
         Err(error) => return (0, Some(error)),
     };
@@ -66,61 +106,6 @@ fn write(disk: &Memory, history: &[Vec<Batch>]) -> (usize, Option<StorageError>)
         }
     }
     (history.len(), None)
-}
-
-/// Returns the states that recovery may produce: the state after the first `acknowledged` groups,
-/// followed by any prefix of the next group's records.
-pub(super) fn allowed(
-    start: &Recovered,
-    history: &[Vec<Batch>],
-    acknowledged: usize,
-) -> Vec<Recovered> {
-    let mut node = start.clone();
-    for batch in history[..acknowledged].iter().flatten() {
-        apply_batch(&mut node, batch);
-    }
-    let mut states = vec![node.clone()];
-    for batch in history.get(acknowledged).into_iter().flatten() {
-        states.extend(prefixes(batch).iter().map(|part| {
-            let mut state = node.clone();
-            apply_batch(&mut state, part);
-            state
-        }));
-        apply_batch(&mut node, batch);
-    }
-    states
-}
-
-/// Returns a partial batch for each prefix of the records in `batch`.
-fn prefixes(batch: &Batch) -> Vec<Batch> {
-    let mut part = Batch {
-        truncate_from: None,
-        snapshot: None,
-        drops_log: false,
-        append: Vec::new(),
-        ..batch.clone()
-    };
-    let mut parts = vec![part.clone()];
-    part.truncate_from = batch.truncate_from;
-    parts.push(part.clone());
-    (part.snapshot, part.drops_log) = (batch.snapshot.clone(), batch.drops_log);
-    parts.push(part.clone());
-    for entry in &batch.append {
-        part.append.push(entry.clone());
-        parts.push(part.clone());
-    }
-    parts
-}
-
-/// Returns true if `found` equals `state`, ignoring entries that may have been purged.
-pub(super) fn is_same(found: &Recovered, state: &Recovered) -> bool {
-    let kept = state
-        .entries
-        .iter()
-        .filter(|entry| entry.id.index > found.base.index);
-    (found.hard_state, &found.snapshot) == (state.hard_state, &state.snapshot)
-        && found.last() == state.last()
-        && kept.eq(&found.entries)
 }
 
 /// Injects each kind of fault into each operation of random histories of `groups` groups. Calls
@@ -154,57 +139,27 @@ fn for_each_failure(groups: usize, check: impl Fn(&str, &Memory, u64, Vec<Recove
 fn any_fault_preserves_acknowledged_writes_and_invents_none() {
     for_each_failure(25, |name, disk, _, states| {
         disk.crash();
-        let (_, found, _) = open_memory(disk).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let (_, found, _) =
+            open_memory(disk, SMALL).unwrap_or_else(|error| panic!("{name}: {error}"));
         let is_allowed = states.iter().any(|state| is_same(&found, state));
         assert!(is_allowed, "{name}: {found:?} after {:?}", states[0]);
     });
 }
 
-/// Generates `count` random batches that can follow the state `node`, each in its own group.
-fn random_batches(
-    rng: &mut ChaCha8Rng,
-    id: &mut BatchId,
-    node: &Recovered,
-    committed: &mut u64,
-    count: usize,
-) -> History {
-    let mut next = node.clone();
-    let batches = (0..count).map(|_| {
-        *id += 1;
-        let batch = match next.hard_state.term {
-            0 => batch(*id, Some((1, 1)), None, &[]),
-            _ => next_batch(rng, *id, &next, *committed),
-        };
-        apply_batch(&mut next, &batch);
-        let floor = (*committed).max(next.base.index);
-        *committed = rng.random_range(floor..=next.last().index);
-        vec![batch]
-    });
-    batches.collect()
-}
-
-/// Returns the highest index that a restarted node knows to be committed: that of its snapshot.
-fn known_commit_index(node: &Recovered) -> u64 {
-    let snapshot = node.snapshot.as_ref();
-    snapshot.map_or(0, |snapshot| snapshot.last.index)
-}
-
 #[test]
 fn recovered_state_survives_the_next_power_loss() {
     for_each_failure(20, |name, disk, disk_seed, states| {
-        let open = || open_memory(disk).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let open = || open_memory(disk, SMALL).unwrap_or_else(|error| panic!("{name}: {error}"));
         disk.restart();
         let (mut wal, found, _) = open();
         let state = states.into_iter().find(|state| is_same(&found, state));
-        let mut node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
-        // If `count` is 0, only the startup can have made the state durable.
-        let mut rng = ChaCha8Rng::seed_from_u64(disk_seed);
-        let (mut id, mut committed) = (1000, known_commit_index(&node));
-        let count = usize::try_from(disk_seed).unwrap();
-        for group in random_batches(&mut rng, &mut id, &node, &mut committed, count) {
-            wal.write(&group).unwrap();
-            group.iter().for_each(|batch| apply_batch(&mut node, batch));
+        let node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
+        // Without further writes, only the startup can have made the state durable.
+        let mut random = RandomBatches::after(node, disk_seed);
+        for _ in 0..disk_seed {
+            wal.write(&random.group(1)).unwrap();
         }
+        let node = random.node;
         disk.crash();
         let (_, found, _) = open();
         assert!(is_same(&found, &node), "{name}: {found:?} after {node:?}");
@@ -217,17 +172,16 @@ fn log_survives_repeated_faults_and_restarts() {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let disk = Memory::new(seed);
         let mut possible = vec![Recovered::default()];
-        let mut id = 0;
         for incarnation in 0..12 {
             let name = format!("seed {seed}, incarnation {incarnation}");
             let fault = [Fault::End, Fault::Eio, Fault::NoSpace][rng.random_range(0..3)];
             disk.fail_after(rng.random_range(0..40), fault);
-            match open_memory(&disk) {
+            match open_memory(&disk, SMALL) {
                 Ok((mut wal, found, _)) => {
                     let state = possible.iter().find(|state| is_same(&found, state));
                     let node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
-                    let mut committed = known_commit_index(node);
-                    let history = random_batches(&mut rng, &mut id, node, &mut committed, 8);
+                    let mut random = RandomBatches::after(node.clone(), rng.random());
+                    let history = [1; 8].map(|count| random.group(count));
                     let written = history.iter().take_while(|group| wal.write(group).is_ok());
                     let acknowledged = written.count();
                     possible = allowed(node, &history, acknowledged);

@@ -1,7 +1,7 @@
 //! Property tests for arbitrary corruption. Recovery must either fail or return a state that the
 //! log once had.
 
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
 use proptest::prelude::*;
 
@@ -53,13 +53,8 @@ fn apply(bytes: &mut [u8], edit: &Edit) {
     }
 }
 
-fn intact_segment() -> &'static [u8] {
-    static BYTES: OnceLock<Vec<u8>> = OnceLock::new();
-    BYTES.get_or_init(|| {
-        let dir = tempfile::tempdir().unwrap();
-        write_history(dir.path()).pop().unwrap()
-    })
-}
+static INTACT: LazyLock<Vec<u8>> =
+    LazyLock::new(|| write_prefix(tempfile::tempdir().unwrap().path(), 8));
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
@@ -68,21 +63,20 @@ proptest! {
     fn corrupt_log_is_rejected_or_recovers_a_past_state(
         edits in proptest::collection::vec(edit(), 1..5),
     ) {
-        let mut bytes = intact_segment().to_vec();
+        let mut bytes = INTACT.to_vec();
         edits.iter().for_each(|edit| apply(&mut bytes, edit));
         if let Ok((recovered, _)) = reread(&bytes) {
-            let mut points = (0..history().len()).map(|count| (after(count), after(count + 1)));
-            let is_point = points.any(|(old, new)| is_between(&old, &recovered, &new));
-            prop_assert!(is_point, "{recovered:?}");
+            let states = allowed(&Recovered::default(), &[history()], 0);
+            prop_assert!(states.contains(&recovered), "{recovered:?}");
         }
     }
 
     #[test]
     fn recovery_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         let _ = reread(&bytes);
-        let mut with_valid_header = intact_segment()[..HEADER_BYTES + 40].to_vec();
+        let mut with_valid_header = INTACT[..HEADER_BYTES + 40].to_vec();
         with_valid_header.extend_from_slice(&bytes);
-        with_valid_header.resize(intact_segment().len(), 0);
+        with_valid_header.resize(INTACT.len(), 0);
         let _ = reread(&with_valid_header);
     }
 }

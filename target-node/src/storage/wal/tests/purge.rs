@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use rand::rngs::ChaCha8Rng;
-use rand::{RngExt, SeedableRng};
+use rand::RngExt;
 
-use super::crash::is_same;
+use super::crash::RandomBatches;
 use super::*;
 
 /// Writes a log of many small segments, with snapshots at indexes 200 and 250.
@@ -106,7 +105,7 @@ fn first_snapshot_is_dispensable_but_installed_one_is_not() {
     fs::remove_file(store(dir.path(), OWNER).path(LogId::new(3, 4))).unwrap();
     let (mut wal, recovered, _) = open(dir.path()).unwrap();
     assert_eq!((recovered.snapshot, recovered.base), (None, LogId::ZERO));
-    assert_eq!(recovered.entries, after(6).entries);
+    assert_eq!(recovered.entries, after(&history()[..6]).entries);
     wal.write(&history()[6..]).unwrap();
     drop(wal);
     fs::remove_file(store(dir.path(), OWNER).path(LogId::new(4, 9))).unwrap();
@@ -126,13 +125,12 @@ fn missing_first_segment_without_snapshot_is_rejected() {
 #[test]
 fn snapshot_without_a_log_record_is_discarded() {
     let dir = tempfile::tempdir().unwrap();
-    write_prefix(dir.path(), 6);
+    let before = write_prefix(dir.path(), 6);
     let path = segment::path(dir.path(), 1);
-    let before = fs::read(&path).unwrap();
     // The next snapshot's file exists, but its log record never reached the disk.
     store(dir.path(), OWNER).write(&snapshot(4, 9), 6).unwrap();
     let (_, recovered, _) = open(dir.path()).unwrap();
-    assert_eq!(recovered, after(6));
+    assert_eq!(recovered, after(&history()[..6]));
     assert_eq!(fs::read_dir(dir.path().join("snap")).unwrap().count(), 1);
     let now = fs::read(&path).unwrap();
     assert!(now.starts_with(&before[..HEADER_BYTES]));
@@ -141,9 +139,8 @@ fn snapshot_without_a_log_record_is_discarded() {
 #[test]
 fn local_snapshot_reveals_a_lost_log_suffix() {
     let dir = tempfile::tempdir().unwrap();
-    write_prefix(dir.path(), 6);
+    let intact = write_prefix(dir.path(), 6);
     let path = segment::path(dir.path(), 1);
-    let intact = fs::read(&path).unwrap();
     // Zero a suffix of the segment, including its marks. The remaining records are valid, so only
     // the snapshot at index 4 shows that entries were lost.
     let lost = (HEADER_BYTES..intact.len()).step_by(8).filter_map(|end| {
@@ -161,7 +158,7 @@ fn local_snapshot_reveals_a_lost_log_suffix() {
     }
     insta::assert_snapshot!(String::from_iter(reasons));
     fs::write(&path, intact).unwrap();
-    assert_eq!(open(dir.path()).unwrap().1, after(6));
+    assert_eq!(open(dir.path()).unwrap().1, after(&history()[..6]));
 }
 
 #[test]
@@ -194,88 +191,22 @@ fn truncation_into_purged_segments_is_recovered() {
     assert!(recovered.holds(LogId::new(2, base + 2)));
 }
 
-/// Generates a random batch that can follow the state `node` and keeps all entries up to
-/// `committed`.
-pub(super) fn next_batch(
-    rng: &mut ChaCha8Rng,
-    id: BatchId,
-    node: &Recovered,
-    committed: u64,
-) -> Batch {
-    let mut state = node.hard_state;
-    if rng.random_bool(0.1) {
-        state.term += 1;
-    }
-    let term = state.term;
-    let last = node.last().index;
-    let mut batch = batch(id, None, None, &[]);
-    batch.hard_state = (state != node.hard_state).then_some(HardState { term, vote: None });
-    let mut first = last + 1;
-    match rng.random_range(0..20) {
-        0 if batch.hard_state.is_some() || last > committed => {
-            first = rng.random_range(committed + 1..=last + 1);
-            batch.truncate_from = (first <= last).then_some(first);
-        }
-        1 if committed > node.snapshot.as_ref().map_or(0, |s| s.last.index) => {
-            let entry = node
-                .entries
-                .iter()
-                .find(|entry| entry.id.index == committed);
-            batch.snapshot = entry.map(|entry| snapshot(entry.id.term, committed));
-        }
-        2 => {
-            let index = committed + rng.random_range(1..60);
-            (batch.snapshot, batch.drops_log) = (Some(snapshot(term, index)), true);
-            first = index + 1;
-        }
-        _ => {}
-    }
-    let count = rng.random_range(0..6);
-    batch.append = (first..first + count)
-        .map(|index| entry(term, index))
-        .collect();
-    batch
-}
-
-pub(super) fn apply_batch(node: &mut Recovered, batch: &Batch) {
-    node.hard_state = batch.hard_state.unwrap_or(node.hard_state);
-    if let Some(first) = batch.truncate_from {
-        node.entries.retain(|entry| entry.id.index < first);
-    }
-    if batch.drops_log {
-        node.base = batch.snapshot.as_ref().unwrap().last;
-        node.entries.clear();
-    }
-    if batch.snapshot.is_some() {
-        node.snapshot.clone_from(&batch.snapshot);
-    }
-    node.entries.extend(batch.append.iter().cloned());
-}
-
 #[test]
 fn random_histories_are_recovered_after_purging() {
     for seed in seeds(8) {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let dir = tempfile::tempdir().unwrap();
-        let (mut wal, mut node, _) = open(dir.path()).unwrap();
-        node.hard_state.term = 1;
-        wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
-        node.hard_state.vote = Some(1);
-        let (mut committed, mut removed) = (0, 0);
-        for id in 2..250 {
-            let batch = next_batch(&mut rng, id, &node, committed);
-            wal.write(std::slice::from_ref(&batch)).unwrap();
-            apply_batch(&mut node, &batch);
-            let floor = committed.max(node.base.index);
-            committed = rng.random_range(floor..=node.last().index);
-            if rng.random_bool(0.2) {
+        let (mut wal, node, _) = open(dir.path()).unwrap();
+        let mut random = RandomBatches::after(node, seed);
+        for id in 1..250 {
+            wal.write(&random.group(1)).unwrap();
+            if random.rng.random_bool(0.2) {
                 drop(wal);
                 let (again, found, _) = open(dir.path()).unwrap();
                 wal = again;
-                assert!(is_same(&found, &node), "seed {seed}, batch {id}: {found:?}");
-                removed = removed.max(list(&Direct::default(), dir.path()).unwrap()[0] - 1);
+                let name = format!("seed {seed}, batch {id}");
+                assert!(is_same(&found, &random.node), "{name}: {found:?}");
             }
         }
-        assert!(removed > 0, "seed {seed} never purged a segment");
+        assert!(wal.files[0].0 > 1, "seed {seed} never purged a segment");
     }
 }
