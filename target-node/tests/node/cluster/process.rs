@@ -221,7 +221,7 @@ impl Cluster {
     }
 
     /// Waits for a leader like [`Cluster::leader`], but leaves the clocks alone.
-    #[allow(dead_code, reason = "only the benchmarks use it")]
+    #[allow(dead_code, reason = "only the benchmark uses it")]
     pub(crate) fn elected_leader(&self) -> usize {
         eventually("the nodes agree on a leader", || {
             self.agreed_leader(&self.running())
