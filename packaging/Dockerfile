@@ -1,10 +1,10 @@
 # An image with only the static binary. `packaging/build` copies this file next to the binary.
 #
 #   docker build --tag ordeal target/package
-#   docker run --rm --privileged --volume "$PWD/results:/results" ordeal run
+#   docker run --rm --volume "$PWD/results:/results" ordeal run
 #
-# --privileged is needed to create namespaces. To test your own system, copy the binary into an image
-# that contains it: COPY --from=ordeal /usr/bin/ordeal /usr/bin/ordeal
+# --privileged adds power loss, file damage, packet loss and images. To test your own system, copy the
+# binary into an image that contains it: COPY --from=ordeal /usr/bin/ordeal /usr/bin/ordeal
 FROM scratch
 COPY ordeal /usr/bin/ordeal
 COPY copyright /usr/share/doc/ordeal/copyright

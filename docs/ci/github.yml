@@ -19,6 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: cargo install --locked --git "${{ vars.ORDEAL_GIT_URL }}" ordeal --root "$HOME/.local"
+      # sudo is optional. It adds power loss, file damage, packet loss and images.
       - run: sudo --preserve-env "$HOME/.local/bin/ordeal" campaign nightly.toml --budget 1h
       - if: always()
         run: sudo chown -R "$USER" results && tar -czSf part.tar.gz -C results/campaigns nightly

@@ -1,5 +1,6 @@
 # Runs a campaign in eight jobs and merges the results. `include` this file, or copy it to
-# .gitlab-ci.yml. The image needs `ordeal` and a shell, and the runner must be privileged.
+# .gitlab-ci.yml. The image needs `ordeal` and a shell. A privileged runner adds power loss, file
+# damage, packet loss and images; see docs/unprivileged.md.
 ordeal:
   stage: test
   image:

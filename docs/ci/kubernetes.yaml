@@ -29,7 +29,8 @@ spec:
             - name: JOB_COMPLETIONS
               value: "8"
           securityContext:
-            privileged: true
+            # `true` adds power loss, file damage, packet loss and images; see docs/unprivileged.md.
+            privileged: false
           volumeMounts:
             - name: campaign
               mountPath: /campaign

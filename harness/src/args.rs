@@ -4,6 +4,7 @@ mod campaign;
 mod check;
 mod clean;
 mod heal;
+mod help;
 mod logs;
 mod maelstrom;
 mod manual;
@@ -68,8 +69,10 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run one test: start a cluster, run a workload, inject faults and check the history
+    #[command(mut_args = help::arrange, after_help = help::EXAMPLE)]
     Run(Box<RunArgs>),
     /// Run a scripted test: a built-in scenario, or a plan file with a [scenario] table
+    #[command(mut_args = help::arrange)]
     Scenario(Box<ScenarioArgs>),
     /// Run many tests (seeds × targets × workloads × nemeses) and summarize them
     Campaign(CampaignArgs),
@@ -439,14 +442,24 @@ mod tests {
 
     #[test]
     fn help_of_run_and_target() {
-        let pages = ["", "run", "target new", "target check"].map(|command| {
-            let args = ["ordeal"].into_iter().chain(command.split_whitespace());
+        let pages = [
+            "-h",
+            "run -h",
+            "run --help",
+            "target new -h",
+            "target check -h",
+        ]
+        .map(|line| {
             let cli = Cli::command().term_width(100);
-            cli.try_get_matches_from(args.chain(["-h"]))
+            cli.try_get_matches_from(["ordeal"].into_iter().chain(line.split(' ')))
                 .unwrap_err()
                 .to_string()
         });
         assert!(!pages.concat().contains(OLD_FLAG));
+        let cli = Cli::command();
+        let flags = cli.find_subcommand("run").unwrap().get_opts();
+        let mut shown = flags.filter(|it| !it.is_hide_set());
+        assert_eq!(shown.find(|it| it.get_help_heading().is_none()), None);
         insta::assert_snapshot!(pages.join("\n"));
     }
 }

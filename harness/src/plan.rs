@@ -28,6 +28,7 @@ mod library;
 mod nemeses;
 mod recipe;
 mod resolved;
+mod sandbox;
 mod scenario;
 mod schedule;
 mod size;
@@ -50,6 +51,7 @@ use library::SCENARIOS;
 pub(crate) use library::{is_built_in, scenario, summaries};
 pub(crate) use nemeses::Nemeses;
 pub(crate) use resolved::{BackendChoices, ResolvedPlan};
+pub(crate) use sandbox::SandboxSetting;
 pub(crate) use scenario::Scenario;
 pub(crate) use themes::{THEMES, built_in_themes};
 pub(crate) use worker::Worker;
@@ -102,6 +104,9 @@ pub(crate) struct Plan {
     pub(crate) nemesis: Nemeses,
     /// The number of nodes in the initial cluster.
     pub(crate) nodes: u16,
+    /// The kind of sandbox. A run that does without namespaces records that here.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) sandbox: SandboxSetting,
     /// The requested network backend.
     pub(crate) network: BackendPreference,
     /// The requested disk fault backend.

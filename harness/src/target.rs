@@ -37,6 +37,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+/// The variable that holds a node's address in a run without namespaces, where it is not fixed.
+pub(crate) const NODE_IP_VARIABLE: &str = "ORDEAL_NODE_IP";
+
 /// A boxed future, as returned by the methods of this module's traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

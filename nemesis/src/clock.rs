@@ -35,7 +35,12 @@ use std::{
 
 use self::patch::PatchedProcess;
 pub use self::{skew::Skew, time_report::ClockReport};
-use crate::{node::Node, process_tree::ProcessTree, sync::lock};
+use crate::{
+    intercept::{Interceptor, try_intercept},
+    node::Node,
+    process_tree::ProcessTree,
+    sync::lock,
+};
 
 /// How long to wait for a process that has just called exec to be patched. This takes a fraction of
 /// a millisecond on an idle machine.
@@ -177,6 +182,11 @@ impl VdsoClocks {
         self.nodes.get(&node).cloned()
     }
 
+    /// Returns the handler for the exec calls of `node`.
+    pub(crate) fn interceptor(&self, node: Node) -> Option<Box<dyn Interceptor>> {
+        Some(Box::new(self.of(node)?))
+    }
+
     fn node(&self, node: Node) -> Result<&NodeClock, ClockError> {
         Ok(self.nodes.get(&node).ok_or(ClockError::NoSuchNode(node))?)
     }
@@ -241,9 +251,8 @@ impl NodeClock {
     /// Fails if a socket or thread cannot be created.
     pub(crate) fn trace(self: &Arc<Self>, command: &mut Command) -> io::Result<()> {
         patch::trace(command);
-        #[cfg(target_arch = "x86_64")]
-        follow::start(self, command)?;
-        Ok(())
+        // If another backend has installed the listener, that one reports the exec calls.
+        try_intercept(command, vec![Box::new(Arc::clone(self))])
     }
 
     /// Patches the newly spawned process `pid` and lets it run.

@@ -13,6 +13,7 @@ mod backoff;
 mod iptables;
 pub(crate) mod seccomp;
 mod setting;
+pub(crate) mod unprivileged;
 
 use std::collections::BTreeSet;
 
@@ -20,8 +21,8 @@ pub use self::setting::{Setting, settings};
 pub use crate::compat::{choose, choose_disk};
 use crate::{
     fault::{FaultClass, FaultKind, PacketEffect, packets::probe as packets},
-    network::{Backend, BackendPreference, Choice, Switch, SwitchOptions},
-    probe::{Probe, ProbeContext, split_remedy, with_retry},
+    network::{Backend, BackendPreference, Choice, Network, Switch, SwitchOptions},
+    probe::{ProbeContext, split_remedy, with_retry},
     sandbox::Sandbox,
     schedule::FaultPlan,
     text::joined,
@@ -90,42 +91,49 @@ fn examine_effects(
     classes: &BTreeSet<FaultClass>,
     effects: &BTreeSet<PacketEffect>,
 ) -> Vec<Row> {
-    let probes = classes
+    if classes
         .iter()
-        .filter_map(|class| Some((*class, FaultKind::from(*class).probe()?)));
-    let probes: Vec<(FaultClass, Probe)> = probes.collect();
-    if probes.is_empty() {
+        .all(|class| FaultKind::from(*class).probe().is_none())
+    {
         return Vec::new();
     }
-    let network = with_retry(|_| Ok(Switch::create(sandbox, 1, &SwitchOptions::default())?));
-    let examined = probes.into_iter().map(|(class, probe)| {
-        let is_packet_fault = class == FaultClass::Packet;
-        let result = match &network {
-            Ok(switch) => with_retry(|budget| {
-                (probe.attempt)(&ProbeContext {
-                    sandbox,
-                    switch,
-                    budget,
-                    effects,
-                })
-            }),
-            Err(why) => Err(why.clone()),
-        };
-        let is_network_fault = is_packet_fault || class == FaultClass::Partition;
-        Row {
-            fault: class,
-            backend: is_network_fault.then_some(Backend::Switch),
-            effects: Vec::new(),
-            mechanism: probe.mechanism,
-            probe: if is_packet_fault {
-                packets::probes(effects)
-            } else {
-                probe.description.to_owned()
-            },
-            result,
-        }
+    let switch = with_retry(|_| Ok(Switch::create(sandbox, 1, &SwitchOptions::default())?));
+    let network = switch.as_ref().map(|it| it as &dyn Network);
+    let probe = |class: &FaultClass| probe_class(*class, Some(sandbox), network, effects);
+    classes.iter().filter_map(probe).collect()
+}
+
+/// Probes `class` on `network`, or reports why that is missing. Returns `None` for a class that has
+/// no probe.
+fn probe_class(
+    class: FaultClass,
+    sandbox: Option<&Sandbox>,
+    network: Result<&dyn Network, &String>,
+    effects: &BTreeSet<PacketEffect>,
+) -> Option<Row> {
+    let probe = FaultKind::from(class).probe()?;
+    let result = network.map_err(String::clone).and_then(|network| {
+        with_retry(|budget| {
+            (probe.attempt)(&ProbeContext {
+                sandbox,
+                network,
+                budget,
+                effects,
+            })
+        })
     });
-    examined.collect()
+    let is_network_fault = matches!(class, FaultClass::Packet | FaultClass::Partition);
+    Some(Row {
+        fault: class,
+        backend: is_network_fault.then_some(Backend::Switch),
+        effects: Vec::new(),
+        mechanism: probe.mechanism,
+        probe: match class {
+            FaultClass::Packet => packets::probes(effects),
+            _ => probe.description.to_owned(),
+        },
+        result,
+    })
 }
 
 /// Probes every fault class with every backend.

@@ -10,7 +10,7 @@ pub use crate::{
         crash_points::CrashPoints,
         sink::{Sink, Writer},
     },
-    doctor::{choose_network, seccomp::choose_disks},
+    doctor::{choose_network, seccomp::choose_disks, unprivileged::examine_unprivileged},
     episode::{
         Budget, Cluster, Demand, Episode, EpisodeRecord, FaultStatus, Halt, Limits, Now, Outage,
         Packed, Round, RoundRecord, RoundStep, Subject, Theme, Traffic, estimate, pack, play,
@@ -30,11 +30,16 @@ pub use crate::{
         pacing::{PacedRun, Pacing},
         unhealed::may_change_members,
     },
-    network::tap::{Segment, Tap, TapVerdict},
+    mark::Mark,
+    network::{
+        relay::Relay,
+        tap::{Segment, Tap, TapVerdict},
+    },
     proof::{
         FaultEffect,
         confirmation::{Cause, Confirmation},
     },
+    sandbox::guard::{Guard, enter_unprivileged, namespace_obstacle},
     scenario::play::FaultRequest,
     schedule::fault_plan::FaultPlan,
     topology::{Availability, Role, Topology, majority, minority},
@@ -42,6 +47,7 @@ pub use crate::{
         SendTrigger, Trigger,
         events::{EventTraps, Occurrence},
     },
+    unprivileged::{create_relay, needs_namespaces},
 };
 
 /// Forks this process.

@@ -20,8 +20,9 @@
 //! | `topology` | roles, replication groups and quorums |
 //! | [`shaping`] | packet effects such as delay and loss |
 //! | [`proof`] | fault outcomes and their evidence |
+//! | `mark`, `intercept` | marks of processes, and a node's one seccomp listener |
 //! | [`sandbox`] | namespaces that are destroyed when the harness exits |
-//! | [`network`] | one network namespace per node, and the links between them |
+//! | [`network`] | a network namespace or a relay for each node, and the links between them |
 //! | [`clock`] | wall-clock skew |
 //! | [`disk`] | simulated disks that can lose power, fail or misreport |
 //! | [`process`] | supervision of node processes through pidfds |
@@ -32,6 +33,7 @@
 //! | [`scenario`] | a pure interpreter for scripted steps: inject, wait, expect, heal |
 //! | `episode` | themes, the packer that turns them into rounds of steps, and their player |
 //! | [`injector`] | execution of a schedule |
+//! | `unprivileged` | the backends that need no namespaces |
 //! | [`doctor`] | probes of which faults this machine supports |
 //!
 //! The crate knows nothing about client protocols, operations or verdicts, and uses no async
@@ -49,8 +51,10 @@ mod episode;
 pub mod fault;
 pub mod grudge;
 pub mod injector;
+mod intercept;
 #[doc(hidden)]
 pub mod internal;
+mod mark;
 pub mod network;
 pub mod node;
 pub mod planner;
@@ -67,6 +71,7 @@ mod sys;
 mod text;
 mod topology;
 mod trigger;
+mod unprivileged;
 
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use compat::{Addressee, Ailment, Asked, Whom, lever};

@@ -13,6 +13,7 @@ mod iptables;
 mod namespace;
 mod netlink;
 mod orphan;
+pub(crate) mod relay;
 mod resend;
 mod switch;
 pub(crate) mod tap;
@@ -25,6 +26,7 @@ pub use backoff::{OldConnection, TcpBackoff};
 pub use endpoint::{backoff_through, bound_backoff};
 pub use iptables::{Iptables, IptablesOptions, Variant};
 pub use namespace::Namespace;
+pub(crate) use relay::Relay;
 pub(crate) use resend::{last_attempt, sockets};
 pub use switch::{Ports, Switch, SwitchOptions, Traffic};
 
@@ -66,6 +68,12 @@ pub trait Network: Send + Sync {
     /// Returns the IP address of `node`: `10.77.0.N`.
     fn address(&self, node: Node) -> Ipv4Addr {
         address(node)
+    }
+
+    /// Returns the addresses that `to` has in the sockets of `seen_from`. The usual one is first.
+    #[doc(hidden)]
+    fn addresses_of(&self, to: Endpoint, _seen_from: Endpoint) -> Vec<Ipv4Addr> {
+        vec![to.node().map_or(CLIENT_ADDRESS, |node| self.address(node))]
     }
 
     /// Returns the network namespace of `node`.
@@ -123,7 +131,7 @@ pub trait Network: Send + Sync {
     /// # Errors
     ///
     /// Fails if the partition is not installed or the backend fails. After
-    /// [`NetworkError::Disturbed`], the partition has been removed.
+    /// [`NetworkError::Disturbed`] or [`NetworkError::Bypassed`], the partition has been removed.
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError>;
 
     /// Returns the packets that the partition `cut` has dropped so far, which confirm the fault. If
@@ -260,6 +268,9 @@ pub enum NetworkError {
         /// The counters of the remaining rules.
         met: String,
     },
+    /// The partition has been removed, but traffic may have crossed it.
+    #[error("traffic may have bypassed the partition: {0}; only namespaces can block that")]
+    Bypassed(String),
     /// Installing a fault failed on some endpoints, and so did the rollback. The fault remains
     /// listed in [`Network::cuts`] or [`Network::shapings`], so that healing it can be retried.
     #[error(

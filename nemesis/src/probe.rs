@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::{
     budget::{ProbeBudget, ProbeError, split_remedy, with_retry},
-    sockets::ProbeSockets,
+    sockets::{ProbeSockets, listen},
 };
 use crate::{
-    network::Switch,
+    network::Network,
     node::Node,
     process::{Lifecycle, NodeCommand, ProcessError, Processes},
     sandbox::Sandbox,
@@ -34,8 +34,9 @@ pub(crate) struct Probe {
 
 /// The environment of a probe: a temporary network with the single node n1, and a time budget.
 pub(crate) struct ProbeContext<'a> {
-    pub(crate) sandbox: &'a Sandbox,
-    pub(crate) switch: &'a Switch,
+    /// The sandbox, unless the machine forbids namespaces.
+    pub(crate) sandbox: Option<&'a Sandbox>,
+    pub(crate) network: &'a dyn Network,
     pub(crate) budget: &'a ProbeBudget,
     /// The packet effects to test.
     pub(crate) effects: &'a BTreeSet<PacketEffect>,
@@ -45,7 +46,7 @@ impl ProbeContext<'_> {
     /// Starts `program` with `args` as node n1.
     pub(crate) fn start(&self, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
         let commands = BTreeMap::from([(N1, command(program, args))]);
-        let processes = Processes::new(self.switch, commands, |_| {});
+        let processes = Processes::new(self.network, commands, |_| {});
         processes.start(N1)?;
         Ok(processes)
     }

@@ -2,9 +2,9 @@
 //!
 //! A node can be a wrapper script, a server with workers or a daemon, and faults must reach all of
 //! its processes. Membership is determined by ancestry or, for orphans, by the node's network
-//! namespace. Neither depends on process groups, sessions or the environment, which a process can
-//! change. Commands that the harness runs in the namespace descend from the harness, and so are
-//! excluded.
+//! namespace or mark. Neither depends on process groups, sessions or the environment, which a
+//! process can change. Commands that the harness runs in the namespace descend from the harness and
+//! lack the mark, and so are excluded.
 //!
 //! A process is alive as long as any of its threads is. If only its main thread has exited, `/proc`
 //! shows it as a zombie although it is still running.
@@ -23,14 +23,14 @@ use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     io::Errno,
     process::{
-        Pid, PidfdFlags, Signal, getpid, kill_process, kill_process_group, pidfd_open,
-        pidfd_send_signal,
+        Pid, PidfdFlags, Signal, WaitOptions, getpid, kill_process, kill_process_group, pidfd_open,
+        pidfd_send_signal, waitpid,
     },
 };
 
-use crate::network::Namespace;
+use crate::{mark::Mark, network::Namespace};
 
-/// The pid of the process that adopts orphans.
+/// The pid of the process that adopts orphans in a sandbox. Without one, the harness does.
 const INIT: i32 = 1;
 
 /// The processes of one incarnation of a node.
@@ -78,11 +78,18 @@ impl ProcessTree {
     ///
     /// Fails if `/proc` cannot be read or the root has been reaped.
     pub(crate) fn scan(&self) -> io::Result<ProcessScan> {
-        let fd = self.namespace.fd();
-        let namespace = fs::read_link(format!("/proc/self/fd/{}", fd.as_raw_fd()))?;
-        let (root, parents) = (raw(self.root), parents()?);
-        let is_in_namespace = |pid| is_in(pid, &namespace);
-        let pids = descendants(root, raw(getpid()), &parents, is_in_namespace);
+        let (root, harness, parents) = (raw(self.root), raw(getpid()), parents()?);
+        let pids = if let Some(mark) = self.namespace.mark() {
+            let is_marked = |pid| Mark::of_process(pid) == Some(mark);
+            descendants(root, [harness, INIT], &parents, is_marked)
+        } else {
+            let fd = self.namespace.fd();
+            let namespace = fs::read_link(format!("/proc/self/fd/{}", fd.as_raw_fd()))?;
+            descendants(root, [INIT, harness], &parents, |pid| {
+                is_in(pid, &namespace)
+            })
+        };
+        let mut exited = Vec::new();
         let mut scan = ProcessScan {
             is_alone: pids.len() == 1,
             ..ProcessScan::default()
@@ -90,12 +97,17 @@ impl ProcessTree {
         for pid in pids {
             match threads(pid) {
                 // The process is a zombie.
-                Ok(threads) if threads.is_empty() => {}
+                Ok(threads) if threads.is_empty() => exited.push(pid),
                 Ok(threads) => drop(scan.processes.insert(pid, threads)),
                 // Only the supervisor may reap the root, so its absence is an error.
                 Err(error) if pid == root => return Err(error),
                 Err(_) => {}
             }
+        }
+        // A program that checks an old pid file would take a zombie for a running server.
+        exited.retain(|pid| *pid != root && parents.get(pid) == Some(&harness));
+        for orphan in exited.into_iter().filter_map(Pid::from_raw) {
+            let _ = waitpid(Some(orphan), WaitOptions::NOHANG);
         }
         Ok(scan)
     }
@@ -283,13 +295,13 @@ fn parents() -> io::Result<BTreeMap<i32, i32>> {
     Ok(parents)
 }
 
-/// Returns `root`, its descendants, and the processes in the node's network namespace that descend
-/// from orphans.
+/// Returns `root`, its descendants, and the other descendants of `adopter` that `is_inside`
+/// accepts. Those of `outsider` never count.
 fn descendants(
     root: i32,
-    harness: i32,
+    [adopter, outsider]: [i32; 2],
     parents: &BTreeMap<i32, i32>,
-    is_in_namespace: impl Fn(i32) -> bool,
+    is_inside: impl Fn(i32) -> bool,
 ) -> BTreeSet<i32> {
     let is_member = |pid: &i32| {
         let mut ancestor = *pid;
@@ -297,9 +309,11 @@ fn descendants(
         for _ in 0..=parents.len() {
             match ancestor {
                 _ if ancestor == root => return true,
-                _ if ancestor == harness => return false,
-                INIT | 0 => return *pid != INIT && is_in_namespace(*pid),
-                _ => ancestor = parents.get(&ancestor).copied().unwrap_or(INIT),
+                _ if ancestor == outsider => return false,
+                _ if ancestor == adopter || ancestor == 0 => {
+                    return *pid != adopter && is_inside(*pid);
+                }
+                _ => ancestor = parents.get(&ancestor).copied().unwrap_or(adopter),
             }
         }
         false
@@ -381,7 +395,7 @@ mod tests {
         ];
         let parents: BTreeMap<i32, i32> = parents.into();
         let in_namespace = [10, 11, 12, 30, 31, 40, 41];
-        let tree = descendants(10, 2, &parents, |pid| in_namespace.contains(&pid));
+        let tree = descendants(10, [INIT, 2], &parents, |pid| in_namespace.contains(&pid));
         assert_eq!(tree, [10, 11, 12, 40, 41].into());
     }
 

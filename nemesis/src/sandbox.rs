@@ -21,6 +21,7 @@
 //! outer, which forwards it once. The harness has no controlling terminal, so it can read and write
 //! the terminal without being stopped as a background job, even with `stty tostop`.
 
+pub(crate) mod guard;
 mod init;
 mod namespaces;
 mod outer;
@@ -28,7 +29,10 @@ mod outer;
 use std::{fs, io};
 
 use nix::{
-    sys::signal::{SigSet, SigmaskHow, Signal, pthread_sigmask},
+    sys::{
+        prctl::set_child_subreaper,
+        signal::{SigSet, SigmaskHow, Signal, pthread_sigmask},
+    },
     unistd::{ForkResult, pipe2},
 };
 use rustix::{
@@ -38,7 +42,7 @@ use rustix::{
 
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::enter_until;
-use crate::sys;
+use crate::{mark::Mark, sys};
 
 /// A token proving that this process is inside a sandbox. Functions that create namespaces or
 /// mounts require a reference to it.
@@ -137,6 +141,12 @@ pub fn enter() -> Result<Sandbox, SandboxError> {
 ///
 /// See [`enter`]. On error, `cleanup` is not run.
 pub fn enter_with_cleanup(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxError> {
+    enter_as(None, cleanup).map(|rootless| Sandbox { rootless })
+}
+
+/// Creates the three processes, with namespaces unless there is a `mark` to use instead. Returns
+/// true if that took a user namespace.
+fn enter_as(mark: Option<Mark>, cleanup: impl FnOnce()) -> Result<bool, SandboxError> {
     let threads = fs::read_dir("/proc/self/task")
         .map_err(|source| SandboxError::call("read /proc/self/task", source))?
         .count();
@@ -149,7 +159,7 @@ pub fn enter_with_cleanup(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxErro
     let inherited = watched
         .thread_swap_mask(SigmaskHow::SIG_BLOCK)
         .map_err(|source| SandboxError::call("sigprocmask", source))?;
-    let entered = enter_blocked(&outer, &watched, cleanup);
+    let entered = enter_blocked(&outer, &watched, mark, cleanup);
     // This is reached in the harness, or in outer if the setup failed.
     pthread_sigmask(SigmaskHow::SIG_SETMASK, Some(&inherited), None)
         .map_err(|source| SandboxError::call("sigprocmask", source))?;
@@ -161,11 +171,15 @@ pub fn enter_with_cleanup(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxErro
 fn enter_blocked(
     outer: &std::os::fd::OwnedFd,
     watched: &SigSet,
+    mark: Option<Mark>,
     cleanup: impl FnOnce(),
-) -> Result<Sandbox, SandboxError> {
+) -> Result<bool, SandboxError> {
     // An inherited SIG_IGN for SIGCHLD would make it impossible to wait for children.
     sys::reset_signal(Signal::SIGCHLD).map_err(|e| SandboxError::call("signal", e))?;
-    let rootless = namespaces::unshare_all()?;
+    let rootless = mark.is_none() && namespaces::unshare_all()?;
+    if mark.is_some() {
+        set_child_subreaper(true).map_err(|e| SandboxError::call("prctl", e))?;
+    }
     let (failure, report) =
         pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(|source| SandboxError::call("pipe", source))?;
     match sys::fork_single_threaded().map_err(|e| SandboxError::call("fork", e))? {
@@ -175,8 +189,8 @@ fn enter_blocked(
         }
         ForkResult::Child => {
             drop(failure);
-            init::run(outer, watched, report);
-            Ok(Sandbox { rootless })
+            init::run(outer, watched, mark, report);
+            Ok(rootless)
         }
     }
 }

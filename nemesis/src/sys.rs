@@ -13,13 +13,17 @@ mod ptrace;
 mod seccomp;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod skew;
+mod socket_drops;
 mod tun;
 
 use std::{io, os::fd::OwnedFd, os::unix::process::CommandExt, process::Command, sync::Arc};
 
 use nix::{
     sched::{CloneFlags, setns},
-    sys::signal::{SigHandler, SigSet, Signal, signal},
+    sys::{
+        resource::{Resource, setrlimit},
+        signal::{SigHandler, SigSet, Signal, signal},
+    },
     unistd::{ForkResult, fork},
 };
 
@@ -29,9 +33,10 @@ pub(crate) use priority::set_realtime_priority;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use ptrace::{PendingExec, TracedProcess, trace_from_exec};
 pub(crate) use seccomp::{
-    EXEC_CALLS, Syscall, SyscallReply, can_filter_calls, filter_before_exec, receive_syscall,
-    reply_to_syscall, spawn_listener, try_filter_before_exec,
+    CallRule, EXEC_CALLS, HANDOVER, Syscall, SyscallReply, can_filter_calls, filter_before_exec,
+    filter_this_thread, receive_syscall, reply_to_syscall, spawn_listener, try_filter_before_exec,
 };
+pub(crate) use socket_drops::{drop_packets, dropped_packets};
 pub(crate) use tun::{
     assign, configure_interface, open_tun, raise_loopback, set_mtu, switch_offloads_off,
 };
@@ -76,15 +81,43 @@ pub(crate) fn unblock_before_exec(command: &mut Command) {
 pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) {
     let prepare = move || {
         setns(namespace.as_ref(), CloneFlags::CLONE_NEWNET)?;
-        for number in 1..=libc::SIGRTMAX() {
-            // SAFETY: signal is async-signal-safe, and the default disposition installs no handler.
-            // The call fails for SIGKILL, SIGSTOP and the C library's internal signals, which
-            // already have their default disposition.
-            unsafe { libc::signal(number, libc::SIG_DFL) };
-        }
-        Ok(SigSet::empty().thread_set_mask()?)
+        reset_signals()
     };
     // SAFETY: between fork and exec, the closure calls only setns, signal, sigemptyset and
     // pthread_sigmask. It does not allocate, lock, or access state shared with other threads.
     unsafe { command.pre_exec(prepare) };
+}
+
+/// Configures `command` to set `RLIMIT_LOCKS` to `mark` before exec, with all signals unblocked and
+/// at their default disposition.
+pub(crate) fn mark_before_exec(command: &mut Command, mark: u64) {
+    let prepare = move || {
+        setrlimit(Resource::RLIMIT_LOCKS, mark, mark)?;
+        reset_signals()
+    };
+    // SAFETY: as in `enter_before_exec`, with setrlimit in place of setns.
+    unsafe { command.pre_exec(prepare) };
+}
+
+/// Makes spawning `command` fail with the error number of `error`.
+pub(crate) fn fail_before_exec(command: &mut Command, error: &io::Error) {
+    let number = error.raw_os_error().unwrap_or(libc::EIO);
+    // SAFETY: the closure makes no call and does not allocate.
+    unsafe { command.pre_exec(move || Err(io::Error::from_raw_os_error(number))) };
+}
+
+fn reset_signals() -> io::Result<()> {
+    for number in 1..=libc::SIGRTMAX() {
+        // SAFETY: signal is async-signal-safe, and the default disposition installs no handler.
+        // The call fails for SIGKILL, SIGSTOP and the C library's internal signals, which already
+        // have their default disposition.
+        unsafe { libc::signal(number, libc::SIG_DFL) };
+    }
+    Ok(SigSet::empty().thread_set_mask()?)
+}
+
+/// Removes the System V shared memory segment `id`, if it still exists.
+pub(crate) fn remove_shared_memory(id: i32) {
+    // SAFETY: IPC_RMID ignores the pointer.
+    unsafe { libc::shmctl(id, libc::IPC_RMID, std::ptr::null_mut()) };
 }

@@ -1,8 +1,8 @@
 //! `ordeal clean`: removes leftovers of killed runs and, on request, old runs.
 //!
 //! It touches only what a run's `sandbox.json` names: the outer process, the pid namespace and its
-//! init process. Each is identified by its start time too, because pids are reused. Processes are
-//! never matched by name.
+//! init process, or else the mark of the run's processes. Each is identified by its start time too,
+//! because pids are reused. Processes are never matched by name.
 
 mod retention;
 
@@ -16,6 +16,7 @@ use crate::store::{
     PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, confined, lock_directory, node_data,
 };
 use crate::verdict::Exit;
+use ordeal_nemesis::internal::Mark;
 use ordeal_nemesis::sandbox::kill_init;
 use std::fs;
 use std::io;
@@ -115,6 +116,8 @@ enum OrphanedResource {
     /// The init process of a pid namespace. Killing it also removes the namespace's other
     /// processes, mounts, interfaces and firewall rules.
     Init(u32),
+    /// The processes of a run without namespaces.
+    Marked(Mark),
     Link(PathBuf),
     Directory(PathBuf),
 }
@@ -123,6 +126,7 @@ impl OrphanedResource {
     fn describe(&self) -> String {
         match self {
             Self::Init(pid) => format!("process {pid} and its pid namespace"),
+            Self::Marked(mark) => format!("the processes with the mark {}", mark.number()),
             Self::Link(path) | Self::Directory(path) => printable::path(path),
         }
     }
@@ -130,6 +134,7 @@ impl OrphanedResource {
     fn destroy(&self) -> io::Result<()> {
         match self {
             Self::Init(pid) => kill_init(*pid).map_err(io::Error::other),
+            Self::Marked(mark) => mark.destroy(),
             Self::Link(path) => fs::remove_file(path),
             Self::Directory(path) => fs::remove_dir_all(path),
         }
@@ -164,6 +169,11 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         return Ok(Vec::new());
     }
     let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
+    let mark = processes.mark.and_then(Mark::from_number);
+    left.extend(
+        mark.filter(|it| it.is_in_use())
+            .map(OrphanedResource::Marked),
+    );
     let is_elsewhere =
         left.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
     // A finished run cleans up its node data itself. For a killed run, remove the data but keep the

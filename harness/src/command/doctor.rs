@@ -2,25 +2,29 @@
 
 use crate::args::RESULTS;
 use crate::console::{exit_after_printing, print, print_error_line};
-use crate::plan::Draft;
+use crate::plan::{Draft, SandboxSetting};
 use crate::target::Targets;
 use crate::verdict::Exit;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::doctor::{Row, Setting, examine_all, settings};
-use ordeal_nemesis::internal::FaultKind;
+use ordeal_nemesis::internal::{
+    FaultKind, enter_unprivileged, examine_unprivileged, namespace_obstacle,
+};
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox;
 use std::path::Path;
 use std::{fs, process};
 
+const AS_ROOT: &str = "yes  as root";
+
 /// Prints the result of each test, and whether a default `ordeal run` works here. If it does not,
 /// the exit status is undecided.
 pub(crate) fn doctor() -> Exit {
     let settings = settings();
-    let sandbox = match sandbox::enter() {
-        Ok(sandbox) => sandbox,
+    let (privileges, sandbox, rows) = match examine() {
+        Ok(examined) => examined,
         Err(error) => {
-            let table = table("NO   cannot create namespaces", &settings, &[]);
+            let table = table("NO   cannot create a sandbox", &settings, &[]);
             let why = "faults cannot be injected without a sandbox".to_owned();
             let text = format!("{table}{}", last_line(&Err(why)));
             let exit = exit_after_printing(print(&text), Exit::Harness);
@@ -28,17 +32,38 @@ pub(crate) fn doctor() -> Exit {
             return exit;
         }
     };
-    let rows = examine_all(&sandbox);
     // The kernel settings matter only without root.
-    let (privileges, settings) = if sandbox.is_rootless() {
-        ("yes  without root, in a user namespace", settings)
+    let settings = if privileges == AS_ROOT {
+        Vec::new()
     } else {
-        ("yes  as root", Vec::new())
+        settings
     };
-    let default = default_run(&rows);
-    let printed = print(&(table(privileges, &settings, &rows) + &last_line(&default)));
+    let default = default_run(&rows, sandbox);
+    let printed = print(&(table(&privileges, &settings, &rows) + &last_line(&default)));
     let exit = default.map_or(Exit::Undecided, |_| Exit::Valid);
     exit_after_printing(printed, exit)
+}
+
+/// Enters the sandbox that a run would use. Returns its description, its kind and the tests.
+fn examine() -> Result<(String, SandboxSetting, Vec<Row>), Box<dyn std::error::Error>> {
+    if let Some(obstacle) = namespace_obstacle()? {
+        let margin = " ".repeat(16);
+        let text = format!(
+            "NO   namespaces; runs use `--sandbox unprivileged`\n{margin}{obstacle}\n{margin}\
+             missing: images, `own_host`, crash points, lying-write, read-flip, and packet effects \
+             other than delay, rate, reset and refuse"
+        );
+        let rows = examine_unprivileged(&enter_unprivileged(|| ())?, None);
+        return Ok((text, SandboxSetting::Unprivileged, rows));
+    }
+    let sandbox = sandbox::enter()?;
+    let rootless = "yes  without root, in a user namespace";
+    let text = if sandbox.is_rootless() {
+        rootless
+    } else {
+        AS_ROOT
+    };
+    Ok((text.to_owned(), SandboxSetting::Auto, examine_all(&sandbox)))
 }
 
 /// Returns the fault classes that a default run would omit on this machine. It adapts a plan in the
@@ -46,14 +71,18 @@ pub(crate) fn doctor() -> Exit {
 ///
 /// # Errors
 /// The reason why a default run would be rejected.
-fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
-    let plan = Draft::default().validate(&Targets::default(), || 2);
+fn default_run(rows: &[Row], sandbox: SandboxSetting) -> Result<Vec<FaultClass>, String> {
+    let draft = Draft {
+        sandbox: Some(sandbox),
+        ..Draft::default()
+    };
+    let plan = draft.validate(&Targets::default(), || 2);
     let mut plan = plan.map_err(|error| error.to_string())?;
     let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
         class.uses_admin_commands() || rows.any(Row::is_available)
     };
-    let mut left_out = Vec::new();
+    let mut left_out = Vec::from_iter(plan.excluded_faults.keys().copied());
     while let Some(class) = plan
         .classes()
         .into_keys()
@@ -180,7 +209,7 @@ mod tests {
                     row(class, Ok("seen"))
                 }
             });
-            default_run(&rows)
+            default_run(&rows, SandboxSetting::Auto)
         };
         assert_eq!(here(&[]), Ok(Vec::new()));
         let missing = [FaultClass::Memory, FaultClass::Clock];
@@ -200,7 +229,10 @@ mod tests {
             .into_iter()
             .filter(|class| *class != FaultClass::Disk);
         let rows = others.map(|class| row(class, Ok("seen"))).chain(filtered);
-        assert_eq!(default_run(&rows.collect::<Vec<_>>()), Ok(Vec::new()));
+        assert_eq!(
+            default_run(&rows.collect::<Vec<_>>(), SandboxSetting::Auto),
+            Ok(Vec::new())
+        );
     }
 
     #[test]

@@ -19,7 +19,6 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
 use ordeal_checker::render::counted;
-use ordeal_nemesis::sandbox;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
 use rand::TryRng;
@@ -146,7 +145,7 @@ fn attempt(
         &args.results,
         clock,
         targets,
-        (provider, sandbox::enter),
+        (provider, || ()),
     )?;
     if is_approved {
         approval::approve_stored(setting.directory.path());

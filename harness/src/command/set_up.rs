@@ -2,35 +2,36 @@
 
 use super::doctor::row_text;
 use crate::clock::RunClock;
+use crate::console::print_error_line;
 use crate::evidence::Rerun;
 use crate::failure::Failure;
-use crate::plan::{BackendChoices, DiskSetting, Plan, ResolvedPlan};
+use crate::plan::{BackendChoices, DiskSetting, Plan, ResolvedPlan, SandboxSetting};
 use crate::run::{
     DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, ProvidedSite, Provider,
-    RunSetting, SandboxSite, Site,
+    RunSetting, SandboxSite, Site, UnprivilegedSite,
 };
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Target;
 use crate::target::Targets;
 use ordeal_nemesis::doctor::Row;
-use ordeal_nemesis::internal::{choose_disks, choose_network};
-use ordeal_nemesis::network::{Backend, BackendPreference};
-use ordeal_nemesis::sandbox::{Sandbox, SandboxError};
+use ordeal_nemesis::internal::{
+    Mark, choose_disks, choose_network, enter_unprivileged, examine_unprivileged,
+    namespace_obstacle,
+};
+use ordeal_nemesis::network::BackendPreference;
+use ordeal_nemesis::sandbox::{Sandbox, enter_with_cleanup};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Selects the site and its fault backends, and creates the run directory. Starts no node. Calls
-/// `enter` if the nodes run on this machine.
+/// Selects the site and its fault backends, and creates the run directory. Starts no node. If the
+/// nodes run on this machine, it returns in a new process, and `cleanup` runs after they all exit.
 pub(super) fn set_up(
     mut plan: Plan,
     is_generated: bool,
     results: &Path,
     clock: RunClock,
     targets: &Targets,
-    (provider, enter): (
-        Option<&Arc<dyn Provider>>,
-        impl FnOnce() -> Result<Sandbox, SandboxError>,
-    ),
+    (provider, cleanup): (Option<&Arc<dyn Provider>>, impl FnOnce()),
 ) -> Result<(ResolvedPlan, RunSetting), Failure> {
     if let Some(system) = &mut plan.system {
         // The sandbox has no network.
@@ -44,7 +45,7 @@ pub(super) fn set_up(
         );
         return Err(Failure::usage(reason));
     }
-    let (mut outer, mut backends) = (None, BackendChoices::default());
+    let (mut outer, mut mark, mut backends) = (None, None, BackendChoices::default());
     let site: Box<dyn Site> = if let Some(provider) = provider {
         let site = ProvidedSite(provider.clone());
         parts = site.replace_programs(parts);
@@ -55,19 +56,18 @@ pub(super) fn set_up(
     } else {
         // Processes outside the sandbox are not visible from inside it.
         outer = ProcessIdentity::of(std::process::id());
-        let sandbox = enter().map_err(Failure::harness)?;
-        let (network, disks);
-        (network, disks, backends) =
-            select_backends(&mut plan, is_generated.then_some(&*parts.target), &sandbox)?;
-        Box::new(SandboxSite {
-            sandbox,
-            network,
-            disks,
-        })
+        let generated_for = is_generated.then_some(&*parts.target);
+        let entered = if lacks_namespaces(&mut plan, generated_for)? {
+            set_up_unprivileged(&mut plan, generated_for, cleanup)?
+        } else {
+            set_up_namespaces(&mut plan, generated_for, cleanup)?
+        };
+        (mark, backends) = (entered.mark, entered.backends);
+        entered.site
     };
     let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
     let directory = RunDirectory::create(results, &name)?;
-    outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
+    outer.map_or(Ok(()), |outer| record_processes(&directory, outer, mark))?;
     if let Some(system) = &mut plan.system {
         let copied = system.copy_programs(directory.path());
         copied.map_err(
@@ -93,21 +93,50 @@ pub(super) fn set_up(
 
 /// Records the run's processes in its directory, so that `ordeal clean` can find them if the run is
 /// killed.
-fn record_processes(directory: &RunDirectory, outer: ProcessIdentity) -> Result<(), StoreError> {
-    let processes = serde_json::to_vec(&RunProcesses::inside(outer)?)
+fn record_processes(
+    directory: &RunDirectory,
+    outer: ProcessIdentity,
+    mark: Option<Mark>,
+) -> Result<(), StoreError> {
+    let processes = serde_json::to_vec(&RunProcesses::inside(outer, mark)?)
         .expect("process ids can be represented as JSON");
     directory.write(PROCESSES_FILE, &processes)
 }
 
-/// Probes the fault backends that `plan` needs, and returns the selected network and disk backends.
-/// If the faults were `generated_for` a target and one of their classes is unavailable, generates
-/// new ones without that class.
-fn select_backends(
+/// A site on this machine, which this process has entered.
+struct LocalSite {
+    site: Box<dyn Site>,
+    backends: BackendChoices,
+    /// The mark of the run's processes, if no pid namespace contains them.
+    mark: Option<Mark>,
+}
+
+/// Returns true if the run must do without namespaces. If that is the machine's decision, says so
+/// and adapts the plan.
+fn lacks_namespaces(plan: &mut Plan, generated_for: Option<&dyn Target>) -> Result<bool, Failure> {
+    // Naming a network backend asks for namespaces as clearly as `--sandbox` does.
+    if plan.sandbox != SandboxSetting::Auto || plan.network != BackendPreference::Auto {
+        return Ok(plan.sandbox == SandboxSetting::Unprivileged);
+    }
+    let failed = |error| Failure::harness(format!("cannot test for namespaces: {error}"));
+    if namespace_obstacle().map_err(failed)?.is_none() {
+        return Ok(false);
+    }
+    print_error_line(
+        "ordeal: namespaces are not allowed here, so this run uses `--sandbox unprivileged`, which \
+         has fewer faults (see `ordeal doctor`)",
+    );
+    plan.leave_namespaces(generated_for)?;
+    Ok(true)
+}
+
+fn set_up_namespaces(
     plan: &mut Plan,
     generated_for: Option<&dyn Target>,
-    sandbox: &Sandbox,
-) -> Result<(Backend, Option<DiskKind>, BackendChoices), Failure> {
-    loop {
+    cleanup: impl FnOnce(),
+) -> Result<LocalSite, Failure> {
+    let sandbox = enter_with_cleanup(cleanup).map_err(Failure::harness)?;
+    let (network, disk) = select_backends(plan, generated_for, |plan| {
         let needs_switch = plan
             .faults()
             .faults
@@ -118,20 +147,64 @@ fn select_backends(
         } else {
             plan.network
         };
-        let (mut network, mut rows) = choose_network(sandbox, preference, &plan.faults().needs());
+        let (mut network, mut rows) = choose_network(&sandbox, preference, &plan.faults().needs());
         if preference != plan.network {
             "iptables cannot hold or wait for packets".clone_into(&mut network.why);
         }
-        let (disk, disk_rows) = select_disks(plan, sandbox)?;
+        let (disk, disk_rows) = select_disks(plan, &sandbox)?;
         rows.extend(disk_rows);
+        Ok(((network, disk), rows))
+    })?;
+    let (disks, disk) = disk.unzip();
+    Ok(LocalSite {
+        site: Box::new(SandboxSite {
+            sandbox,
+            network: network.backend,
+            disks,
+        }),
+        backends: BackendChoices {
+            network: Some(network.to_string()),
+            disk,
+        },
+        mark: None,
+    })
+}
+
+fn set_up_unprivileged(
+    plan: &mut Plan,
+    generated_for: Option<&dyn Target>,
+    cleanup: impl FnOnce(),
+) -> Result<LocalSite, Failure> {
+    let guard = enter_unprivileged(cleanup).map_err(Failure::harness)?;
+    let has_disks = select_backends(plan, generated_for, |plan| {
+        let needs = plan.faults().needs();
+        let has_disks = !needs.disk_fault_kinds().is_empty();
+        Ok((has_disks, examine_unprivileged(&guard, Some(&needs))))
+    })?;
+    let choice = |backend| format!("{backend}: needs no namespaces");
+    Ok(LocalSite {
+        backends: BackendChoices {
+            network: Some(choice("relay")),
+            disk: has_disks.then(|| choice("seccomp")),
+        },
+        mark: Some(guard.mark()),
+        site: Box::new(UnprivilegedSite { guard, has_disks }),
+    })
+}
+
+/// Returns the backends that `probe` selects for `plan`, once all its probes pass. If the faults
+/// were `generated_for` a target and one of their classes is unavailable, generates new ones
+/// without that class.
+fn select_backends<T>(
+    plan: &mut Plan,
+    generated_for: Option<&dyn Target>,
+    probe: impl Fn(&Plan) -> Result<(T, Vec<Row>), Failure>,
+) -> Result<T, Failure> {
+    loop {
+        let (backends, rows) = probe(plan)?;
         let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
         if missing.is_empty() {
-            let (kind, disk) = disk.unzip();
-            let choices = BackendChoices {
-                network: Some(network.to_string()),
-                disk,
-            };
-            return Ok((network.backend, kind, choices));
+            return Ok(backends);
         }
         let excluded = generated_for.map(|target| plan.exclude_unavailable(&missing, target));
         if excluded.transpose()? != Some(true) {

@@ -19,8 +19,8 @@ use crate::target::Targets;
 use crate::target::system::{PYTHON_MODULE, build_command, built_in, built_in_files};
 use crate::verdict::Exit;
 use conversion::Client;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::process::internal::log_excerpt;
-use ordeal_nemesis::{Node, sandbox};
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -202,14 +202,13 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let results = results.expect("the results directory is either temporary or given");
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || temporary.iter().for_each(TemporaryDirectory::remove);
-    let enter = || sandbox::enter_with_cleanup(remove);
     let (plan, setting) = set_up(
         plan,
         false,
         results,
         RunClock::start(),
         targets,
-        (None, enter),
+        (None, remove),
     )?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut failures = 0;

@@ -6,12 +6,15 @@
 use super::datagram::{self, Reassembly};
 use super::facts::{MESSAGES_FILE, MessageCounts};
 use super::journal::Journal;
-use super::link::{FROM_CLIENT, FROM_SERVICE, LINE_BYTES_MAX, Lines, Outbox, PORT, excerpt};
+use super::link::{
+    FROM_CLIENT, FROM_SERVICE, LINE_BYTES_MAX, Lines, Outbox, PORT, address_near, excerpt,
+};
 use super::network::{Network, Party};
 use crate::console::print_error_line;
+use crate::target::NODE_IP_VARIABLE;
 use nix::sys::socket::{setsockopt, sockopt};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::network::{CLIENT_ADDRESS, NODES_MAX, address};
+use ordeal_nemesis::network::{CLIENT_ADDRESS, NODES_MAX};
 use rand::rngs::ChaCha8Rng;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -101,7 +104,11 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
             .or_else(|_| setsockopt(&socket, sockopt::RcvBuf, &BUFFER_BYTES))?;
         sockets.push(Arc::new(socket));
     }
-    let stream = TcpStream::connect((CLIENT_ADDRESS, PORT)).await?;
+    let own = std::env::var(NODE_IP_VARIABLE)
+        .ok()
+        .and_then(|it| it.parse().ok());
+    let hub_address = address_near(own.unwrap_or(CLIENT_ADDRESS), None);
+    let stream = TcpStream::connect((hub_address, PORT)).await?;
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();
     let mut hub = Lines::new(Box::new(reader));
@@ -119,6 +126,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
         greetings_left: network.greetings(Node(number)).len(),
         network,
         stdin: None,
+        hub_address,
         hub: Outbox::new(Box::new(writer)),
         sockets,
         delayed: BTreeMap::new(),
@@ -154,6 +162,7 @@ struct Adapter {
     /// The program's input, once it has started.
     stdin: Option<Outbox>,
     hub: Outbox,
+    hub_address: Ipv4Addr,
     /// The socket for each node, starting with n1.
     sockets: Vec<Arc<UdpSocket>>,
     rng: ChaCha8Rng,
@@ -291,7 +300,10 @@ impl Adapter {
 
     async fn transmit(&self, peer: Node, datagram: &[u8]) {
         let socket = &self.sockets[usize::from(peer.0) - 1];
-        let target = (address(peer), PORT + self.node.0);
+        let target = (
+            address_near(self.hub_address, Some(peer)),
+            PORT + self.node.0,
+        );
         // A partition can make the call fail, which is a loss like any other.
         drop(socket.send_to(datagram, target).await);
     }

@@ -10,7 +10,6 @@ use crate::target::{
     BoxFuture, Client, ClientError, NodeProgram, NodeReport, NodeSpec, Outcome, Probe, Reply,
 };
 use ordeal_nemesis::Node;
-use ordeal_nemesis::network::address;
 use ordeal_workloads::{Key, Request};
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -67,7 +66,7 @@ impl NodePrograms for WithHub {
     fn begin(&self, directory: &Path, all: &[Ipv4Addr], members: u16) -> Result<(), ClientError> {
         self.programs.begin(directory, all, members)?;
         let failed = |error| ClientError::new(format!("cannot listen on port {PORT}: {error}"));
-        self.hub.clone().listen().map_err(failed)
+        self.hub.clone().listen(all).map_err(failed)
     }
 
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {
@@ -229,6 +228,6 @@ impl Client for HubClient {
     }
 
     fn answered_by(&self) -> Option<IpAddr> {
-        self.responder.map(|node| address(node).into())
+        self.session.hub.address_of(self.responder?)
     }
 }

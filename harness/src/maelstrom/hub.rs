@@ -3,18 +3,19 @@
 //! Each adapter has one TCP connection to the hub, which faults between nodes do not affect.
 //! Messages are routed by `dest` alone, so any node can answer a client.
 
-use super::link::{FROM_CLIENT, FROM_SERVICE, Lines, Outbox, PORT, VIOLATION, excerpt};
+use super::link::{
+    FROM_CLIENT, FROM_SERVICE, Lines, Outbox, PORT, VIOLATION, address_near, excerpt,
+};
 use super::network::{Network, Party};
 use super::services::Services;
 use super::translation::quote_large_integers;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::network::{CLIENT_ADDRESS, address};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -27,6 +28,8 @@ pub(super) struct Hub {
     pub(super) network: Network,
     /// The time that a node has to answer each greeting at the start of the run.
     init_timeout: Duration,
+    /// The address of each node, once the cluster has a network.
+    addresses: OnceLock<Vec<Ipv4Addr>>,
     state: Mutex<State>,
 }
 
@@ -62,13 +65,15 @@ impl Hub {
         Arc::new(Hub {
             network,
             init_timeout,
+            addresses: OnceLock::new(),
             state,
         })
     }
 
-    /// Starts accepting the connections of adapters.
-    pub(super) fn listen(self: Arc<Self>) -> io::Result<()> {
-        let listener = std::net::TcpListener::bind((CLIENT_ADDRESS, PORT))?;
+    /// Starts accepting the connections of the adapters at `addresses`.
+    pub(super) fn listen(self: Arc<Self>, addresses: &[Ipv4Addr]) -> io::Result<()> {
+        let first = self.addresses.get_or_init(|| addresses.to_vec())[0];
+        let listener = std::net::TcpListener::bind((address_near(first, None), PORT))?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         tokio::spawn(async move {
@@ -86,7 +91,13 @@ impl Hub {
     }
 
     pub(super) fn node_at(&self, ip: IpAddr) -> Option<Node> {
-        Node::first(self.network.nodes).find(|node| address(*node) == ip)
+        Node::first(self.network.nodes).find(|node| self.address_of(*node) == Some(ip))
+    }
+
+    pub(super) fn address_of(&self, node: Node) -> Option<IpAddr> {
+        Some(IpAddr::V4(
+            *self.addresses.get()?.get(usize::from(node.0) - 1)?,
+        ))
     }
 
     pub(super) fn is_ready(&self, node: Node) -> bool {

@@ -3,11 +3,23 @@
 //! An adapter sends the hub the node's messages to clients and services. The hub first sends the
 //! node's number and the network as JSON. Each of its later lines starts with a tag.
 
+use ordeal_nemesis::Node;
+use ordeal_nemesis::network::{CLIENT_ADDRESS, address};
+use std::net::Ipv4Addr;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 /// The TCP port of the hub. An adapter receives from node number `n` on the UDP port `PORT + n`.
 pub(super) const PORT: u16 = 7000;
+
+/// Returns the address of `node`, or of the hub for `None`, in the network that has `member`.
+pub(super) fn address_near(member: Ipv4Addr, node: Option<Node>) -> Ipv4Addr {
+    let ([a, b, c, _], [.., last]) = (
+        member.octets(),
+        node.map_or(CLIENT_ADDRESS, address).octets(),
+    );
+    Ipv4Addr::new(a, b, c, last)
+}
 
 /// The tag of a message from a client.
 pub(super) const FROM_CLIENT: u8 = b'c';

@@ -1,6 +1,7 @@
 //! The draft of a plan: the settings from flags and plan files, before they are validated.
 
 use super::PlanError;
+use super::sandbox::SandboxSetting;
 use super::scenario::ScenarioDraft;
 use super::schedule::ExcludedFaults;
 use super::timing::SpanRange;
@@ -80,6 +81,10 @@ pub(crate) struct Draft {
     /// selects a size if the target declares a range]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
+    /// Run the nodes in namespaces, or unprivileged: on loopback addresses, without power loss,
+    /// file damage and packet loss [default: auto, which uses namespaces if they are allowed]
+    #[arg(long, value_parser = one_of::<SandboxSetting>(&["auto", "namespaces", "unprivileged"]))]
+    pub(crate) sandbox: Option<SandboxSetting>,
     /// Network backend: auto, iptables (with tc) or switch [default: auto, which uses iptables if
     /// it supports all planned faults]
     #[arg(long, value_name = "NAME")]
@@ -141,13 +146,13 @@ pub(crate) struct Draft {
     /// When a directory entry survives a power loss: after any fsync (journalled), or only after an
     /// fsync of that directory (strict) [default: journalled; strict for the bundled node with
     /// random faults]
-    #[arg(long, value_parser = one_of::<Directories>(["journalled", "strict"]))]
+    #[arg(long, value_parser = one_of::<Directories>(&["journalled", "strict"]))]
     pub(crate) directories: Option<Directories>,
     /// TCP retransmission backoff. bounded limits it to 1s if the kernel allows, or to at most 4s
     /// if a fault lasts over 4 minutes, so that connections survive the fault. kernel keeps the
     /// kernel's backoff, and the delay that it adds after a partition is measured [default:
     /// bounded]
-    #[arg(long, value_parser = one_of::<TcpBackoff>(["bounded", "kernel"]))]
+    #[arg(long, value_parser = one_of::<TcpBackoff>(&["bounded", "kernel"]))]
     pub(crate) tcp_backoff: Option<TcpBackoff>,
     /// Allow faults that a correct cluster may not survive: destroying too many disks, or erasing a
     /// node's data while the other nodes may not have a copy
@@ -257,7 +262,7 @@ impl<'de> Deserialize<'de> for Draft {
 }
 
 /// Returns a parser for a flag that accepts one of `names`, spelled as in a plan file.
-fn one_of<T>(names: [&'static str; 2]) -> impl TypedValueParser<Value = T>
+fn one_of<T>(names: &'static [&'static str]) -> impl TypedValueParser<Value = T>
 where
     T: DeserializeOwned + Clone + Send + Sync + 'static,
 {

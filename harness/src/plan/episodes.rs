@@ -241,7 +241,7 @@ impl Plan {
         };
         classes
             .find_map(excuse)
-            .or_else(|| self.external_obstacle(fault))
+            .or_else(|| self.site_obstacle(fault))
     }
 
     /// Replaces the episodes by `list`.

@@ -1,7 +1,7 @@
 //! The settings and faults that a plan can have if its cluster is external.
 
 use super::nemeses::Nemeses;
-use super::{DiskSetting, Plan, PlanError};
+use super::{DiskSetting, Plan, PlanError, SandboxSetting};
 use crate::clock::millis;
 use crate::span::Span;
 use crate::target::system::{Description, External};
@@ -116,6 +116,7 @@ impl Plan {
         }
         let settings = [
             ("--disk", self.disk != DiskSetting::default()),
+            ("--sandbox", self.sandbox != SandboxSetting::default()),
             ("--network", self.network != BackendPreference::default()),
             ("--node-flag", !self.node_flags.is_empty()),
             ("--crash-first-start", self.crash_first_start),

@@ -1,6 +1,6 @@
 //! The header that a run prints before it starts: one line for each fact of its plan.
 
-use super::{BackendChoices, Plan};
+use super::{BackendChoices, Plan, SandboxSetting};
 use ordeal_checker::render::{counted, grouped};
 use ordeal_workloads::WorkloadName;
 use std::fmt;
@@ -31,7 +31,10 @@ impl Plan {
         let of_clients = |text| capabilities.has_history.then_some(text);
         let binary = self.node_binary.as_ref();
         let network = backends.network.clone();
-        let network = network.or_else(|| Some(self.network.to_string()));
+        let network = network.or_else(|| match self.sandbox {
+            SandboxSetting::Unprivileged => Some("relay".to_owned()),
+            _ => Some(self.network.to_string()),
+        });
         let phases = format!(
             "{} warm-up, {}, recovery within {}",
             self.warm_up,

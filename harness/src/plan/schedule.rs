@@ -5,7 +5,7 @@
 //! unsupported class that the user requested by name is an error.
 
 use super::generation::draw;
-use super::{DiskSetting, Plan, PlanError};
+use super::{DiskSetting, Plan, PlanError, SandboxSetting};
 use crate::target::Target;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::backend::AdminCommandKind;
@@ -104,6 +104,11 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 
 /// Gives `plan` new episodes or a new schedule, as its nemesis requires.
 fn generate(plan: &mut Plan, target: &dyn Target) -> Result<(), PlanError> {
+    if plan.sandbox == SandboxSetting::Unprivileged && plan.nemesis.is_combined() {
+        let reason = |class| (class, "it needs namespaces and FUSE".to_owned());
+        let classes = [FaultClass::PowerLoss, FaultClass::Damage];
+        plan.excluded_faults.extend(classes.map(reason));
+    }
     match plan.selected_themes()?.as_slice() {
         [] => plan.schedule = generate_schedule(plan)?,
         themes => plan.pack(themes, target)?,
@@ -125,7 +130,7 @@ fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
     }
     faults.retain(|planned| !(plan.nemesis.is_combined() && plan.disk.lacks(&planned.fault)));
     // A requested class of which no fault is possible stays, so that it is reported.
-    let is_possible = |it: &ScheduledFault| plan.external_obstacle(&it.fault).is_none();
+    let is_possible = |it: &ScheduledFault| plan.site_obstacle(&it.fault).is_none();
     let classes = BTreeSet::from_iter(faults.iter().filter(|it| is_possible(it)).map(class_of));
     faults.retain(|it| {
         is_possible(it) || !(plan.nemesis.is_combined() || classes.contains(&class_of(it)))
@@ -225,6 +230,22 @@ fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults
 }
 
 impl Plan {
+    /// Adapts the plan to a machine that forbids namespaces. If its faults were `generated_for` a
+    /// target, generates new ones.
+    ///
+    /// # Errors
+    /// If something that the user requested needs namespaces.
+    pub(crate) fn leave_namespaces(
+        &mut self,
+        generated_for: Option<&dyn Target>,
+    ) -> Result<(), PlanError> {
+        self.sandbox = SandboxSetting::Unprivileged;
+        if let Some(target) = generated_for {
+            generate(self, target)?;
+        }
+        self.check_without_namespaces()
+    }
+
     /// Regenerates the faults without the fault classes that `missing` reports as unavailable on
     /// this machine. Returns false, and changes nothing, if the user requested one of them.
     ///

@@ -77,8 +77,7 @@ impl Draft {
         defects: Vec<String>,
         fresh_seed: impl FnOnce() -> u64,
     ) -> Result<Plan, PlanError> {
-        let seed = self.seed.unwrap_or_else(fresh_seed);
-        let key_lifetimes = self.key_lifetimes();
+        let (seed, key_lifetimes) = (self.seed.unwrap_or_else(fresh_seed), self.key_lifetimes());
         let (workload, load) = self.select_workload(target)?;
         let (node_binary, nodes) = (self.binary()?, self.node_count(target, seed)?);
         let model = self.model(nodes);
@@ -91,7 +90,7 @@ impl Draft {
         let [concurrency, long_timeout_clients, readers] = workers;
         let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
         let random_flags = schedule::random_flags(target, seed, is_random);
-        let directories = || schedule::default_directories(target, is_random);
+        let directories = schedule::default_directories(target, is_random);
         let plan = Plan {
             format: FORMAT,
             target: target.name().to_owned(),
@@ -101,6 +100,7 @@ impl Draft {
             loss_window: self.loss_window,
             nemesis: self.nemesis(&model, &episodes)?,
             nodes,
+            sandbox: self.sandbox.unwrap_or_default(),
             network: self.network()?,
             disk: self.disk_setting()?,
             disk_capacity: self.disk_capacity,
@@ -120,7 +120,7 @@ impl Draft {
             seed,
             stop_on_violation: self.stop_on_violation.unwrap_or(false),
             defects,
-            directories: self.directories.unwrap_or_else(directories),
+            directories: self.directories.unwrap_or(directories),
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
             unsurvivable: self.unsurvivable.unwrap_or(false),
             node_binary,
@@ -293,7 +293,7 @@ fn with_faults(
     if plan.episodes.is_empty() {
         plan.episodes = Episodes::default();
     }
-    let plan = plan.check_external()?.check_disk()?;
+    let plan = plan.check_external()?.check_sandbox()?.check_disk()?;
     check_admin_commands(plan.check_network()?, target)
 }
 

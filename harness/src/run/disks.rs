@@ -11,6 +11,7 @@ use ordeal_nemesis::process::Prepare;
 use ordeal_nemesis::sandbox::Sandbox;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -78,10 +79,7 @@ impl DiskKind {
         directory: &RunDirectory,
         clocks: Option<Arc<VdsoClocks>>,
     ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
-        let mut paths = BTreeMap::new();
-        for node in Node::first(plan.processes()) {
-            paths.insert(node, directory.node_data(node)?);
-        }
+        let paths = data_directories(plan, directory)?;
         Ok(match self {
             DiskKind::Fuse => {
                 let points = plan.faults().holds_disks().then(Arc::default);
@@ -94,7 +92,7 @@ impl DiskKind {
                 (disks, Some(Arc::new(prepare)))
             }
             DiskKind::Seccomp => {
-                let disks = SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?;
+                let disks = seccomp_disks(plan, directory)?;
                 let disks = Arc::new(match clocks {
                     Some(clocks) => disks.with_clocks(clocks),
                     None => disks,
@@ -109,4 +107,23 @@ impl DiskKind {
             }
         })
     }
+}
+
+/// Creates the seccomp backend for the plan's disk faults.
+pub(super) fn seccomp_disks(
+    plan: &Plan,
+    directory: &RunDirectory,
+) -> Result<SeccompDisks, RunError> {
+    let paths = data_directories(plan, directory)?;
+    Ok(SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?)
+}
+
+fn data_directories(
+    plan: &Plan,
+    directory: &RunDirectory,
+) -> Result<BTreeMap<Node, PathBuf>, RunError> {
+    let nodes = Node::first(plan.processes());
+    nodes
+        .map(|node| Ok((node, directory.node_data(node)?)))
+        .collect()
 }

@@ -75,9 +75,14 @@ pub(crate) async fn inspect(
         let target = setting.parts.target.clone();
         broken::inspect(target, node, requests, &*network, report).await?;
     } else {
+        let (name, reason) = if setting.site.has_local_nodes() {
+            ("broken connections", "that needs namespaces")
+        } else {
+            ("broken connections, faults", "the cluster is external")
+        };
         report(InspectionResult {
-            name: "broken connections, faults".to_owned(),
-            result: Ok("not tested, because the cluster is external".to_owned()),
+            name: name.to_owned(),
+            result: Ok(format!("not tested, because {reason}")),
         });
     }
     if has_declared {

@@ -25,16 +25,15 @@ const TICKS_PER_SAMPLE: u32 = 20;
 /// A function that returns the CPU times that were accumulated since its previous call.
 pub(crate) type CpuMeter = Box<dyn FnMut() -> CpuTime + Send>;
 
-/// Returns a meter of every visible process. In the sandbox, these are the run's own.
-pub(super) fn meter_of_all_processes() -> CpuMeter {
-    ThreadCpuTimes::default().into_meter()
+/// Returns a meter of the processes whose id `counts` accepts.
+pub(super) fn meter_of(counts: impl Fn(i32) -> bool + Send + 'static) -> CpuMeter {
+    let mut times = ThreadCpuTimes::default();
+    Box::new(move || times.sample(Path::new("/proc"), &counts))
 }
 
 /// Returns a meter of this process alone.
 pub(super) fn meter_of_this_process() -> CpuMeter {
-    let only = Some(std::process::id().to_string());
-    let known = BTreeMap::new();
-    ThreadCpuTimes { known, only }.into_meter()
+    meter_of(|pid| pid.unsigned_abs() == std::process::id())
 }
 
 /// A background task that measures the load until it is stopped.
@@ -101,22 +100,15 @@ async fn measure(
 #[derive(Debug, Default)]
 struct ThreadCpuTimes {
     known: BTreeMap<PathBuf, CpuTime>,
-    /// The id of the only process that counts, if not all do.
-    only: Option<String>,
 }
 
 impl ThreadCpuTimes {
-    fn into_meter(mut self) -> CpuMeter {
-        Box::new(move || self.sample(Path::new("/proc")))
-    }
-
-    /// Returns the CPU times that all processes under `proc` accumulated since the previous call.
+    /// Returns the CPU times that the processes under `proc` accumulated since the previous call.
     /// Returns zero if the kernel keeps no scheduler statistics.
-    fn sample(&mut self, proc: &Path) -> CpuTime {
+    fn sample(&mut self, proc: &Path, counts: &dyn Fn(i32) -> bool) -> CpuTime {
         let mut all = CpuTime::default();
         let mut known = BTreeMap::new();
-        let counts = |path: &Path| self.only.as_ref().is_none_or(|id| path.ends_with(id));
-        for process in entries(proc).filter(|path| is_number(path) && counts(path)) {
+        for process in entries(proc).filter(|path| pid_of(path).is_some_and(counts)) {
             for thread in entries(&process.join("task")) {
                 let text = fs::read_to_string(thread.join("schedstat"));
                 let Some(now) = text.ok().as_deref().and_then(parse) else {
@@ -139,9 +131,8 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
     entries.filter_map(|entry| Some(entry.ok()?.path()))
 }
 
-fn is_number(path: &Path) -> bool {
-    let name = path.file_name().and_then(|name| name.to_str());
-    name.is_some_and(|name| name.bytes().all(|byte| byte.is_ascii_digit()))
+fn pid_of(path: &Path) -> Option<i32> {
+    path.file_name()?.to_str()?.parse().ok()
 }
 
 /// Parses the first two fields of a `schedstat` file: run time and wait time, in nanoseconds.
@@ -174,12 +165,15 @@ mod tests {
             ran: Duration::from_nanos(ran),
             waited: Duration::from_nanos(waited),
         };
-        assert_eq!(threads.sample(proc.path()), nanos(1001, 51));
+        assert_eq!(threads.sample(proc.path(), &|_| true), nanos(1001, 51));
         thread("7/task/7", "1500 60 4\n");
         thread("9/task/9", "5 5 5\n");
         thread("9/task/10", "no numbers\n");
-        assert_eq!(threads.sample(proc.path()), nanos(505, 15));
-        assert_eq!(threads.sample(Path::new("/nowhere")), CpuTime::default());
+        assert_eq!(threads.sample(proc.path(), &|_| true), nanos(505, 15));
+        assert_eq!(
+            threads.sample(Path::new("/nowhere"), &|_| true),
+            CpuTime::default()
+        );
     }
 
     #[tokio::test]

@@ -24,7 +24,7 @@ pub(super) struct LogTimes(Option<(Sender<()>, JoinHandle<()>)>);
 impl LogTimes {
     /// Starts recording, if the nodes are processes of this run.
     pub(super) fn start(plan: &Plan, setting: &RunSetting) -> Result<Option<Self>, RunError> {
-        if !setting.site.has_private_namespaces() {
+        if !setting.site.has_local_nodes() {
             return Ok(None);
         }
         let (directory, clock) = (setting.directory.clone(), setting.clock);

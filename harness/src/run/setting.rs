@@ -54,6 +54,11 @@ pub(crate) trait Site {
     /// Returns the source of the CPU times by which overload is detected.
     fn cpu_meter(&self) -> CpuMeter;
 
+    /// Returns true if the nodes are processes of this run.
+    fn has_local_nodes(&self) -> bool {
+        false
+    }
+
     /// Returns true if the nodes have network and mount namespaces in which the run can act.
     fn has_private_namespaces(&self) -> bool {
         false

@@ -2,6 +2,7 @@
 
 use super::{StoreError, confined, error_context};
 use nix::fcntl::OFlag;
+use ordeal_nemesis::internal::Mark;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
@@ -23,6 +24,9 @@ pub(crate) struct RunProcesses {
     pub(crate) pid_namespace: String,
     /// The start time of the namespace's init process, in clock ticks since boot.
     pub(crate) init_at: u64,
+    /// The mark of the run's processes, if it has no namespace. The two keys above are then empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mark: Option<u64>,
 }
 
 /// A process id together with its start time, which distinguishes it from a later process with the
@@ -53,7 +57,15 @@ impl RunProcesses {
     ///
     /// # Errors
     /// If `/proc` cannot be read.
-    pub(crate) fn inside(outer: ProcessIdentity) -> Result<Self, StoreError> {
+    pub(crate) fn inside(outer: ProcessIdentity, mark: Option<Mark>) -> Result<Self, StoreError> {
+        if mark.is_some() {
+            return Ok(RunProcesses {
+                outer,
+                pid_namespace: String::new(),
+                init_at: 0,
+                mark: mark.map(Mark::number),
+            });
+        }
         let link = Path::new("/proc/self/ns/pid");
         let pid_namespace = fs::read_link(link).map_err(error_context("read", link))?;
         let init = ProcessIdentity::of(1).ok_or_else(|| io::ErrorKind::NotFound.into());
@@ -63,6 +75,7 @@ impl RunProcesses {
             init_at: init
                 .map_err(error_context("read", Path::new("/proc/1/stat")))?
                 .at,
+            mark: None,
         })
     }
 

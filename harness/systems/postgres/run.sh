@@ -20,6 +20,10 @@ if [ "$1 ${2:-}" = "postgres -D" ]; then
   rm -f "$3/postmaster.pid"
 fi
 if [ "$(id -u)" = 0 ]; then
+  if ! unshare --user true 2> /dev/null; then
+    echo "run.sh: PostgreSQL refuses root; without namespaces, start ordeal as another user" >&2
+    exit 1
+  fi
   exec unshare --map-user=postgres --map-group=postgres -- "$@"
 fi
 exec "$@"

@@ -180,7 +180,7 @@ fn missing_namespace_permission_is_a_harness_error() {
     let output = Command::new("unshare")
         .args(["--user", "--map-root-user", "sh", "-c", forbid])
         .arg(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["run", "--results"])
+        .args(["run", "--sandbox", "namespaces", "--results"])
         .arg(results.path())
         .exits(70);
     let message = stderr(&output);

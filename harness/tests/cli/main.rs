@@ -62,6 +62,7 @@ mod starter;
 mod stored_results;
 mod systems;
 mod triggers;
+mod unprivileged;
 mod untrusted;
 mod whole_run;
 
@@ -123,6 +124,7 @@ const MODULES: &[&[runner::Test]] = &[
     stored_results::TESTS,
     systems::TESTS,
     triggers::TESTS,
+    unprivileged::TESTS,
     untrusted::TESTS,
     whole_run::TESTS,
 ];

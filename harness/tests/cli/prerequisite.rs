@@ -25,6 +25,13 @@ pub(crate) fn missing(name: &str, reason: &str) -> ! {
 
 /// Requires the namespaces of a sandbox. The runner does this for every test with a cluster.
 pub(crate) fn namespaces() {
+    if let Some(error) = lack_of_namespaces() {
+        missing("namespaces", error);
+    }
+}
+
+/// Returns the reason why this user cannot create namespaces, if there is one.
+pub(crate) fn lack_of_namespaces() -> Option<&'static str> {
     static ERROR: LazyLock<Option<String>> = LazyLock::new(|| {
         let mut command = Command::new("unshare");
         if !nix::unistd::geteuid().is_root() {
@@ -36,9 +43,7 @@ pub(crate) fn namespaces() {
             Err(error) => Some(format!("cannot run unshare: {error}")),
         }
     });
-    if let Some(error) = &*ERROR {
-        missing("namespaces", error);
-    }
+    ERROR.as_deref()
 }
 
 pub(crate) fn root() {

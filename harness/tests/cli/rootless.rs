@@ -6,7 +6,7 @@
 
 use crate::leaks::{Machine, processes_with};
 use crate::script::{DEADLINE, assert_exit, assert_valid};
-use crate::{Finish, Results, finding, prerequisite, stderr, stdout, transcript, words};
+use crate::{Finish, Results, finding, prerequisite, stdout, transcript, words};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs;
@@ -183,17 +183,18 @@ fn doctor_shows_settings_and_their_remedies() {
 }
 
 fn namespace_limit_error_includes_the_remedy() {
+    prerequisite::namespaces();
     prerequisite::root();
     let user = Rootless::new("0600");
     // A user namespace has its own limits, which its root user can set.
     let forbid = "echo 0 >/proc/sys/user/max_user_namespaces && \
                   exec setpriv --bounding-set=-all --inh-caps=-all \"$@\"";
-    for arguments in [&["doctor"][..], &["run", "--seed", "1"]] {
+    for arguments in [&["doctor"][..], &["run", "--sandbox", "namespaces"]] {
         let mut command = Command::new("unshare");
         command.args(["--user", "--map-root-user", "sh", "-c", forbid, "sh"]);
         let output = command.arg(user.binary()).args(arguments).finish();
-        let (table, printed) = (stdout(&output), stderr(&output));
-        assert_exit(&output, 70);
+        let (table, printed) = (stdout(&output), transcript(&output));
+        assert_exit(&output, if arguments == ["doctor"] { 0 } else { 70 });
         let remedy = "sudo sysctl -w user.max_user_namespaces=15000";
         assert!(printed.contains(remedy), "{printed}");
         if arguments == ["doctor"] {

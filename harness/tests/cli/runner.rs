@@ -46,6 +46,8 @@ pub(crate) enum Kind {
     /// Starts real clusters, one at a time, and takes about this many seconds. The longest tests
     /// start first.
     Cluster(u32),
+    /// Like `Cluster`, and needs no namespaces.
+    Unprivileged(u32),
     /// Like `Cluster`, for a built-in system whose server may not be installed.
     Server(u32),
     /// Like `Cluster`, but runs only with `--ignored` or `--include-ignored`, for this reason.
@@ -61,7 +63,10 @@ impl Kind {
     fn seconds(self) -> u32 {
         match self {
             Kind::Plain => 0,
-            Kind::Waiting(seconds) | Kind::Cluster(seconds) | Kind::Server(seconds) => seconds,
+            Kind::Waiting(seconds)
+            | Kind::Cluster(seconds)
+            | Kind::Unprivileged(seconds)
+            | Kind::Server(seconds) => seconds,
             Kind::Slow(_) => u32::MAX - 1,
             Kind::SlowAlone(_) | Kind::Benchmark() => u32::MAX,
         }
@@ -71,7 +76,7 @@ impl Kind {
     fn label_and_slots(self) -> (&'static str, usize) {
         match self {
             Kind::Plain | Kind::Waiting(_) => ("", 1),
-            Kind::Cluster(_) => ("cluster", 1),
+            Kind::Cluster(_) | Kind::Unprivileged(_) => ("cluster", 1),
             Kind::Server(_) => ("server", 1),
             Kind::Slow(_) => ("slow", 2),
             Kind::SlowAlone(_) => ("slow", CLUSTERS_MAX),
@@ -98,7 +103,7 @@ impl Test {
         let (kind, body) = (self.kind, self.body);
         let thread = std::thread::Builder::new().name(self.name().to_owned());
         let thread = thread.spawn(move || {
-            if !matches!(kind, Kind::Plain | Kind::Waiting(_)) {
+            if !matches!(kind, Kind::Plain | Kind::Waiting(_) | Kind::Unprivileged(_)) {
                 prerequisite::namespaces();
             }
             body();

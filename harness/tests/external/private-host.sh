@@ -1,6 +1,6 @@
 #!/bin/bash
-# private-host.sh ssh|docker: starts a three-node etcd cluster at 192.0.2.1 to 192.0.2.3, on hosts
-# with sshd or in containers. Its files go to the working directory. Needs root.
+# private-host.sh ssh|docker|dockerd: starts a three-node etcd cluster at 192.0.2.1 to 192.0.2.3, on
+# hosts with sshd or in containers, or only Docker. Its files go to the working directory. Needs root.
 #
 # Everything runs in new namespaces with their own /run, /etc, /var/lib and control groups, and has
 # no route to anywhere else. The script prints the id of a process in those namespaces and then
@@ -17,7 +17,7 @@ etcd_command() {
         "--initial-cluster=n1=$url.1:2380,n2=$url.2:2380,n3=$url.3:2380"
 }
 
-start_hosts() {
+start_ssh() {
     local n
     ssh-keygen -q -t ed25519 -N '' -f key
     ssh-keygen -q -t ed25519 -N '' -f host-key
@@ -46,8 +46,9 @@ start_hosts() {
     done
 }
 
-start_containers() {
-    local n etcd files docker=(docker --config "$PWD/docker" --host "unix://$PWD/docker.sock")
+docker=(docker --config "$PWD/docker" --host "unix://$PWD/docker.sock")
+
+start_dockerd() {
     echo '{}' >daemon.json
     dockerd --config-file daemon.json --host "unix://$PWD/docker.sock" --data-root /var/lib/docker \
         --storage-driver vfs --bridge none --iptables=false --ip-masq=false >dockerd.log 2>&1 &
@@ -55,6 +56,11 @@ start_containers() {
         kill -0 $! || { cat dockerd.log && return 1; }
         sleep 0.2
     done
+}
+
+start_docker() {
+    local n etcd files
+    start_dockerd
     etcd=$(command -v etcd)
     mapfile -t files < <(ldd "$etcd" | grep -o '/[^ ]*')
     tar --create --dereference "$etcd" "${files[@]}" | "${docker[@]}" import - etcd
@@ -86,6 +92,6 @@ mount --bind lib /var/lib
 mount -t sysfs sysfs /sys
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 ip link set lo up
-if [[ $1 == ssh ]]; then start_hosts; else start_containers; fi >&2 </dev/null
+"start_$1" >&2 </dev/null
 echo ready
 cat >/dev/null

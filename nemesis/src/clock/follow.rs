@@ -6,36 +6,27 @@
 //!                                          ▼ patches its vDSO and detaches
 //! ```
 
-use std::{fs, io, os::fd::OwnedFd, process::Command, sync::Arc};
+use std::{fs, os::fd::OwnedFd, sync::Arc};
 
 use super::{NodeClock, lock, patch::PatchedProcess};
-use crate::sys::{self, PendingExec, Syscall, SyscallReply};
+use crate::{
+    intercept::Interceptor,
+    sys::{self, CallRule, PendingExec, Syscall, SyscallReply},
+};
 
-/// Installs a seccomp filter that reports the exec calls of `command`, unless the process gets
-/// another listener. A disk backend's listener passes exec calls to [`NodeClock::follow`]
-/// itself.
-pub(super) fn start(clock: &Arc<NodeClock>, command: &mut Command) -> io::Result<()> {
-    if !sys::can_filter_calls() {
-        return Ok(());
+impl Interceptor for Arc<NodeClock> {
+    fn rules(&self) -> Vec<CallRule> {
+        sys::EXEC_CALLS.map(CallRule::from).into()
     }
-    let (name, clock) = (format!("execs of {}", clock.node), Arc::clone(clock));
-    let socket = sys::spawn_listener(name, move |listener| serve(listener, &clock))?;
-    sys::try_filter_before_exec(command, &sys::EXEC_CALLS, socket);
-    Ok(())
-}
 
-/// Handles notifications until the last process with this filter has exited.
-fn serve(listener: &OwnedFd, clock: &NodeClock) {
-    while let Ok(call) = sys::receive_syscall(listener, None) {
-        if let Some(call) = call {
-            clock.follow(listener, &call);
-        }
+    fn handle(&mut self, listener: &OwnedFd, call: &Syscall) {
+        self.follow(listener, call);
     }
 }
 
 impl NodeClock {
     /// Continues the intercepted exec `call`, and patches the new executable before it runs.
-    pub(crate) fn follow(&self, listener: &OwnedFd, call: &Syscall) {
+    fn follow(&self, listener: &OwnedFd, call: &Syscall) {
         let traced = i32::try_from(call.thread).ok().and_then(|thread| {
             let (process, parent) = origin(thread)?;
             PendingExec::seize(thread, process, parent == std::process::id())

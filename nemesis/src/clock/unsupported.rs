@@ -1,9 +1,12 @@
 //! A stub of `patch.rs` for architectures that have no skew code.
 
-use std::{convert::Infallible, io, os::fd::OwnedFd, process::Command};
+use std::{convert::Infallible, io, os::fd::OwnedFd, process::Command, sync::Arc};
 
 use super::{NodeClock, SkewParameters};
-use crate::sys::{self, Syscall, SyscallReply};
+use crate::{
+    intercept::Interceptor,
+    sys::{CallRule, Syscall},
+};
 
 /// An uninhabited type, because no process can be patched.
 #[derive(Debug)]
@@ -29,8 +32,10 @@ impl PatchedProcess {
     }
 }
 
-impl NodeClock {
-    pub(crate) fn follow(&self, listener: &OwnedFd, call: &Syscall) {
-        let _ = sys::reply_to_syscall(listener, call.id, SyscallReply::Continue);
+impl Interceptor for Arc<NodeClock> {
+    fn rules(&self) -> Vec<CallRule> {
+        Vec::new()
     }
+
+    fn handle(&mut self, _: &OwnedFd, _: &Syscall) {}
 }

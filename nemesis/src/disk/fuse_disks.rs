@@ -126,9 +126,12 @@ impl FuseDisks {
         command: &mut Command,
         clocks: Option<&VdsoClocks>,
     ) -> io::Result<()> {
-        let clock = clocks.and_then(|clocks| clocks.of(node));
-        let disk = self.disks.get(&node);
-        disk.map_or(Ok(()), |disk| disk.sync_calls.intercept(command, clock))
+        let Some(disk) = self.disks.get(&node) else {
+            return Ok(());
+        };
+        let mut all = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
+        all.push(Box::new(Arc::clone(&disk.sync_calls)));
+        crate::intercept::try_intercept(command, all)
     }
 
     fn disk(&self, node: Node) -> Result<&Disk, DiskError> {

@@ -26,7 +26,6 @@ mod syscall_target;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    os::fd::OwnedFd,
     path::{Path, PathBuf},
     process::Command,
     sync::{
@@ -35,12 +34,13 @@ use std::{
     },
 };
 
-use self::operation::DiskOperation;
+use self::{listener::DiskCalls, operation::DiskOperation};
 use super::{
     Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep, disk_state::ActiveDiskFault, lock,
 };
 use crate::{
     clock::VdsoClocks,
+    intercept::{Interceptor, intercept},
     node::Node,
     proof::{Damaged, Lost},
     sys,
@@ -114,21 +114,20 @@ impl SeccompDisks {
     ///
     /// Fails if a socket or thread cannot be created.
     pub fn filter(&self, node: Node, command: &mut Command) -> io::Result<()> {
-        let Some(filtered) = self.disks.get(&node) else {
+        let Some(disk) = self.interceptor(node) else {
             return Ok(());
         };
-        let filtered = Arc::clone(filtered);
-        let clock = self.clocks.as_ref().and_then(|clocks| clocks.of(node));
-        let operations = self.operations.iter();
-        let mut calls: BTreeSet<i64> = operations.flat_map(|it| it.calls()).collect();
-        if clock.is_some() {
-            calls.extend(sys::EXEC_CALLS);
-        }
-        let serve = move |calls: &OwnedFd| listener::serve(calls, &filtered, clock.as_deref());
-        let socket = sys::spawn_listener(format!("calls of {node}"), serve)?;
-        let calls: Vec<i64> = calls.into_iter().collect();
-        sys::filter_before_exec(command, &calls, socket);
-        Ok(())
+        let clock = self.clocks.as_ref().and_then(|it| it.interceptor(node));
+        intercept(command, [disk].into_iter().chain(clock).collect())
+    }
+
+    /// Returns the handler for the disk calls of `node`.
+    pub(crate) fn interceptor(&self, node: Node) -> Option<Box<dyn Interceptor>> {
+        Some(Box::new(DiskCalls {
+            disk: Arc::clone(self.disks.get(&node)?),
+            calls: self.operations.iter().flat_map(|it| it.calls()).collect(),
+            delayed: Vec::new(),
+        }))
     }
 }
 

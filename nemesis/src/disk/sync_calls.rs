@@ -5,7 +5,6 @@ use std::{
     fs, io,
     os::fd::OwnedFd,
     path::PathBuf,
-    process::Command,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -14,9 +13,9 @@ use std::{
 
 use super::{disk_state::DiskState, seccomp::is_descriptor_below};
 use crate::{
-    clock::NodeClock,
+    intercept::Interceptor,
     sync::lock,
-    sys::{self, Syscall, SyscallReply},
+    sys::{self, CallRule, Syscall, SyscallReply},
 };
 
 /// The handler for the sync calls of one node.
@@ -43,39 +42,9 @@ impl SyncCalls {
         self.is_served.load(Relaxed)
     }
 
-    /// Adds the filter to `command`. It also reports exec calls to `clock`, if there is one.
-    pub(super) fn intercept(
-        self: &Arc<Self>,
-        command: &mut Command,
-        clock: Option<Arc<NodeClock>>,
-    ) -> io::Result<()> {
-        if !sys::can_filter_calls() {
-            return Ok(());
-        }
-        let mut calls = vec![libc::SYS_sync, libc::SYS_syncfs];
-        calls.extend(clock.iter().flat_map(|_| sys::EXEC_CALLS));
-        let this = Arc::clone(self);
-        let serve = move |listener: &OwnedFd| this.serve(listener, clock.as_deref());
-        let socket = sys::spawn_listener("sync calls".to_owned(), serve)?;
-        sys::try_filter_before_exec(command, &calls, socket);
-        Ok(())
-    }
-
     /// Makes the kernel send the dirty pages of memory-mapped files to the volume.
     pub(super) fn write_mapped_pages(&self) -> io::Result<()> {
         Ok(nix::unistd::syncfs(fs::File::open(&self.path)?)?)
-    }
-
-    fn serve(&self, listener: &OwnedFd, clock: Option<&NodeClock>) {
-        self.is_served.store(true, Relaxed);
-        while let Ok(call) = sys::receive_syscall(listener, None) {
-            let Some(call) = call else { continue };
-            match clock.filter(|_| sys::EXEC_CALLS.contains(&call.number)) {
-                Some(clock) => clock.follow(listener, &call),
-                // The reply fails only if the caller has exited.
-                None => drop(sys::reply_to_syscall(listener, call.id, self.sync(&call))),
-            }
-        }
     }
 
     fn sync(&self, call: &Syscall) -> SyscallReply {
@@ -97,5 +66,20 @@ impl SyncCalls {
         } else {
             SyscallReply::FakeSuccess
         }
+    }
+}
+
+impl Interceptor for Arc<SyncCalls> {
+    fn rules(&self) -> Vec<CallRule> {
+        vec![libc::SYS_sync.into(), libc::SYS_syncfs.into()]
+    }
+
+    fn begin(&mut self) {
+        self.is_served.store(true, Relaxed);
+    }
+
+    fn handle(&mut self, listener: &OwnedFd, call: &Syscall) {
+        // The reply fails only if the caller has exited.
+        let _ = sys::reply_to_syscall(listener, call.id, self.sync(call));
     }
 }

@@ -6,17 +6,16 @@ use std::{
     sync::Arc,
 };
 
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
-
 use super::{Row, examine, probed_classes};
 use crate::{
     disk::{DiskBackend, DiskBackendPreference, DiskChoice, Disks, SeccompDisks},
-    fault::{DiskFaultKind, FaultClass, disk::probe::mount_point},
-    network::{Switch, SwitchOptions},
+    fault::{DiskFaultKind, FaultClass},
+    network::{Network, Switch, SwitchOptions},
     probe::{N1, ProbeBudget, ProbeError, ProbeResult, command, probe_failure, with_retry},
-    process::{Lifecycle, Processes, State},
-    sandbox::Sandbox,
+    process::{Lifecycle, Prepare, Processes, State},
+    sandbox::{Sandbox, guard::Guard},
     schedule::FaultPlan,
+    unprivileged::create_relay,
 };
 
 pub(super) const MECHANISM: &str = "seccomp user notification";
@@ -94,7 +93,19 @@ fn probe_class(sandbox: &Sandbox, class: FaultClass, needs_fuse: bool) -> Row {
 pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
     row(with_retry(|budget| {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default())?;
-        attempt(&switch, budget)
+        let disks = scratch_disks()?;
+        let filter = Arc::clone(&disks);
+        let prepare: Prepare = Arc::new(move |node, command| filter.filter(node, command));
+        attempt((&switch, Some(prepare)), &disks, budget)
+    }))
+}
+
+/// Probes the backend with the listener that it shares with the relay.
+pub(super) fn examine_with_relay(guard: &Guard) -> Row {
+    row(with_retry(|budget| {
+        let disks = scratch_disks()?;
+        let relay = create_relay(guard, 1, Some(Arc::clone(&disks)), None)?;
+        attempt((&relay, None), &disks, budget)
     }))
 }
 
@@ -109,44 +120,29 @@ fn row(result: Result<String, String>) -> Row {
     }
 }
 
-/// A private tmpfs mount. On a real disk, writes by other processes would slow down `sync`.
-struct Scratch(&'static Path);
-
-impl Scratch {
-    fn mount() -> Result<Self, ProbeError> {
-        let (mount_point, none) = (mount_point()?, None::<&str>);
-        let mounted = mount(
-            Some("ordeal"),
-            mount_point,
-            Some("tmpfs"),
-            MsFlags::empty(),
-            none,
-        );
-        let cannot = |errno| ProbeError::Failed(format!("cannot mount a tmpfs: {errno}"));
-        mounted.map_err(cannot).map(|()| Self(mount_point))
+/// Returns an existing directory to sync. On a real disk, other writers would slow that down.
+fn scratch() -> &'static Path {
+    let memory = Path::new("/dev/shm");
+    if memory.is_dir() {
+        memory
+    } else {
+        Path::new("/")
     }
 }
 
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // This cannot fail: the mount exists and belongs to this process.
-        let _ = umount2(self.0, MntFlags::MNT_DETACH);
-    }
-}
-
-fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let scratch = Scratch::mount()?;
-    let paths = BTreeMap::from([(N1, scratch.0.to_owned())]);
+fn scratch_disks() -> Result<Arc<SeccompDisks>, ProbeError> {
+    let paths = BTreeMap::from([(N1, scratch().to_owned())]);
     let faults = BTreeSet::from([DiskFaultKind::FsyncError]);
-    let disks = Arc::new(SeccompDisks::new(paths, &faults)?);
+    Ok(Arc::new(SeccompDisks::new(paths, &faults)?))
+}
 
-    let filter = Arc::clone(&disks);
-    let processes = Processes::with_prepare_hook(
-        switch,
-        BTreeMap::from([(N1, command("sync", &[scratch.0]))]),
-        |_| {},
-        Some(Arc::new(move |node, command| filter.filter(node, command))),
-    );
+fn attempt(
+    (network, prepare): (&dyn Network, Option<Prepare>),
+    disks: &SeccompDisks,
+    budget: &ProbeBudget,
+) -> ProbeResult {
+    let commands = BTreeMap::from([(N1, command("sync", &[scratch()]))]);
+    let processes = Processes::with_prepare_hook(network, commands, |_| {}, prepare);
     let run_sync = || {
         processes.start(N1)?;
         let ended = || matches!(processes.state(N1), State::Died(_));

@@ -1,6 +1,8 @@
 //! Anonymous network namespaces, and running threads and commands inside them.
 
 use std::{
+    cell::Cell,
+    fmt::Debug,
     fs::File,
     io,
     os::fd::OwnedFd,
@@ -12,7 +14,27 @@ use std::{
 use nix::sched::{CloneFlags, setns, unshare};
 
 use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed};
-use crate::{node::Node, sync::lock, sys};
+use crate::{mark::Mark, node::Node, sync::lock, sys};
+
+thread_local! {
+    /// The mark of the stand-in that this thread has entered.
+    static ENTERED: Cell<Option<Mark>> = const { Cell::new(None) };
+}
+
+/// A substitute for a node's namespace, on a machine that forbids namespaces.
+pub(super) trait StandIn: Debug + Send + Sync {
+    /// Gives the calling thread the node's view of the network, for good.
+    fn enter(&self) -> io::Result<()>;
+
+    /// Configures `command` to start as a process of the node.
+    fn contain(&self, command: &mut Command) -> io::Result<()>;
+
+    /// Returns the mark of the node's processes.
+    fn mark(&self) -> Mark;
+
+    /// Adapts the network to the node's current sockets. Returns true if one of them listens.
+    fn refresh(&self) -> bool;
+}
 
 /// An anonymous network namespace. It exists as long as a handle, process or thread refers to it.
 /// Clones share their state, so replacing the namespace of one replaces it for all.
@@ -26,14 +48,18 @@ struct NamespaceHandle {
     renewals: u64,
     /// Whether all threads are inside already. Entering it again would need a privilege.
     is_current: bool,
+    stand_in: Option<Arc<dyn StandIn>>,
 }
 
 impl NamespaceHandle {
-    fn enter(&self) -> nix::Result<()> {
-        if self.is_current {
-            return Ok(());
+    fn enter(&self) -> io::Result<()> {
+        match &self.stand_in {
+            Some(stand_in) => stand_in
+                .enter()
+                .map(|()| ENTERED.set(Some(stand_in.mark()))),
+            None if self.is_current => Ok(()),
+            None => Ok(setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)?),
         }
-        setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)
     }
 }
 
@@ -74,7 +100,9 @@ impl Namespace {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
         let thread = self.spawn("in a namespace", work)?;
-        Ok(thread.join().expect("work in a namespace does not panic"))
+        let result = thread.join().expect("work in a namespace does not panic");
+        self.refresh();
+        Ok(result)
     }
 
     /// Creates a namespace in which every cluster address is local. A connection to any node from
@@ -109,6 +137,7 @@ impl Namespace {
             fd,
             renewals,
             is_current: false,
+            stand_in: None,
         };
         Ok(Self(Arc::new(Mutex::new(handle))))
     }
@@ -119,6 +148,30 @@ impl Namespace {
         let namespace = Self::of_this_thread()?;
         lock(&namespace.0).is_current = true;
         Ok(namespace)
+    }
+
+    /// Returns a handle that uses `stand_in` in place of a namespace.
+    pub(super) fn standing_in(stand_in: Arc<dyn StandIn>) -> io::Result<Self> {
+        let namespace = Self::of_this_thread()?;
+        lock(&namespace.0).stand_in = Some(stand_in);
+        Ok(namespace)
+    }
+
+    /// Returns the mark of the node's processes, if there is no real namespace to identify them.
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        self.handle().stand_in.map(|it| it.mark())
+    }
+
+    /// Tells a stand-in that the node's sockets have changed, and returns whether one listens.
+    pub(crate) fn refresh(&self) -> Option<bool> {
+        self.handle().stand_in.map(|it| it.refresh())
+    }
+
+    /// Returns a name for the calling thread's view of the network, which its children inherit.
+    #[doc(hidden)]
+    pub fn name_of_current() -> Option<std::path::PathBuf> {
+        let entered = ENTERED.get().map(|mark| mark.number().to_string().into());
+        entered.or_else(|| std::fs::read_link("/proc/thread-self/ns/net").ok())
     }
 
     /// Replaces this namespace with `with` for all threads and processes that enter it later.
@@ -146,7 +199,7 @@ impl Namespace {
     ///
     /// Fails if the thread lacks permission to enter.
     pub fn enter(&self) -> io::Result<()> {
-        Ok(self.handle().enter()?)
+        self.handle().enter()
     }
 
     /// Runs `work` on a new thread inside the namespace. Sockets that it opens stay in the
@@ -176,7 +229,7 @@ impl Namespace {
         })?;
         match result.recv() {
             Ok(Ok(())) => Ok(thread),
-            Ok(Err(errno)) => Err(errno.into()),
+            Ok(Err(error)) => Err(error),
             Err(_) => Err(io::Error::other(
                 "the thread exited before entering the namespace",
             )),
@@ -186,6 +239,11 @@ impl Namespace {
     /// Configures `command` to start inside the namespace, with all signals unblocked and at their
     /// default disposition.
     pub fn contain(&self, command: &mut Command) {
-        sys::enter_before_exec(command, self.handle().fd);
+        let handle = self.handle();
+        match handle.stand_in.map(|it| it.contain(command)) {
+            None => sys::enter_before_exec(command, handle.fd),
+            Some(Ok(())) => {}
+            Some(Err(error)) => sys::fail_before_exec(command, &error),
+        }
     }
 }

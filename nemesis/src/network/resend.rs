@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{CLIENT_ADDRESS, Network, NetworkError, endpoint::failed};
+use super::{Network, NetworkError, endpoint::failed};
 use crate::node::{Edge, Endpoint};
 
 /// The unit and resolution of `tm->when`.
@@ -34,8 +34,8 @@ pub(crate) fn last_attempt(
     for Edge { from, to } in edges {
         // Both ends can be backing off: one loses its data, and the other its acknowledgments.
         for (end, peer) in [(from, to), (to, from)] {
-            let address = peer.node().map_or(CLIENT_ADDRESS, |n| network.address(n));
-            peers.entry(end).or_default().insert(address);
+            let addresses = network.addresses_of(peer, end);
+            peers.entry(end).or_default().extend(addresses);
         }
     }
     let mut last = None;

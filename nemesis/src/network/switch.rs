@@ -18,9 +18,10 @@ mod link;
 mod matrix;
 mod packet;
 mod port;
+mod table;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     io,
     os::fd::OwnedFd,
     sync::{
@@ -32,12 +33,8 @@ use std::{
 
 use rustix::event::{EventfdFlags, eventfd};
 
-use self::{
-    build::Wiring,
-    carrier::Carrier,
-    matrix::{CutCounters, Matrix, ShapedLinks},
-    port::Port,
-};
+use self::{build::Wiring, carrier::Carrier, port::Port};
+pub(super) use self::{matrix::Matrix, table::FaultTable};
 use crate::{
     grudge::Grudge,
     network::{
@@ -106,21 +103,11 @@ pub struct Switch {
     options: SwitchOptions,
     /// The installed faults. The lock is held during each change, so that the per-edge fault table
     /// ([`Matrix`]) matches them.
-    faults: Mutex<SwitchFaults>,
+    faults: Mutex<FaultTable>,
     shared: Arc<SharedState>,
     thread: Option<JoinHandle<()>>,
     /// Declared last, so that the devices outlive the other fields.
     wiring: Wiring,
-}
-
-#[derive(Debug, Default)]
-struct SwitchFaults {
-    cuts: BTreeMap<PartitionId, CutCounters>,
-    shapings: BTreeMap<PacketFaultId, ShapedLinks>,
-    taps: BTreeMap<u32, Arc<dyn Tap>>,
-    next: u64,
-    /// The number of packet faults removed so far.
-    healed: u64,
 }
 
 /// The state shared with the forwarding thread.
@@ -193,16 +180,16 @@ impl Switch {
         }
     }
 
-    /// Replaces the per-edge fault table with one built from `faults`.
+    /// Applies `change` to the faults, and replaces the per-edge fault table.
     ///
     /// The new table is built before taking the lock, so the forwarding thread waits only for a
     /// swap. It applies to every packet that the thread reads after this returns.
-    fn apply(&self, faults: &SwitchFaults) {
-        let ports = self.wiring.namespaces.len() + 1;
-        let mut matrix = Matrix::of(ports, faults.cuts.values(), faults.shapings.values());
-        matrix.healed = faults.healed;
-        matrix.taps = faults.taps.values().cloned().collect();
+    fn change<T>(&self, change: impl FnOnce(&mut FaultTable) -> T) -> T {
+        let mut faults = lock(&self.faults);
+        let changed = change(&mut faults);
+        let mut matrix = faults.matrix(self.wiring.namespaces.len());
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
+        changed
     }
 
     fn wake(&self) {
@@ -248,30 +235,19 @@ impl Network for Switch {
 
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         check_nodes(grudge.edges(), self.nodes())?;
-        let mut faults = lock(&self.faults);
-        faults.next += 1;
-        let id = PartitionId(faults.next);
-        faults.cuts.insert(id, CutCounters::new(grudge));
-        self.apply(&faults);
-        Ok(id)
+        Ok(self.change(|faults| faults.cut(grudge)))
     }
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
-        let mut faults = lock(&self.faults);
-        let healed = faults.cuts.remove(&cut);
-        let healed = healed.ok_or(NetworkError::NoSuchCut(cut))?;
-        self.apply(&faults);
-        Ok(healed.dropped())
+        Ok(self.change(|faults| faults.heal(cut))?.dropped())
     }
 
     fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
-        let faults = lock(&self.faults);
-        let installed = faults.cuts.get(&cut);
-        Ok(installed.ok_or(NetworkError::NoSuchCut(cut))?.dropped())
+        lock(&self.faults).dropped(cut)
     }
 
     fn cuts(&self) -> Vec<PartitionId> {
-        lock(&self.faults).cuts.keys().copied().collect()
+        lock(&self.faults).cuts()
     }
 
     fn shape(
@@ -281,48 +257,30 @@ impl Network for Switch {
         seed: PacketSeed,
     ) -> Result<PacketFaultId, NetworkError> {
         check_nodes(edges.iter().copied(), self.nodes())?;
-        let mut faults = lock(&self.faults);
-        faults.next += 1;
-        let id = PacketFaultId(faults.next);
-        let links = ShapedLinks::new(edges.iter().copied(), shaping, seed);
-        faults.shapings.insert(id, links);
-        self.apply(&faults);
-        Ok(id)
+        Ok(self.change(|faults| faults.shape(edges, shaping, seed)))
     }
 
     fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
-        let mut faults = lock(&self.faults);
-        let healed = faults.shapings.remove(&shaping);
-        let healed = healed.ok_or(NetworkError::NoSuchShaping(shaping))?;
-        faults.healed += 1;
-        self.apply(&faults);
+        let healed = self.change(|faults| faults.unshape(shaping))?;
         self.wake();
         Ok(healed.shaped())
     }
 
     fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
-        let faults = lock(&self.faults);
-        let installed = faults.shapings.get(&shaping);
-        installed
-            .map(ShapedLinks::shaped)
-            .ok_or(NetworkError::NoSuchShaping(shaping))
+        lock(&self.faults).shaped(shaping)
     }
 
     fn shapings(&self) -> Vec<PacketFaultId> {
-        lock(&self.faults).shapings.keys().copied().collect()
+        lock(&self.faults).shapings()
     }
 
     fn tap(&self, id: u32, tap: Arc<dyn Tap>) -> bool {
-        let mut faults = lock(&self.faults);
-        faults.taps.insert(id, tap);
-        self.apply(&faults);
+        self.change(|faults| faults.taps.insert(id, tap));
         true
     }
 
     fn untap(&self, id: u32) {
-        let mut faults = lock(&self.faults);
-        if let Some(tap) = faults.taps.remove(&id) {
-            self.apply(&faults);
+        if let Some(tap) = self.change(|faults| faults.taps.remove(&id)) {
             lock(&self.shared.released).extend(tap.release());
             self.wake();
         }

@@ -1,10 +1,10 @@
-//! UDP sockets with which probes observe the effect of network faults.
+//! The sockets with which probes observe the effect of network faults.
 
-use std::net::UdpSocket;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use super::{N1, ProbeBudget, ProbeError};
 use crate::{
-    network::{CLIENT_ADDRESS, Network, address},
+    network::Network,
     node::{Edge, Endpoint},
 };
 
@@ -22,11 +22,14 @@ impl<'a> ProbeSockets<'a> {
         budget: &'a ProbeBudget,
     ) -> Result<Self, ProbeError> {
         let open = || {
-            let clients = UdpSocket::bind((CLIENT_ADDRESS, 0))?;
-            let bind = || UdpSocket::bind((address(N1), 0));
-            let n1 = network.namespace(N1).run(bind)??;
+            let [here, there] = [Endpoint::Clients, N1.into()]
+                .map(|end| network.addresses_of(end, Endpoint::Clients)[0]);
+            let clients = UdpSocket::bind((here, 0))?;
+            let n1 = network
+                .namespace(N1)
+                .run(move || UdpSocket::bind((there, 0)))??;
             n1.set_read_timeout(Some(budget.wait))?;
-            clients.connect(n1.local_addr()?)?;
+            clients.connect((there, n1.local_addr()?.port()))?;
             Ok(Self {
                 clients,
                 n1,
@@ -71,4 +74,18 @@ impl<'a> ProbeSockets<'a> {
         }
         Ok(())
     }
+}
+
+/// Opens a TCP listener on n1 and returns it with its address.
+pub(crate) fn listen(network: &dyn Network) -> Result<(TcpListener, SocketAddr), ProbeError> {
+    let address = network.address(N1);
+    let bind = move || {
+        let listener = TcpListener::bind((address, 0))?;
+        let at = (address, listener.local_addr()?.port()).into();
+        Ok((listener, at))
+    };
+    let bound = network.namespace(N1).run(bind).flatten();
+    bound.map_err(|error: std::io::Error| {
+        ProbeError::Failed(format!("failed to listen on n1: {error}"))
+    })
 }

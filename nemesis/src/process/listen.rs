@@ -15,6 +15,9 @@ impl Supervisor {
     /// Lists the sockets from inside the namespace, because `/proc/PID/net` is unavailable once the
     /// main thread of the process has exited.
     pub(super) fn is_listening(&self) -> io::Result<bool> {
+        if let Some(is_listening) = self.namespace.refresh() {
+            return Ok(is_listening);
+        }
         let sockets = self.namespace.run(sockets)??;
         Ok(sockets.lines().any(is_listening))
     }

@@ -41,6 +41,8 @@ impl Supervisor {
         let mut state = self.lock();
         // Leftover descendants would hold ports that the restarted node needs.
         self.kill_descendants(tree);
+        // Connections must be refused by the time that anyone learns of the exit.
+        self.namespace.refresh();
         let ProcessState::Live(LiveProcess {
             exit_request,
             log_from,

@@ -1,5 +1,5 @@
 //! Pid 1 of the sandbox. It sets up the mounts, forks the harness, reaps orphans, and exits when
-//! the harness or the outer process does.
+//! the harness or the outer process does. Without namespaces, it kills the run's processes itself.
 
 use std::{
     io::Write,
@@ -11,7 +11,7 @@ use nix::{
     mount::{MsFlags, mount},
     poll::{PollFd, PollFlags, PollTimeout, poll},
     sys::{
-        prctl::set_pdeathsig,
+        prctl::{set_child_subreaper, set_name, set_pdeathsig},
         signal::{SigSet, Signal, kill},
         signalfd::{SfdFlags, SignalFd},
         wait::{WaitPidFlag, WaitStatus, waitpid},
@@ -20,18 +20,21 @@ use nix::{
 };
 
 use super::{
+    guard::destroy,
     namespaces::MOUNT_PROC,
     outer::{exit_code, report_text},
 };
-use crate::sys;
+use crate::{mark::Mark, sys};
 
 /// Sets up the sandbox and forks. Returns only in the harness.
-pub(super) fn run(outer: &OwnedFd, watched: &SigSet, report: OwnedFd) {
-    let failed = match set_up(outer, watched) {
+pub(super) fn run(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>, report: OwnedFd) {
+    let failed = match set_up(outer, watched, mark) {
         Ok(ForkSide::Harness) => return,
         Ok(ForkSide::Init { harness, signals }) => {
             drop(report);
-            supervise(outer, &signals, harness)
+            let code = supervise(outer, &signals, harness);
+            mark.into_iter().for_each(destroy);
+            sys::exit_now(code)
         }
         Err(failed) => failed,
     };
@@ -48,26 +51,42 @@ enum ForkSide {
 
 type FailedCall = (&'static str, Errno);
 
-fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<ForkSide, FailedCall> {
+fn become_pid_1(outer: &OwnedFd) -> Result<(), FailedCall> {
     set_pdeathsig(Signal::SIGKILL).map_err(|e| ("prctl PR_SET_PDEATHSIG", e))?;
     // Outer may have exited before the parent-death signal was set. The parent pid of pid 1 is
     // always 0, so check the pidfd instead. `supervise` keeps watching it.
     if has_exited(outer) {
         sys::exit_now(128 + Signal::SIGKILL as i32);
     }
-    setsid().map_err(|e| ("setsid", e))?;
     // Keep mounts made in the sandbox from propagating to the host.
     let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     mount(None::<&str>, "/", None::<&str>, private, None::<&str>)
         .map_err(|e| ("mount private /", e))?;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>).map_err(|e| (MOUNT_PROC, e))?;
+    mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>).map_err(|e| (MOUNT_PROC, e))
+}
+
+fn set_up(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>) -> Result<ForkSide, FailedCall> {
+    let adopt_orphans = || set_child_subreaper(true).map_err(|e| ("prctl", e));
+    mark.map_or_else(|| become_pid_1(outer), |_| adopt_orphans())?;
+    setsid().map_err(|e| ("setsid", e))?;
     let signals = SignalFd::with_flags(watched, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|e| ("signalfd", e))?;
     match sys::fork_single_threaded() {
-        Ok(ForkResult::Parent { child: harness }) => Ok(ForkSide::Init { harness, signals }),
+        Ok(ForkResult::Parent { child: harness }) => {
+            if mark.is_some() {
+                // The name only protects this process from `pkill ordeal`.
+                let _ = set_name(c"run-guard");
+            }
+            Ok(ForkSide::Init { harness, signals })
+        }
         Ok(ForkResult::Child) => {
             setsid().map_err(|e| ("setsid", e))?;
+            if let Some(mark) = mark {
+                mark.apply().map_err(|e| ("setrlimit RLIMIT_LOCKS", e))?;
+                // Yama lets a process access the memory of its descendants only.
+                adopt_orphans()?;
+            }
             Ok(ForkSide::Harness)
         }
         Err(error) => Err((
@@ -77,8 +96,8 @@ fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<ForkSide, FailedCall> {
     }
 }
 
-/// Forwards signals to the harness until it or the outer process exits.
-fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
+/// Forwards signals to the harness until it or the outer process exits. Returns the exit code.
+fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> i32 {
     loop {
         let mut fds = [
             PollFd::new(signals.as_fd(), PollFlags::POLLIN),
@@ -87,14 +106,18 @@ fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
         // If the poll is interrupted, the loop repeats it.
         let _ = poll(&mut fds, PollTimeout::NONE);
         if has_exited(outer) {
-            sys::exit_now(128 + Signal::SIGKILL as i32);
+            return 128 + Signal::SIGKILL as i32;
         }
         while let Ok(Some(info)) = signals.read_signal() {
             let signal = i32::try_from(info.ssi_signo)
                 .ok()
                 .and_then(|n| Signal::try_from(n).ok());
             match signal {
-                Some(Signal::SIGCHLD) => reap(harness),
+                Some(Signal::SIGCHLD) => {
+                    if let Some(code) = reap(harness) {
+                        return code;
+                    }
+                }
                 // If the harness has already exited, SIGCHLD follows.
                 Some(signal) => drop(kill(harness, signal)),
                 None => {}
@@ -103,17 +126,16 @@ fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
     }
 }
 
-/// Reaps all exited children, including orphans. If the harness is among them, exits with its code,
-/// which destroys the sandbox.
-fn reap(harness: Pid) {
+/// Reaps all exited children, including orphans. Returns the harness's code if it is among them.
+fn reap(harness: Pid) -> Option<i32> {
     loop {
         let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
         match status {
             Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, _, _)) if pid == harness => {
-                sys::exit_now(exit_code(status).unwrap_or(70));
+                return Some(exit_code(status).unwrap_or(70));
             }
             Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) => {}
-            _ => return,
+            _ => return None,
         }
     }
 }

@@ -37,6 +37,38 @@ pub(crate) fn can_filter_calls() -> bool {
     AUDIT_ARCH.is_some()
 }
 
+/// The flags with which a process sends its listener. They mean nothing for a Unix socket. A filter
+/// must let this one call pass, because nobody can reply to it yet.
+pub(crate) const HANDOVER: SendFlags = SendFlags::CONFIRM.union(SendFlags::DONTROUTE);
+
+/// The condition under which a filter suspends a system call.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CallRule {
+    /// The system call number, one of `libc::SYS_…`.
+    pub(crate) number: i64,
+    /// The index of an argument, a value for its low 32 bits, and whether the two must be equal.
+    argument: Option<(u32, u32, bool)>,
+}
+
+impl CallRule {
+    pub(crate) fn only_if(number: i64, argument: u32, value: u32) -> Self {
+        let argument = Some((argument, value, true));
+        Self { number, argument }
+    }
+
+    pub(crate) fn unless(number: i64, argument: u32, value: u32) -> Self {
+        let argument = Some((argument, value, false));
+        Self { number, argument }
+    }
+}
+
+impl From<i64> for CallRule {
+    fn from(number: i64) -> Self {
+        let argument = None;
+        Self { number, argument }
+    }
+}
+
 /// A suspended system call.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Syscall {
@@ -67,7 +99,7 @@ pub(crate) const EXEC_CALLS: [i64; 2] = [libc::SYS_execve, libc::SYS_execveat];
 /// Configures `command` and its descendants to suspend `calls`, and to send the listener through
 /// `socket`. A process can have only one listener, so nothing is sent if another backend or a
 /// container runtime has already installed one.
-pub(crate) fn try_filter_before_exec(command: &mut Command, calls: &[i64], socket: OwnedFd) {
+pub(crate) fn try_filter_before_exec(command: &mut Command, calls: &[CallRule], socket: OwnedFd) {
     let filter = program(calls, &[]);
     let try_install = move || match install(&filter) {
         Ok(listener) => send(&socket, &listener),
@@ -80,27 +112,34 @@ pub(crate) fn try_filter_before_exec(command: &mut Command, calls: &[i64], socke
 
 /// Configures `command` to suspend `calls`, and to send the listener through `socket`. io_uring
 /// would bypass the filter, so its setup fails with ENOSYS.
-pub(crate) fn filter_before_exec(command: &mut Command, calls: &[i64], socket: OwnedFd) {
+pub(crate) fn filter_before_exec(command: &mut Command, calls: &[CallRule], socket: OwnedFd) {
     let filter = program(calls, &[libc::SYS_io_uring_setup]);
-    let install = move || {
-        nix::sys::prctl::set_no_new_privs()?;
-        let listener = install(&filter)?;
-        send(&socket, &listener)
-    };
+    let install = move || install_unprivileged(&filter, &socket);
     // SAFETY: between fork and exec, the closure calls only prctl, seccomp, sendmsg and close, on
     // memory that was allocated earlier. It does not allocate or lock.
     unsafe { command.pre_exec(install) };
 }
 
+/// Like [`filter_before_exec`], for the calling thread and whatever it starts.
+pub(crate) fn filter_this_thread(calls: &[CallRule], socket: &OwnedFd) -> io::Result<()> {
+    install_unprivileged(&program(calls, &[libc::SYS_io_uring_setup]), socket)
+}
+
+fn install_unprivileged(filter: &[libc::sock_filter], socket: &OwnedFd) -> io::Result<()> {
+    nix::sys::prctl::set_no_new_privs()?;
+    send(socket, &install(filter)?)
+}
+
 /// Builds a BPF program that suspends `calls`, fails `blocked` with ENOSYS, and allows everything
 /// else.
-fn program(calls: &[i64], blocked: &[i64]) -> Vec<libc::sock_filter> {
+fn program(calls: &[CallRule], blocked: &[i64]) -> Vec<libc::sock_filter> {
     const LOAD: u32 = libc::BPF_LD | libc::BPF_W | libc::BPF_ABS;
     const IS: u32 = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
     const RETURN: u32 = libc::BPF_RET | libc::BPF_K;
     // Offsets in `struct seccomp_data`.
     const NUMBER: u32 = 0;
     const ARCH: u32 = 4;
+    const ARGUMENTS: u32 = 16;
     let code = |code: u32| u16::try_from(code).expect("codes are 16 bits");
     let step = |opcode: u32, k: u32| libc::sock_filter {
         code: code(opcode),
@@ -108,27 +147,44 @@ fn program(calls: &[i64], blocked: &[i64]) -> Vec<libc::sock_filter> {
         jf: 0,
         k,
     };
-    let unless = |k: u32, skip: usize| libc::sock_filter {
-        jf: u8::try_from(skip).expect("a filter of a few calls"),
+    let skip = |k: u32, [jt, jf]: [u8; 2]| libc::sock_filter {
+        jt,
+        jf,
         ..step(IS, k)
     };
     let number = |call: i64| u32::try_from(call).expect("numbers of calls are small");
     let missing = libc::SECCOMP_RET_ERRNO | u32::try_from(libc::ENOSYS).expect("a small number");
-    let actions = blocked.iter().map(|call| (*call, missing));
-    let waits = calls
-        .iter()
-        .map(|call| (*call, libc::SECCOMP_RET_USER_NOTIF));
-    let actions: Vec<(i64, u32)> = actions.chain(waits).collect();
-    // Other architectures number their calls differently, so allow all of those.
+    let [allow, suspend] = [libc::SECCOMP_RET_ALLOW, libc::SECCOMP_RET_USER_NOTIF];
+    // Other architectures number their calls differently. Such a program may escape a disk fault,
+    // which is then not confirmed, but it must not escape a partition.
+    let guards_network = calls.iter().any(|it| it.number == libc::SYS_connect);
+    let foreign = if guards_network {
+        libc::SECCOMP_RET_KILL_PROCESS
+    } else {
+        allow
+    };
     let mut steps = vec![
         step(LOAD, ARCH),
-        unless(AUDIT_ARCH.unwrap_or_default(), 1 + 2 * actions.len()),
+        skip(AUDIT_ARCH.unwrap_or_default(), [1, 0]),
+        step(RETURN, foreign),
         step(LOAD, NUMBER),
     ];
-    for (call, action) in actions {
-        steps.extend([unless(number(call), 1), step(RETURN, action)]);
+    for call in blocked {
+        steps.extend([skip(number(*call), [0, 1]), step(RETURN, missing)]);
     }
-    steps.push(step(RETURN, libc::SECCOMP_RET_ALLOW));
+    for call in calls {
+        match call.argument {
+            None => steps.extend([skip(number(call.number), [0, 1]), step(RETURN, suspend)]),
+            Some((index, value, is_equal)) => steps.extend([
+                skip(number(call.number), [0, 4]),
+                step(LOAD, ARGUMENTS + 8 * index),
+                skip(value, [(!is_equal).into(), is_equal.into()]),
+                step(RETURN, suspend),
+                step(RETURN, allow),
+            ]),
+        }
+    }
+    steps.push(step(RETURN, allow));
     steps
 }
 
@@ -170,7 +226,7 @@ fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&descriptors));
     let data = [IoSlice::new(&[0])];
-    sendmsg(socket, &data, &mut control, SendFlags::empty())?;
+    sendmsg(socket, &data, &mut control, HANDOVER)?;
     Ok(())
 }
 
@@ -188,10 +244,20 @@ pub(crate) fn spawn_listener(
     thread::Builder::new().name(name).spawn(move || {
         // No listener arrives if the command is never spawned.
         if let Ok(Some(listener)) = receive_listener(&receiver) {
+            wake_on_this_cpu(&listener);
             serve(&listener);
         }
     })?;
     Ok(sender.into())
+}
+
+/// Makes the caller and the listener hand their CPU to each other, which is several times faster
+/// than waking another. Kernels before Linux 6.6 reject the request.
+fn wake_on_this_cpu(listener: &OwnedFd) {
+    const SYNC_WAKE_UP: libc::c_ulong = 1;
+    let request = nix::request_code_write!(b'!', 4, size_of::<u64>());
+    // SAFETY: SECCOMP_IOCTL_NOTIF_SET_FLAGS takes its flags by value.
+    unsafe { libc::ioctl(listener.as_raw_fd(), request, SYNC_WAKE_UP) };
 }
 
 /// Receives the listener from `socket`. Returns `None` if the command closed it without sending

@@ -9,6 +9,7 @@ mod injection;
 mod network;
 mod power;
 mod process;
+mod relay;
 mod runner;
 mod sandbox;
 mod shaping;
@@ -29,6 +30,7 @@ fn main() -> ExitCode {
         network::cases(),
         power::cases(),
         process::cases(),
+        relay::cases(),
         sandbox::cases(),
         shaping::cases(),
     ];

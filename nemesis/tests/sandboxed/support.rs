@@ -20,6 +20,7 @@ use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::{
     Node,
     disk::{Directories, DiskError, FuseDisks},
+    internal::{Guard, enter_unprivileged},
     network::{Network, Switch, SwitchOptions},
     process::NodeCommand,
     sandbox::{self, Sandbox, SandboxError},
@@ -42,6 +43,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// |---|---|
 /// | `Inside` | in a sandbox, as the harness does |
 /// | `OnDisks` | in a sandbox in which FUSE disks can be mounted |
+/// | `Unprivileged` | as the harness does without namespaces, and without capabilities |
 /// | `Outside` | in an ordinary process, which can start sandboxes and observe them |
 /// | `Afterwards` | in an ordinary process, after all other tests |
 /// | `Program` | only if a test starts it |
@@ -51,6 +53,7 @@ macro_rules! cases {
     (@ Afterwards $name:ident) => { Case::test(cases!(@ $name), $name).last() };
     (@ Inside $name:ident) => { Case::test(cases!(@ $name), || support::inside($name)) };
     (@ OnDisks $name:ident) => { Case::test(cases!(@ $name), || support::on_disks($name)) };
+    (@ Unprivileged $name:ident) => { Case::test(cases!(@ $name), || support::guarded($name)) };
     (@ Outside $name:ident) => { Case::test(cases!(@ $name), || support::outside($name)) };
     (@ $name:ident) => { concat!(module_path!(), "::", stringify!($name)) };
     ($($place:ident $name:ident $(: $seconds:literal)?),+ $(,)?) => {
@@ -65,6 +68,17 @@ pub(crate) fn inside(test: impl FnOnce(&Sandbox)) {
         Err(error @ SandboxError::Forbidden(_)) => lacks("namespaces", error),
         Err(error) => panic!("{error}"),
     }
+}
+
+pub(crate) fn guarded(test: fn(&Guard)) {
+    let none = rustix::thread::CapabilitySet::empty();
+    let sets = rustix::thread::CapabilitySets {
+        effective: none,
+        permitted: none,
+        inheritable: none,
+    };
+    rustix::thread::set_capabilities(None, sets).unwrap();
+    test(&enter_unprivileged(|| ()).unwrap());
 }
 
 pub(crate) fn on_disks(test: fn(&Sandbox)) {

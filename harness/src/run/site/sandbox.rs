@@ -1,31 +1,21 @@
 //! Deploys a cluster in namespaces on this machine.
 
+use super::local::{LocalMachines, clocks, commands, facts, watch_disk_space};
 use crate::plan::Plan;
 use crate::run::backoff;
-use crate::run::deployment::{Backends, Deployment, ExitHandler, Fact, addresses};
+use crate::run::deployment::{Deployment, addresses};
 use crate::run::disks::DiskKind;
 use crate::run::error::RunError;
-use crate::run::guard::disk_full_error;
-use crate::run::load_monitor::{CpuMeter, meter_of_all_processes};
+use crate::run::load_monitor::{CpuMeter, meter_of};
 use crate::run::setting::{RunSetting, Site, Watchers};
-use crate::target::NodeSpec;
 use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::clock::{Clocks, VdsoClocks};
-use ordeal_nemesis::disk::{DiskError, Disks};
 use ordeal_nemesis::network::{Backend, Network};
-use ordeal_nemesis::process::{NodeCommand, Processes, SpawnOptions, UnexpectedExit};
+use ordeal_nemesis::process::{Processes, SpawnOptions};
 use ordeal_nemesis::sandbox::Sandbox;
-use ordeal_workloads::seed;
-use rand::Rng;
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
 use std::{fs, io};
-
-/// The time that a node has to stop gracefully before it is killed.
-const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The namespaces that contain this process, and the backends that were selected in them.
 pub(crate) struct SandboxSite {
@@ -58,10 +48,10 @@ impl Site for SandboxSite {
             prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
             clocks: clocks.clone(),
         };
-        let on_exit = self.watch_disk_space(setting, watchers.on_exit);
+        let on_exit = watch_disk_space(setting, self.disks, watchers.on_exit);
         let processes = Processes::with_options(&*network, commands, on_exit, &options);
-        Ok(Box::new(Namespaces {
-            facts: self.facts(plan, &*network),
+        Ok(Box::new(LocalMachines {
+            facts: facts(plan, &*network, self.disks),
             processes: Arc::new(processes),
             network,
             disks,
@@ -70,96 +60,16 @@ impl Site for SandboxSite {
     }
 
     fn cpu_meter(&self) -> CpuMeter {
-        meter_of_all_processes()
+        // Only the processes of the run are visible.
+        meter_of(|_| true)
+    }
+
+    fn has_local_nodes(&self) -> bool {
+        true
     }
 
     fn has_private_namespaces(&self) -> bool {
         true
-    }
-}
-
-impl SandboxSite {
-    /// Returns a handler that aborts the run if a node exited for lack of real disk space, and then
-    /// calls `on_exit`.
-    fn watch_disk_space(
-        &self,
-        setting: &RunSetting,
-        on_exit: ExitHandler,
-    ) -> impl Fn(UnexpectedExit) + Send + Sync + use<> {
-        let (directory, disks) = (setting.directory.clone(), self.disks);
-        move |death| {
-            if let Some(full) = disk_full_error(&death, disks, &directory) {
-                directory.alarm().raise(full);
-            }
-            on_exit(death);
-        }
-    }
-
-    fn facts(&self, plan: &Plan, network: &dyn Network) -> Vec<Fact> {
-        let backoff = if network.bounds_tcp_backoff() {
-            let bound = backoff::bound_for(plan).as_secs();
-            format!("at most {bound} s on every node")
-        } else {
-            "unbounded; the delay after each partition is measured".to_owned()
-        };
-        let disks = self
-            .disks
-            .map_or("real".to_owned(), |kind| kind.to_string());
-        let clocks = if plan.sets_clocks() {
-            "simulated in the vDSO of each process"
-        } else {
-            "real"
-        };
-        vec![
-            ("network", Some(network.mechanism())),
-            ("TCP back-off", Some(backoff)),
-            ("processes", Some("signals, sent through pidfds".to_owned())),
-            ("disks", Some(disks)),
-            ("clocks", Some(clocks.to_owned())),
-        ]
-    }
-}
-
-/// One network namespace per node, and the processes in them.
-struct Namespaces {
-    processes: Arc<Processes>,
-    network: Arc<dyn Network>,
-    disks: Option<Arc<dyn Disks>>,
-    clocks: Option<Arc<VdsoClocks>>,
-    facts: Vec<Fact>,
-}
-
-impl Deployment for Namespaces {
-    fn backends(&self) -> Backends {
-        Backends {
-            processes: self.processes.clone(),
-            network: self.network.clone(),
-            disks: self.disks.clone(),
-            clocks: self.clocks.clone().map(|clocks| clocks as Arc<dyn Clocks>),
-        }
-    }
-
-    fn facts(&self) -> Vec<Fact> {
-        self.facts.clone()
-    }
-
-    fn irregularity(&self) -> Option<(String, String)> {
-        let lost = self.network.lost_unasked().filter(|lost| *lost > 0)?;
-        let value = format!("{lost} packets dropped because the machine was overloaded");
-        Some(("unplanned packet loss".to_owned(), value))
-    }
-
-    /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the
-    /// simulated disks.
-    fn stop(&self) -> Result<(), DiskError> {
-        let processes = &self.processes;
-        std::thread::scope(|scope| {
-            for node in Node::first(self.network.nodes()) {
-                // Stopping fails if the node has already exited, and that exit is recorded.
-                scope.spawn(move || drop(processes.stop(node, STOP_TIMEOUT)));
-            }
-        });
-        self.disks.iter().try_for_each(|disks| disks.unload())
     }
 }
 
@@ -190,44 +100,4 @@ fn name_hosts(setting: &RunSetting, addresses: &[Ipv4Addr]) -> io::Result<()> {
     )?;
     let none = None::<&str>;
     Ok(mount(Some(&path), hosts, none, MsFlags::MS_BIND, none)?)
-}
-
-/// Creates the clock fault backend, if the plan has clock faults. Otherwise, no code is injected
-/// into the nodes.
-fn clocks(plan: &Plan) -> Option<Arc<VdsoClocks>> {
-    plan.sets_clocks()
-        .then(|| Arc::new(VdsoClocks::new(Node::first(plan.processes()))))
-}
-
-fn commands(
-    plan: &Plan,
-    setting: &RunSetting,
-    addresses: &[Ipv4Addr],
-) -> Result<BTreeMap<Node, NodeCommand>, RunError> {
-    let cluster = setting.directory.name();
-    let mut commands = BTreeMap::new();
-    for node in Node::first(plan.processes()) {
-        let directory = setting.directory.node(node)?;
-        let data_dir = directory.join("data");
-        let program = setting.parts.programs.command(&NodeSpec {
-            id: node.0,
-            addresses,
-            members: plan.nodes,
-            cluster: &cluster,
-            data_dir: &data_dir,
-            seed: seed::derive(plan.seed, "node", u64::from(node.0)).next_u64(),
-            defects: &plan.defects,
-            binary: plan.node_binary.as_deref(),
-            flags: &plan.node_flags,
-        });
-        let command = NodeCommand {
-            program: program.program,
-            args: program.args.into_iter().map(Into::into).collect(),
-            env: Vec::new(),
-            cwd: directory,
-            log: setting.directory.node_log(node),
-        };
-        commands.insert(node, command);
-    }
-    Ok(commands)
 }

@@ -2,7 +2,8 @@
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
-use nix::unistd::{Uid, User, getegid, geteuid, sethostname};
+use nix::unistd::{Uid, User, getegid, geteuid, getpid, sethostname};
+use ordeal_nemesis::internal::Mark;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
@@ -131,6 +132,15 @@ pub(super) fn become_user(user: &str) -> io::Result<()> {
     let unknown = || io::Error::other(format!("user {user} does not exist"));
     let (uid, gid) = find_user(user).ok_or_else(unknown)?;
     let (real_uid, real_gid) = (geteuid(), getegid());
+    // A run without namespaces has only its own user, which will do unless it is root.
+    if Mark::of_process(getpid().as_raw()).is_some() {
+        let advice = "without namespaces, start ordeal as a user other than root";
+        return if real_uid.is_root() && uid != 0 {
+            Err(io::Error::other(advice))
+        } else {
+            Ok(())
+        };
+    }
     unshare(CloneFlags::CLONE_NEWUSER)?;
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("{uid} {real_uid} 1"))?;

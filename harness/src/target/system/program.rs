@@ -91,7 +91,7 @@ impl ClientOutput {
 /// Returns the ID of this thread's network namespace, which programs started from it inherit, or
 /// `None` if `/proc` does not provide it.
 pub(super) fn network_namespace() -> Option<PathBuf> {
-    std::fs::read_link("/proc/thread-self/ns/net").ok()
+    ordeal_nemesis::network::Namespace::name_of_current()
 }
 
 /// A cloneable handle for sending concurrent requests to one client program.

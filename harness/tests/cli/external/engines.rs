@@ -19,6 +19,8 @@ tests! {
         SlowAlone("starts etcd on ssh hosts; .ci/engines runs it"),
     faults_of_another_tool_are_checked_without_privileges:
         SlowAlone("starts etcd on ssh hosts; .ci/engines runs it"),
+    default_run_is_valid_in_a_default_container:
+        SlowAlone("takes three minutes; .ci/engines runs it"),
 }
 
 /// The directories in which the private host finds its programs.
@@ -33,6 +35,8 @@ const SLACK: Duration = Duration::from_secs(8);
 enum Engine {
     Ssh,
     Docker,
+    /// There is no cluster, only the daemon.
+    Dockerd,
 }
 
 /// A running `tests/external/private-host.sh`, and a target for its cluster.
@@ -54,6 +58,7 @@ impl PrivateHost {
         let (name, daemon) = match engine {
             Engine::Ssh => ("ssh", "sshd"),
             Engine::Docker => ("docker", "dockerd"),
+            Engine::Dockerd => ("dockerd", "dockerd"),
         };
         prerequisite::root();
         for program in [daemon, "nft", "etcd"] {
@@ -75,7 +80,9 @@ impl PrivateHost {
             engine,
             results,
         };
-        host.use_example(name);
+        if engine != Engine::Dockerd {
+            host.use_example(name);
+        }
         host
     }
 
@@ -248,7 +255,7 @@ fn test_ready_set(engine: Engine) {
     // The first node's commands go to the second.
     let swap = match host.engine {
         Engine::Ssh => "s/root@192.0.2.1/root@192.0.2.2/",
-        Engine::Docker => "s/etcd1/etcd2/",
+        _ => "s/etcd1/etcd2/",
     };
     host.output(&format!("sed -i {swap} target.toml"));
     let mut run = host.run(&plan("1s", &[(0, 100, "kill n1")]), "--allow-faults");
@@ -309,5 +316,27 @@ fn faults_of_another_tool_are_checked_without_privileges() {
              sleep 2; {nft} '{rules}'; sleep 4; {nft} delete table inet t; wait $!"
         );
         assert_exit(&host.shell(&script).finish(), code, "no faults");
+    }
+}
+
+fn default_run_is_valid_in_a_default_container() {
+    let host = PrivateHost::start(Engine::Dockerd);
+    let docker = "docker --config docker --host unix://$PWD/docker.sock";
+    host.output(&format!(
+        "cp $0 ordeal; programs=\"$PWD/ordeal $(which sh sleep date sync)\"; \
+         tar --create --dereference $programs $(ldd $programs | grep -o '/[^ :]*' | sort -u) | \
+         {docker} import - ordeal"
+    ));
+    for user in ["0", "23457"] {
+        let volume = format!("--volume $PWD/{user}:/results");
+        let run = format!("{docker} run --rm --user {user} {volume} ordeal $PWD/ordeal run");
+        let mut run = host.shell(&format!("mkdir -m 777 {user}; {run} --results /results"));
+        assert_exit(&run.finish(), 0, "--sandbox unprivileged");
+        let verdict = host.output(&format!("cat {user}/runs/latest/verdict.json"));
+        let verdict: Value = serde_json::from_str(&verdict).unwrap();
+        let classes = &crate::finding(&verdict, "faults")["details"]["classes"];
+        for class in ["kill", "pause", "partition"] {
+            assert!(classes[class]["confirmed"].as_u64() > Some(0), "{classes}");
+        }
     }
 }

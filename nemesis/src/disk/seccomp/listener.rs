@@ -1,7 +1,9 @@
-//! The listener thread that handles the intercepted system calls of one node.
+//! Handles the intercepted disk calls of one node.
 
 use std::{
+    collections::BTreeSet,
     os::fd::OwnedFd,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -12,16 +14,16 @@ use super::{
     syscall_target::is_below,
 };
 use crate::{
-    clock::NodeClock,
     disk::{DiskFaultId, DiskFaultKind, lock},
-    sys::{self, Syscall, SyscallReply},
+    intercept::Interceptor,
+    sys::{self, CallRule, Syscall, SyscallReply},
 };
 
 /// The interval for checking whether the fault that delays a call has been healed.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An intercepted call whose reply is delayed.
-struct DelayedSyscall {
+pub(super) struct DelayedSyscall {
     call: u64,
     due: Instant,
     /// The faults that delay the call. It continues early if they are all healed.
@@ -37,19 +39,25 @@ struct SyscallVerdict {
     causes: Vec<DiskFaultId>,
 }
 
-/// Handles notifications until the last process with this filter has exited. If this thread exits
-/// earlier, intercepted calls fail with ENOSYS, so a node never sees a false success.
-pub(super) fn serve(listener: &OwnedFd, filtered: &FilteredDisk, clock: Option<&NodeClock>) {
-    let mut delayed: Vec<DelayedSyscall> = Vec::new();
-    while let Ok(call) = sys::receive_syscall(listener, next_poll(&delayed)) {
-        if let Some(call) = call {
-            match clock.filter(|_| sys::EXEC_CALLS.contains(&call.number)) {
-                Some(clock) => clock.follow(listener, &call),
-                None => delayed.extend(handle(listener, filtered, &call)),
-            }
-        }
-        delayed.retain(|one| {
-            let faults = lock(&filtered.faults);
+/// The handler for the calls of one process tree.
+pub(super) struct DiskCalls {
+    pub(super) disk: Arc<FilteredDisk>,
+    pub(super) calls: BTreeSet<i64>,
+    pub(super) delayed: Vec<DelayedSyscall>,
+}
+
+impl Interceptor for DiskCalls {
+    fn rules(&self) -> Vec<CallRule> {
+        self.calls.iter().copied().map(CallRule::from).collect()
+    }
+
+    fn handle(&mut self, listener: &OwnedFd, call: &Syscall) {
+        self.delayed.extend(handle(listener, &self.disk, call));
+    }
+
+    fn resume(&mut self, listener: &OwnedFd) -> Option<Duration> {
+        self.delayed.retain(|one| {
+            let faults = lock(&self.disk.faults);
             let is_active = one.causes.iter().any(|id| faults.contains_key(id));
             let waits = is_active && one.due > Instant::now();
             drop(faults);
@@ -59,12 +67,9 @@ pub(super) fn serve(listener: &OwnedFd, filtered: &FilteredDisk, clock: Option<&
             }
             waits
         });
+        let due = self.delayed.iter().map(|one| one.due).min()?;
+        Some(POLL_INTERVAL.min(due.saturating_duration_since(Instant::now())))
     }
-}
-
-fn next_poll(delayed: &[DelayedSyscall]) -> Option<Duration> {
-    let due = delayed.iter().map(|one| one.due).min()?;
-    Some(POLL_INTERVAL.min(due.saturating_duration_since(Instant::now())))
 }
 
 /// Replies to `call`, or returns it if the reply must be delayed.

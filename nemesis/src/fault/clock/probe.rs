@@ -35,7 +35,7 @@ fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
-    let processes = Processes::with_options(context.switch, commands, |_| {}, &options);
+    let processes = Processes::with_options(context.network, commands, |_| {}, &options);
     let hour = Skew::Offset {
         ns: HOUR_S * 1_000_000_000,
     };

@@ -10,7 +10,6 @@ use std::{
 use crate::{
     disk::{Directories, Disks, FuseDisks},
     fault::{Damage, DiskFaultKind, Keep},
-    network::Network,
     probe::{N1, Probe, ProbeContext, ProbeError, ProbeResult, probe_failure},
     sandbox::Sandbox,
 };
@@ -35,7 +34,7 @@ const FUSE: &str = "simulated disk (FUSE)";
 
 /// Returns an existing standard directory to mount over. The mount is visible only inside the
 /// sandbox.
-pub(crate) fn mount_point() -> Result<&'static Path, ProbeError> {
+fn mount_point() -> Result<&'static Path, ProbeError> {
     let mount_points = ["/mnt", "/media", "/srv", "/tmp"].map(Path::new);
     let mount_point = mount_points.into_iter().find(|path| path.is_dir());
     mount_point.ok_or_else(|| {
@@ -44,7 +43,8 @@ pub(crate) fn mount_point() -> Result<&'static Path, ProbeError> {
 }
 
 /// Mounts a simulated disk and returns it with the path of a test file on it.
-fn disk(sandbox: &Sandbox) -> Result<(FuseDisks, PathBuf), ProbeError> {
+fn disk(sandbox: Option<&Sandbox>) -> Result<(FuseDisks, PathBuf), ProbeError> {
+    let sandbox = sandbox.ok_or(ProbeError::Failed("there is no sandbox".to_owned()))?;
     let mount_point = mount_point()?;
     let paths = BTreeMap::from([(N1, mount_point.to_owned())]);
     let disks = FuseDisks::mount(sandbox, paths, Directories::Journalled)?;
@@ -59,7 +59,7 @@ fn power_loss(context: &ProbeContext<'_>) -> ProbeResult {
     file.write_all(b" unsynced")?;
     drop(file);
     let lost = disks.lose_power(N1, Keep::Nothing, 0)?;
-    context.switch.renew(N1)?;
+    context.network.renew(N1)?;
     match fs::read_to_string(&path)?.as_str() {
         "synced" => Ok(format!("the synced data survived; lost {lost}")),
         other => probe_failure(format!(

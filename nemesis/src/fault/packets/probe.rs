@@ -6,14 +6,14 @@
 use std::{
     collections::BTreeSet,
     io::{self, ErrorKind, Read as _, Write as _},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     time::{Duration, Instant},
 };
 
 use crate::{
     fault::{PacketEffect, partition::probe::SWITCH},
-    network::{CLIENT_ADDRESS, Network, PacketSeed, address},
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, probe_failure},
+    network::{Network, PacketSeed},
+    probe::{Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, listen, probe_failure},
     text::joined,
 };
 
@@ -24,7 +24,7 @@ pub(crate) const PACKETS: Probe = Probe {
     description: "each effect",
     attempt: |context| {
         attempt(
-            context.switch,
+            context.network,
             context.effects.iter().copied(),
             context.budget,
         )
@@ -200,26 +200,15 @@ fn corrupt_deliver(sockets: &ProbeSockets) -> ProbeResult {
     }
 }
 
-/// Opens a TCP listener on n1 and returns it with its address.
-fn listen(network: &dyn Network) -> Result<(TcpListener, SocketAddr), ProbeError> {
-    let bind = || {
-        let listener = TcpListener::bind((address(N1), 0))?;
-        let at = listener.local_addr()?;
-        Ok((listener, at))
-    };
-    let bound = network.namespace(N1).run(bind).flatten();
-    bound.map_err(|error: io::Error| ProbeError::Failed(format!("failed to listen on n1: {error}")))
-}
-
 fn dial(to: SocketAddr, budget: &ProbeBudget) -> io::Result<TcpStream> {
     TcpStream::connect_timeout(&to, budget.wait)
 }
 
 fn reset(sockets: &ProbeSockets) -> ProbeResult {
     let (_listener, to) = listen(sockets.network)?;
-    let from = format!("failed to connect from {CLIENT_ADDRESS}");
     let stream = dial(to, sockets.budget);
-    let mut stream = stream.map_err(|error| sockets.budget.socket_error(&from, &error))?;
+    let mut stream =
+        stream.map_err(|error| sockets.budget.socket_error("failed to connect", &error))?;
     let set = stream.set_read_timeout(Some(sockets.budget.wait));
     set.map_err(|error| ProbeError::Failed(format!("failed to set a read timeout: {error}")))?;
     let failure = "the connection was not reset";
@@ -242,9 +231,9 @@ fn refuse(sockets: &ProbeSockets) -> ProbeResult {
         Err(error) => Err(sockets.budget.socket_error(failure, &error)),
         Ok(_) => probe_failure(failure.to_owned()),
     })?;
-    let after = format!("failed to connect from {CLIENT_ADDRESS} after healing");
+    let after = "failed to connect after healing";
     let dialed = dial(to, sockets.budget);
-    drop(dialed.map_err(|error| sockets.budget.socket_error(&after, &error))?);
+    drop(dialed.map_err(|error| sockets.budget.socket_error(after, &error))?);
     Ok("refused".to_owned())
 }
 

@@ -45,7 +45,9 @@ pub(crate) fn heal(
 /// lost but the fault is no longer active.
 pub(crate) fn failed_heal(error: &NetworkError) -> Abort {
     match error {
-        NetworkError::Disturbed { .. } => Abort::failed(error.to_string()),
+        NetworkError::Disturbed { .. } | NetworkError::Bypassed(_) => {
+            Abort::failed(error.to_string())
+        }
         _ => Abort::unhealed(format!("failed to heal: {error}")),
     }
 }

@@ -1,9 +1,12 @@
 //! The partition probe: checks that a datagram is dropped during a partition and delivered before
 //! and after it.
 
+use std::{net::TcpStream, time::Duration};
+
 use crate::{
     network::Network,
-    probe::{Probe, ProbeBudget, ProbeResult, ProbeSockets},
+    node::{Edge, Endpoint},
+    probe::{N1, Probe, ProbeBudget, ProbeResult, ProbeSockets, listen},
 };
 
 /// The description of the mechanism by which the switch drops or alters packets.
@@ -12,7 +15,7 @@ pub(crate) const SWITCH: &str = "userspace switch, over TUN or packet sockets";
 pub(crate) const PARTITION: Probe = Probe {
     mechanism: SWITCH,
     description: "block clients -> n1, check that a datagram is dropped, heal",
-    attempt: |context| cut(context.switch, context.budget),
+    attempt: |context| cut(context.network, context.budget),
 };
 
 /// Runs the partition probe on any network backend.
@@ -28,4 +31,19 @@ pub(crate) fn cut(switch: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
     stopped?;
     sockets.expect(b"after", 1)?;
     Ok("a datagram was dropped during the partition, and one arrived after healing".to_owned())
+}
+
+/// Checks that a partition drops an attempt to connect. The relay treats TCP apart from UDP.
+pub(crate) fn cut_stream(network: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
+    let (_listener, address) = listen(network)?;
+    let cut = network.cut(&[Edge::new(Endpoint::Clients, N1)].into_iter().collect())?;
+    // The loopback interface answers at once, if it does at all.
+    let attempt = TcpStream::connect_timeout(&address, Duration::from_millis(1));
+    let has_dropped = || network.dropped(cut).is_ok_and(|it| it.total() > 0);
+    let stopped = budget.until(
+        "the partition did not drop a connection attempt",
+        has_dropped,
+    );
+    drop((attempt, network.heal(cut)?));
+    stopped.map(|()| String::new())
 }

@@ -68,7 +68,7 @@ impl LinkOutput {
 }
 
 #[derive(Debug)]
-pub(super) struct ShapedLink {
+pub(crate) struct ShapedLink {
     shaping: Shaping,
     rng: ChaCha8Rng,
     counts: PacketCounts,
@@ -131,7 +131,7 @@ impl ShapedLink {
             self.count(PacketEffect::Corrupt);
         }
         let sent = packet.due;
-        let Some(transmitted) = self.transmitted(sent, packet.bytes.len()) else {
+        let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), QUEUE_DELAY_MAX) else {
             return;
         };
         let duplicate = disposition.duplicated.then(|| packet.bytes.clone());
@@ -154,15 +154,51 @@ impl ShapedLink {
         }
     }
 
+    /// Applies the fault to a datagram or a piece of a stream, which has no packet to alter.
+    /// Returns the times of its transmission and delivery, or `None` if it is dropped or reset.
+    pub(crate) fn carry_data(
+        &mut self,
+        sent: Instant,
+        bytes: usize,
+        is_stream: bool,
+    ) -> Option<(Instant, Instant)> {
+        self.counts.packets += 1;
+        let disposition = PacketDisposition::sample(&self.shaping, &mut self.rng);
+        if disposition.reset && is_stream {
+            self.count(PacketEffect::Reset);
+            return None;
+        }
+        let wait_max = if is_stream {
+            Duration::MAX
+        } else {
+            QUEUE_DELAY_MAX
+        };
+        let transmitted = self.transmitted(sent, bytes, wait_max)?;
+        Some((
+            transmitted,
+            self.due(sent, transmitted, disposition.delays[0], false),
+        ))
+    }
+
+    /// Returns true if the fault refuses an attempt to connect.
+    pub(crate) fn refuses(&mut self) -> bool {
+        self.counts.packets += 1;
+        let is_refused = PacketDisposition::sample(&self.shaping, &mut self.rng).refused;
+        if is_refused {
+            self.count(PacketEffect::Refuse);
+        }
+        is_refused
+    }
+
     /// Returns the time at which a packet of `bytes` bytes has been transmitted under the rate
-    /// limit, or `None` if the buffer is full.
-    fn transmitted(&mut self, sent: Instant, bytes: usize) -> Option<Instant> {
+    /// limit, or `None` if it would wait longer than `wait_max`.
+    fn transmitted(&mut self, sent: Instant, bytes: usize, wait_max: Duration) -> Option<Instant> {
         let Some(takes) = self.shaping.transmission_time(bytes) else {
             return Some(sent);
         };
         self.count(PacketEffect::Rate);
         let begins = self.busy_until.map_or(sent, |free| free.max(sent));
-        if begins.saturating_duration_since(sent) > QUEUE_DELAY_MAX {
+        if begins.saturating_duration_since(sent) > wait_max {
             return None;
         }
         let ends = begins + takes;

@@ -19,14 +19,14 @@ use crate::{
 
 /// An installed partition, with a counter of dropped packets for each edge.
 #[derive(Debug)]
-pub(super) struct CutCounters(BTreeMap<Edge, Arc<AtomicU64>>);
+pub(crate) struct CutCounters(BTreeMap<Edge, Arc<AtomicU64>>);
 
 impl CutCounters {
     pub(super) fn new(grudge: &Grudge) -> Self {
         Self(grudge.edges().map(|edge| (edge, Arc::default())).collect())
     }
 
-    pub(super) fn dropped(&self) -> Dropped {
+    pub(crate) fn dropped(&self) -> Dropped {
         let read = |(edge, counter): (&Edge, &Arc<AtomicU64>)| (*edge, counter.load(Relaxed));
         Dropped {
             packets: self.0.iter().map(read).collect(),
@@ -37,7 +37,7 @@ impl CutCounters {
 
 /// An installed packet fault, with a link for each edge.
 #[derive(Debug)]
-pub(super) struct ShapedLinks(BTreeMap<Edge, Arc<Mutex<ShapedLink>>>);
+pub(crate) struct ShapedLinks(BTreeMap<Edge, Arc<Mutex<ShapedLink>>>);
 
 impl ShapedLinks {
     pub(super) fn new(
@@ -49,7 +49,7 @@ impl ShapedLinks {
         Self(edges.into_iter().map(|edge| (edge, link(edge))).collect())
     }
 
-    pub(super) fn shaped(&self) -> Shaped {
+    pub(crate) fn shaped(&self) -> Shaped {
         let counts = |(edge, link): (&Edge, &Arc<Mutex<ShapedLink>>)| (*edge, lock(link).counts());
         Shaped {
             edges: self.0.iter().map(counts).collect(),
@@ -60,7 +60,7 @@ impl ShapedLinks {
 /// The active faults, by edge. A matrix is immutable and is replaced as a whole, so no packet sees
 /// a partially installed partition.
 #[derive(Debug)]
-pub(super) struct Matrix {
+pub(crate) struct Matrix {
     ports: usize,
     /// The faults of each edge, at index `from * ports + to`.
     edges: Vec<EdgeFaults>,
@@ -68,7 +68,7 @@ pub(super) struct Matrix {
     /// the delayed packets of edges that no longer have a packet fault.
     pub(super) healed: u64,
     /// The taps, which see the packets of all edges.
-    pub(super) taps: Vec<Arc<dyn Tap>>,
+    pub(crate) taps: Vec<Arc<dyn Tap>>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -112,18 +112,32 @@ impl Matrix {
     }
 
     /// Returns the links on the edge from port `from` to port `to`.
-    pub(super) fn links(&self, from: usize, to: usize) -> &[Arc<Mutex<ShapedLink>>] {
+    pub(crate) fn links(&self, from: usize, to: usize) -> &[Arc<Mutex<ShapedLink>>] {
         &self.edges[from * self.ports + to].links
     }
 
     /// Returns true if no partition blocks the edge from port `from` to port `to`. Otherwise counts
     /// the packet in every partition that does.
-    pub(super) fn passes(&self, from: usize, to: usize) -> bool {
-        let blocking = &self.edges[from * self.ports + to].cuts;
-        for counter in blocking {
-            counter.fetch_add(1, Relaxed);
+    pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
+        self.count(from, to, 1);
+        !self.is_cut(from, to)
+    }
+
+    /// Returns true if a partition blocks the edge from port `from` to port `to`.
+    pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
+        !self.edges[from * self.ports + to].cuts.is_empty()
+    }
+
+    /// Counts `packets` in every partition that blocks the edge from port `from` to port `to`.
+    pub(crate) fn count(&self, from: usize, to: usize, packets: u64) {
+        for counter in &self.edges[from * self.ports + to].cuts {
+            counter.fetch_add(packets, Relaxed);
         }
-        blocking.is_empty()
+    }
+
+    /// Returns true if the network has the port `port`.
+    pub(crate) fn has(&self, port: usize) -> bool {
+        port < self.ports
     }
 }
 

@@ -1,0 +1,155 @@
+//! Tests runs without namespaces.
+
+use crate::leaks::{Machine, processes_with};
+use crate::script::{DEADLINE, LIGHT, assert_contains, assert_error, script, wait_until};
+use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use std::fs;
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
+
+tests! {
+    run_falls_back_and_confirms_every_kind_of_fault: Unprivileged(12),
+    daemon_dies_with_any_process_of_the_run: Unprivileged(6),
+    needs_of_namespaces_are_reported,
+    port_of_another_program_is_never_used: Unprivileged(1),
+}
+
+/// Returns a command that runs ordeal where it cannot create namespaces.
+fn confined(results: &Results, arguments: &[&str]) -> Command {
+    let mut command = ordeal(&[]);
+    if prerequisite::lack_of_namespaces().is_none() {
+        // A user namespace has its own limits, which its root user can set.
+        let forbid = "echo 0 >/proc/sys/user/max_user_namespaces && \
+                      exec setpriv --bounding-set=-all --inh-caps=-all \"$0\" \"$@\"";
+        command = Command::new("unshare");
+        command.args(["--user", "--map-root-user", "sh", "-c", forbid]);
+        command
+            .arg(env!("CARGO_BIN_EXE_ordeal"))
+            .env("NO_COLOR", "1");
+    }
+    command.args(arguments).current_dir(results.path());
+    command
+}
+
+fn run_falls_back_and_confirms_every_kind_of_fault() {
+    let (results, before) = (Results::new(), Machine::snapshot());
+    let mut faults = vec![
+        "kill n1",
+        "pause n2",
+        "isolate n3",
+        "packets n1: delay 5ms",
+        "hold n2",
+        "disk $leader: slow-fsync 5ms",
+    ];
+    faults.extend(cfg!(target_arch = "x86_64").then_some("clock n1: +30s"));
+    let step =
+        |it| format!("inject = '{it}'\nwait = 'ok 20'\nheal = 'all'\nwait = 'serves $all'\n");
+    let steps = String::from_iter(faults.iter().map(step));
+    let plan = results.plan(&script(&format!("nodes = 3\nseed = 1\n{LIGHT}"), &steps));
+    let directory = results.path().to_str().unwrap();
+    let output = confined(&results, &["run", &plan, "--results", directory]).finish();
+    results.assert_survived(&output);
+    assert_eq!(results.proofs().len(), faults.len());
+    assert_contains(
+        stderr(&output).lines().next().unwrap(),
+        &["--sandbox unprivileged"],
+    );
+    assert_contains(&results.read("plan.toml"), &["sandbox = \"unprivileged\""]);
+    before.assert_clean(results.path(), &[].into(), DEADLINE);
+}
+
+/// A node that leaves a daemon behind: in its own session, with no environment and no parent.
+const DAEMONIZING: &str = r#"#!/bin/sh
+(setsid env -i sh -c 'while sleep 1; do :; done' "$0.daemon" &)
+exec "$ORDEAL" "$@"
+"#;
+
+fn parent_of(pid: u32) -> u32 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
+    parent.map_or(0, |it| it.trim().parse().unwrap())
+}
+
+fn daemon_dies_with_any_process_of_the_run() {
+    // The indexes of the victims among the outer process, its guard and the harness.
+    for victims in [&[0][..], &[1], &[2], &[1, 0, 2]] {
+        let results = Results::new();
+        let node = results.program("node", DAEMONIZING);
+        let daemons = || processes_with(format!("{node}.daemon").as_ref());
+        let settings =
+            format!("nodes = 1\nsandbox = 'unprivileged'\nnode_binary = '{node}'\n{LIGHT}");
+        let steps = "inject = 'kill n1'\nheal = 'all'\nwait = 'serves $all'\nwait = '100s'";
+        let mut run = results.command(&[&results.plan(&script(&settings, steps))]);
+        run.env("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
+        let mut run = run
+            .stdin(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        let faults = || fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default();
+        // The kill has taken the first daemon with it.
+        wait_until("the restart", || {
+            faults().contains("\"healed\"") && daemons().len() == 1
+        });
+        let child_of = |parent| {
+            let mut all = processes_with(results.path()).into_iter();
+            all.find(|pid| parent_of(*pid) == parent).unwrap()
+        };
+        let guard = child_of(run.id());
+        let pids = [run.id(), guard, child_of(guard)].map(|it| Pid::from_raw(it.cast_signed()));
+        // If they are stopped first, none can react to the death of another.
+        for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
+            victims
+                .iter()
+                .for_each(|index| kill(pids[*index], signal).unwrap());
+        }
+        run.wait().unwrap();
+        if victims.len() == 3 {
+            assert!(!daemons().is_empty());
+            let mut clean = ordeal(&["clean", "--results"]);
+            assert_contains(&stderr(&clean.arg(results.path()).exits(0)), &["processes"]);
+        }
+        wait_until("the cleanup", || processes_with(results.path()).is_empty());
+    }
+}
+
+fn needs_of_namespaces_are_reported() {
+    let results = Results::new();
+    let run = |flags: &[&str]| {
+        confined(&results, &["run", "--seed", "1"])
+            .args(flags)
+            .finish()
+    };
+    assert_error(
+        &run(&["--nemesis", "power-loss"]),
+        64,
+        &["FUSE", "--sandbox namespaces"],
+    );
+    for flags in [["--sandbox", "namespaces"], ["--network", "switch"]] {
+        assert_error(&run(&flags), 70, &["cannot create namespaces"]);
+    }
+    let table = stdout(&confined(&results, &["doctor"]).exits(0));
+    assert_contains(
+        &table,
+        &["--sandbox unprivileged", "partition  yes", "power-loss NO"],
+    );
+    assert_contains(table.lines().last().unwrap(), &["works here", "power-loss"]);
+    assert_eq!(fs::read_dir(results.path()).unwrap().count(), 0);
+}
+
+fn port_of_another_program_is_never_used() {
+    // A private network keeps the wildcard listener off the machine's interfaces.
+    prerequisite::namespaces();
+    prerequisite::root();
+    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+    Command::new(prerequisite::program("ip"))
+        .args(["link", "set", "lo", "up"])
+        .exits(0);
+    let other = TcpListener::bind("0.0.0.0:8000").unwrap();
+    let output = Results::new().run(&["--sandbox", "unprivileged", "--nemesis", "none"]);
+    assert_error(&output, 64, &["port 8000"]);
+    other.set_nonblocking(true).unwrap();
+    assert!(other.accept().is_err());
+}

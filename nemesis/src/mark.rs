@@ -1,0 +1,169 @@
+//! Marks, which identify the processes of a run and of each node where there are no namespaces.
+//!
+//! A mark is the value of `RLIMIT_LOCKS`, a limit that Linux ignores. Every descendant inherits it,
+//! whatever it does with its session, its parent or its environment, and cannot raise it again.
+
+use std::{collections::BTreeSet, fs, io, time::Duration};
+
+use nix::{
+    sys::resource::{Resource, setrlimit},
+    time::{ClockId, clock_gettime},
+};
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal},
+};
+
+use crate::{node::Node, sys};
+
+/// The bit that every mark has, and no plausible limit.
+const TAG: u64 = 1 << 62;
+/// The bits that hold a node's number. All are set in the mark of a run.
+const NODE_BITS: u64 = 0xff;
+/// The time that a killed process has to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The mark of a run, or of one of its nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mark(u64);
+
+impl Mark {
+    /// Returns the mark of a new run. It consists of this process's id and the time since boot.
+    pub(crate) fn fresh() -> Self {
+        let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from);
+        let time = crate::sync::micros(now) & u64::from(u32::MAX);
+        Self(TAG | u64::from(std::process::id()) << 40 | time << 8 | NODE_BITS)
+    }
+
+    /// Returns the mark whose [`Mark::number`] is `number`, if there can be one.
+    pub fn from_number(number: u64) -> Option<Self> {
+        (number >> 62 == 1).then_some(Self(number))
+    }
+
+    /// Returns the mark as a number.
+    pub fn number(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the mark of `node` in this run. It is lower, so the run's processes can take it.
+    pub(crate) fn of_node(self, node: Node) -> Self {
+        Self(self.0 & !NODE_BITS | u64::from(node.0))
+    }
+
+    /// Returns the mark of the process `pid`, if it exists and has one.
+    pub fn of_process(pid: i32) -> Option<Self> {
+        let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+        let mut lines = limits.lines();
+        let values = lines.find_map(|line| line.strip_prefix("Max file locks"))?;
+        Self::from_number(values.split_whitespace().nth(1)?.parse().ok()?)
+    }
+
+    /// Marks this process.
+    pub(crate) fn apply(self) -> nix::Result<()> {
+        setrlimit(Resource::RLIMIT_LOCKS, self.0, self.0)
+    }
+
+    /// Returns true if the process `pid` belongs to the same run as this mark.
+    pub fn includes(self, pid: i32) -> bool {
+        Self::of_process(pid).is_some_and(|it| it.0 | NODE_BITS == self.0 | NODE_BITS)
+    }
+
+    /// Returns the pid and a pidfd of each process of the run that has not exited.
+    fn processes(self) -> impl Iterator<Item = (i32, std::os::fd::OwnedFd)> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.filter(move |pid| self.includes(*pid))
+            .filter_map(|pid| {
+                Some((
+                    pid,
+                    pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?,
+                ))
+            })
+            // The pid may have been reused before the pidfd was opened.
+            .filter(move |(pid, pidfd)| self.includes(*pid) && !exits(pidfd, Duration::ZERO))
+    }
+
+    /// Returns true if a process of the run is alive.
+    pub fn is_in_use(self) -> bool {
+        self.processes().next().is_some()
+    }
+
+    /// Kills all processes of the run, and removes the System V shared memory that they created.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a process cannot be killed or does not exit. The others are killed regardless.
+    pub fn destroy(self) -> io::Result<()> {
+        let (mut killed, mut survivors, mut empty_scans) = (BTreeSet::new(), BTreeSet::new(), 0);
+        // One empty scan is not enough: a process can fork and exit during a scan.
+        while empty_scans < 2 {
+            let found = self.processes().filter(|(pid, _)| !survivors.contains(pid));
+            let found = Vec::from_iter(found.inspect(|(_, pidfd)| {
+                // A process that does not get the signal is reported as a survivor.
+                let _ = pidfd_send_signal(pidfd, Signal::KILL);
+            }));
+            empty_scans = if found.is_empty() { empty_scans + 1 } else { 0 };
+            for (pid, pidfd) in found {
+                let has_exited = exits(&pidfd, EXIT_TIMEOUT);
+                if has_exited {
+                    &mut killed
+                } else {
+                    &mut survivors
+                }
+                .insert(pid);
+            }
+        }
+        let segments = fs::read_to_string("/proc/sysvipc/shm").unwrap_or_default();
+        let unused = segments.lines().filter_map(unused_segment);
+        for (id, _) in unused.filter(|(_, creator)| killed.contains(creator)) {
+            sys::remove_shared_memory(id);
+        }
+        let survived = |pid| io::Error::other(format!("process {pid} survived SIGKILL"));
+        survivors.first().map(survived).map_or(Ok(()), Err)
+    }
+}
+
+/// Returns true if the process exits within `timeout`.
+fn exits(pidfd: &std::os::fd::OwnedFd, timeout: Duration) -> bool {
+    let timeout = Timespec::try_from(timeout).ok();
+    poll(&mut [PollFd::new(pidfd, PollFlags::IN)], timeout.as_ref()) == Ok(1)
+}
+
+/// Parses `key shmid perms size cpid lpid nattch …`. Returns the id and the creator of a segment
+/// that no process has attached.
+fn unused_segment(line: &str) -> Option<(i32, i32)> {
+    let fields = Vec::from_iter(line.split_whitespace());
+    let [_, id, _, _, creator, _, "0", ..] = fields[..] else {
+        return None;
+    };
+    id.parse().ok().zip(creator.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ordinary_limits_are_no_marks() {
+        let mark = Mark::fresh();
+        assert_eq!(Mark::from_number(mark.number()), Some(mark));
+        assert!(mark.of_node(Node(50)).number() < mark.number());
+        for limit in [0, 1024, u64::MAX] {
+            assert_eq!(Mark::from_number(limit), None);
+        }
+        assert!(!mark.is_in_use());
+    }
+
+    #[test]
+    fn attached_segments_are_not_unused() {
+        assert_eq!(
+            unused_segment("5432001 7 600 56 41 42 0 0 0"),
+            Some((7, 41))
+        );
+        assert_eq!(unused_segment("5432001 7 600 56 41 42 6 0 0"), None);
+        assert_eq!(
+            unused_segment("key shmid perms size cpid lpid nattch"),
+            None
+        );
+    }
+}

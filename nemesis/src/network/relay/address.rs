@@ -1,0 +1,172 @@
+//! The loopback addresses of one run, and the rules that translate a node's addresses into them.
+//!
+//! ```text
+//!   127 . run . run + SENDER . RECEIVER      64 senders and 256 receivers for each run
+//!
+//!   sender 0, receiver j    the address of node j, as clients and other nodes know it
+//!   sender i, receiver j    the relay's entrance for the connections of node i to node j
+//!   sender j, receiver j    the address on which node j really listens
+//! ```
+//!
+//! An endpoint is a number here: 0 for the clients, and otherwise that of a node.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use crate::node::{Endpoint, NODES_MAX, Node};
+
+/// The number of runs that can have addresses at the same time.
+pub(super) const BLOCKS: u32 = 640;
+
+/// The endpoint of the clients.
+pub(super) const CLIENTS: u8 = 0;
+
+/// The receiver from which nodes get the datagrams of clients.
+pub(super) const STAND_IN: u8 = 253;
+/// The receiver that stands for the clients.
+const CLIENT_HOST: u8 = 254;
+
+// The receivers that replace `::`, `127.0.0.1` and `::1`. A node may bind one port on all of them.
+const ANY_V6: u8 = 100;
+const LOCAL_V4: u8 = 101;
+const LOCAL_V6: u8 = 102;
+
+/// The addresses of one run.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Block(pub(super) u32);
+
+/// The place to which a node sends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Destination {
+    /// The node itself, on the first of these addresses that has a socket.
+    Own(Vec<Ipv4Addr>),
+    /// Another endpoint.
+    Peer(u8),
+    /// An address that does not belong to the run.
+    Foreign,
+}
+
+impl Block {
+    pub(super) fn at(self, sender: u8, receiver: u8) -> Ipv4Addr {
+        let first = u32::from_be_bytes([127, 64, sender, receiver]);
+        Ipv4Addr::from(first + (self.0 << 14))
+    }
+
+    /// Returns the sender and the receiver of `address`, if it is in this block.
+    pub(super) fn split(self, address: Ipv4Addr) -> Option<(u8, u8)> {
+        let offset = u32::from(address).checked_sub(self.at(0, 0).into())?;
+        let [_, _, sender, receiver] = offset.to_be_bytes();
+        (offset < 1 << 14).then_some((sender, receiver))
+    }
+
+    /// Returns the address to which `from` connects in order to reach `to`.
+    pub(super) fn entrance(self, from: u8, to: u8) -> Ipv4Addr {
+        self.at(from, if to == CLIENTS { CLIENT_HOST } else { to })
+    }
+
+    /// Returns the address by which `endpoint` is known.
+    pub(super) fn public(self, endpoint: u8) -> Ipv4Addr {
+        self.entrance(CLIENTS, endpoint)
+    }
+
+    /// Returns the addresses on which `endpoint` may have bound a socket that others can reach.
+    pub(super) fn reachable(self, endpoint: u8) -> [Ipv4Addr; 2] {
+        [self.entrance(endpoint, endpoint), self.at(endpoint, ANY_V6)]
+    }
+
+    /// Returns the endpoint to which `address` leads. A program can learn any address of the block
+    /// from its sockets, and pass it on.
+    pub(super) fn owner(self, address: Ipv4Addr) -> Option<u8> {
+        match self.split(address)? {
+            (_, CLIENT_HOST) => Some(CLIENTS),
+            (node, ANY_V6..=LOCAL_V6) => Some(node),
+            (_, node) => (1..=NODES_MAX).contains(&node.into()).then_some(node),
+        }
+    }
+
+    /// Returns the address that `node` binds in place of `address`, if that is one of its own.
+    pub(super) fn bound(self, node: u8, address: IpAddr) -> Option<Ipv4Addr> {
+        let receiver = match address.to_canonical() {
+            IpAddr::V6(ip) if ip.is_unspecified() => ANY_V6,
+            IpAddr::V6(ip) => ip.is_loopback().then_some(LOCAL_V6)?,
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => node,
+            IpAddr::V4(Ipv4Addr::LOCALHOST) => LOCAL_V4,
+            IpAddr::V4(ip) if self.owner(ip) == Some(node) => self.split(ip)?.1,
+            IpAddr::V4(_) => return None,
+        };
+        Some(self.at(node, receiver))
+    }
+
+    /// Returns the place that `node` means by `address`.
+    pub(super) fn destination(self, node: u8, address: IpAddr) -> Destination {
+        let own = |all: &[u8]| Destination::Own(all.iter().map(|it| self.at(node, *it)).collect());
+        match address.to_canonical() {
+            IpAddr::V6(ip) if ip.is_unspecified() || ip.is_loopback() => own(&[LOCAL_V6, ANY_V6]),
+            IpAddr::V6(_) => Destination::Foreign,
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED | Ipv4Addr::LOCALHOST) => {
+                own(&[LOCAL_V4, node, ANY_V6])
+            }
+            IpAddr::V4(ip) => match self.owner(ip) {
+                Some(owner) if owner == node => own(&[ip.octets()[3], ANY_V6]),
+                owner => owner.map_or(Destination::Foreign, Destination::Peer),
+            },
+        }
+    }
+}
+
+/// Returns the number of `endpoint`.
+pub(super) fn number(endpoint: Endpoint) -> u8 {
+    let node = endpoint.node().map_or(0, |node| node.0);
+    u8::try_from(node).expect("there are at most NODES_MAX nodes")
+}
+
+/// Returns the endpoint with this `number`.
+pub(super) fn endpoint(number: u8) -> Endpoint {
+    match number {
+        CLIENTS => Endpoint::Clients,
+        node => Node(node.into()).into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocks_are_disjoint_and_on_loopback() {
+        let [first, second, last] = [0, 1, BLOCKS - 1].map(Block);
+        assert_eq!(first.public(2), Ipv4Addr::new(127, 64, 0, 2));
+        assert_eq!(second.entrance(3, CLIENTS), Ipv4Addr::new(127, 64, 67, 254));
+        assert!(last.at(63, 255).is_loopback());
+        assert_eq!(first.split(first.at(63, 255)), Some((63, 255)));
+        assert_eq!(first.split(second.at(0, 0)), None);
+        assert_eq!(second.split(first.at(63, 255)), None);
+    }
+
+    #[test]
+    fn node_binds_only_its_own_addresses() {
+        let bound = |text: &str| Block(0).bound(2, text.parse().unwrap());
+        let own = ["0.0.0.0", "127.64.0.2", "::ffff:127.64.0.2", "127.64.2.2"];
+        assert_eq!(own.map(bound), [Some(Block(0).at(2, 2)); 4]);
+        let distinct = ["0.0.0.0", "::", "127.0.0.1", "::1"].map(|it| bound(it).unwrap());
+        assert_eq!(std::collections::BTreeSet::from(distinct).len(), 4);
+        // A program may use its rewritten address again.
+        assert_eq!(distinct.map(|it| bound(&it.to_string()).unwrap()), distinct);
+        let foreign = ["127.64.0.1", "192.0.2.1", "2001:db8::1", "127.64.64.2"];
+        assert_eq!(foreign.map(bound), [None; 4]);
+    }
+
+    #[test]
+    fn every_address_of_a_peer_leads_to_it() {
+        let destination = |text: &str| Block(0).destination(2, text.parse().unwrap());
+        for peer in ["127.64.0.1", "127.64.1.1", "127.64.3.1", "127.64.1.100"] {
+            assert_eq!(destination(peer), Destination::Peer(1), "{peer}");
+        }
+        assert_eq!(destination("127.64.0.254"), Destination::Peer(CLIENTS));
+        for own in ["127.0.0.1", "::1", "0.0.0.0", "127.64.0.2", "127.64.1.2"] {
+            assert!(matches!(destination(own), Destination::Own(_)), "{own}");
+        }
+        for foreign in ["127.0.0.53", "192.0.2.1", "127.64.64.1"] {
+            assert_eq!(destination(foreign), Destination::Foreign, "{foreign}");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The substitute for a sandbox on a machine that forbids namespaces.
+//!
+//! It has the same three processes. The harness and its descendants carry a [`Mark`], and both init
+//! and the outer process kill everything with that mark before they exit. Nothing leaks unless both
+//! are killed at once; init has its own session and name, so that takes more than `pkill ordeal`.
+
+use std::io::{self, Read as _, Write as _};
+
+use nix::{
+    sys::wait::{WaitPidFlag, WaitStatus, waitpid},
+    unistd::ForkResult,
+};
+
+use super::{SandboxError, enter, enter_as};
+use crate::{mark::Mark, sys};
+
+/// A token proving that other processes will clean up after this one.
+#[derive(Debug)]
+pub struct Guard(Mark);
+
+impl Guard {
+    /// Returns the mark of this process and its descendants.
+    pub fn mark(&self) -> Mark {
+        self.0
+    }
+}
+
+/// Like [`enter_with_cleanup`](super::enter_with_cleanup), without namespaces.
+///
+/// # Errors
+///
+/// Fails if this process has several threads, or cannot fork.
+pub fn enter_unprivileged(cleanup: impl FnOnce()) -> Result<Guard, SandboxError> {
+    let mark = Mark::fresh();
+    let cleanup = || {
+        destroy(mark);
+        cleanup();
+    };
+    enter_as(Some(mark), cleanup).map(|_| Guard(mark))
+}
+
+/// Returns the reason why a sandbox cannot be created, if it cannot. A child process tries it,
+/// because a failed attempt can leave its caller in a useless user namespace.
+///
+/// # Errors
+///
+/// Fails if this process cannot fork.
+///
+/// # Panics
+///
+/// Panics if this process has more than one thread.
+pub fn namespace_obstacle() -> io::Result<Option<String>> {
+    let (mut reader, mut writer) = io::pipe()?;
+    let ForkResult::Parent { child } = sys::fork_single_threaded()? else {
+        // The parent is waiting for the end of the pipe, so the write cannot fail.
+        let _ = enter().map_err(|error| write!(writer, "{error}"));
+        sys::exit_now(0)
+    };
+    drop(writer);
+    let mut reason = String::new();
+    let read = reader.read_to_string(&mut reason);
+    // The call fails if SIGCHLD is ignored, and then the child needs no reaping.
+    let _ = waitpid(child, None);
+    Ok((read? > 0).then_some(reason))
+}
+
+/// Kills the processes that have `mark`, and reaps those that this process has adopted.
+pub(super) fn destroy(mark: Mark) {
+    // Nothing more can be done about a process that survives SIGKILL.
+    let _ = mark.destroy();
+    let reap = || waitpid(None, Some(WaitPidFlag::WNOHANG));
+    while reap().is_ok_and(|status| status != WaitStatus::StillAlive) {}
+}

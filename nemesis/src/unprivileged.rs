@@ -1,0 +1,54 @@
+//! The fault backends of a run without namespaces, and the faults that they cannot inject.
+
+use std::sync::Arc;
+
+use crate::{
+    clock::VdsoClocks,
+    disk::SeccompDisks,
+    fault::{DiskFaultKind, FaultAction, FaultKind, FaultSpec},
+    network::{NetworkError, Relay, relay::Interceptors},
+    node::Node,
+    sandbox::guard::Guard,
+};
+
+/// The reason why a fault of the simulated disk is impossible.
+pub(crate) const NEEDS_FUSE: &str = "it needs the simulated disk, and so namespaces and FUSE";
+
+/// Creates the network for `nodes` nodes. A process has one seccomp listener, so the network also
+/// connects each node to the backends for `disks` and `clocks`.
+///
+/// # Errors
+///
+/// Fails if `nodes` is out of range, or the relay cannot be started.
+pub fn create_relay(
+    guard: &Guard,
+    nodes: u16,
+    disks: Option<Arc<SeccompDisks>>,
+    clocks: Option<Arc<VdsoClocks>>,
+) -> Result<Relay, NetworkError> {
+    let others: Interceptors = Arc::new(move |node: Node| {
+        let disk = disks.as_ref().and_then(|it| it.interceptor(node));
+        let clock = clocks.as_ref().and_then(|it| it.interceptor(node));
+        disk.into_iter().chain(clock).collect()
+    });
+    Relay::create(guard.mark(), nodes, &others)
+}
+
+/// Returns the reason why `fault` needs namespaces, if it does.
+pub fn needs_namespaces(fault: &FaultSpec) -> Option<String> {
+    let shaping = match &fault.action {
+        FaultAction::Packets(packets) => Some(&packets.shaping),
+        FaultAction::Chase(chase) => chase.shaping.as_ref(),
+        _ => None,
+    };
+    let mut effects = shaping.iter().flat_map(|it| it.effects());
+    if let Some(effect) = effects.find(|it| !Relay::EFFECTS.contains(it)) {
+        return Some(format!("the packet effect `{effect}` needs namespaces"));
+    }
+    let needs_fuse = matches!(fault.class(), FaultKind::PowerLoss | FaultKind::Damage)
+        || fault.watches_disk()
+        || fault
+            .disk_fault_kind()
+            .is_some_and(DiskFaultKind::needs_fuse);
+    needs_fuse.then(|| NEEDS_FUSE.to_owned())
+}
