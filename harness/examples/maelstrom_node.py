@@ -17,6 +17,7 @@ from typing import Any
 
 DEFECTS = {
     "forget": "acknowledges every fifth write without performing it",
+    "invent": "makes transactions read values that nobody wrote",
     "local": "does not coordinate with the other nodes",
     "no-retry": "sends each value to a neighbor only once",
     "weak-store": "uses seq-kv instead of lin-kv, or a write instead of a cas",
@@ -156,7 +157,7 @@ class Node:
         for step in steps:
             f, key, value = step
             if f == "r":
-                step[2] = self.store.get(key)
+                step[2] = -1 if self.defect == "invent" else self.store.get(key)
             elif self.forgets():
                 pass
             elif f == "append":

@@ -68,11 +68,13 @@ impl Mark {
         Self::of_process(pid).is_some_and(|it| it.0 | NODE_BITS == self.0 | NODE_BITS)
     }
 
-    /// Returns the pid and a pidfd of each process of the run that has not exited.
-    fn processes(self) -> impl Iterator<Item = (i32, std::os::fd::OwnedFd)> {
+    /// Returns the pid and a pidfd of each process of the run that has not exited. The children
+    /// of `parent` count too.
+    fn processes(self, parent: Option<u32>) -> impl Iterator<Item = (i32, std::os::fd::OwnedFd)> {
+        let belongs = move |pid| self.includes(pid) || parent.is_some_and(|it| is_child(pid, it));
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        pids.filter(move |pid| self.includes(*pid))
+        pids.filter(move |pid| belongs(*pid))
             .filter_map(|pid| {
                 Some((
                     pid,
@@ -80,12 +82,12 @@ impl Mark {
                 ))
             })
             // The pid may have been reused before the pidfd was opened.
-            .filter(move |(pid, pidfd)| self.includes(*pid) && !exits(pidfd, Duration::ZERO))
+            .filter(move |(pid, pidfd)| belongs(*pid) && !exits(pidfd, Duration::ZERO))
     }
 
     /// Returns true if a process of the run is alive.
     pub fn is_in_use(self) -> bool {
-        self.processes().next().is_some()
+        self.processes(None).next().is_some()
     }
 
     /// Kills all processes of the run, and removes the System V shared memory that they created.
@@ -94,10 +96,18 @@ impl Mark {
     ///
     /// Fails if a process cannot be killed or does not exit. The others are killed regardless.
     pub fn destroy(self) -> io::Result<()> {
+        self.destroy_with(None)
+    }
+
+    /// Like [`Mark::destroy`], and kills the descendants of the subreaper `parent`, in case one has
+    /// lowered its limit.
+    pub(crate) fn destroy_with(self, parent: Option<u32>) -> io::Result<()> {
         let (mut killed, mut survivors, mut empty_scans) = (BTreeSet::new(), BTreeSet::new(), 0);
         // One empty scan is not enough: a process can fork and exit during a scan.
         while empty_scans < 2 {
-            let found = self.processes().filter(|(pid, _)| !survivors.contains(pid));
+            let found = self
+                .processes(parent)
+                .filter(|(pid, _)| !survivors.contains(pid));
             let found = Vec::from_iter(found.inspect(|(_, pidfd)| {
                 // A process that does not get the signal is reported as a survivor.
                 let _ = pidfd_send_signal(pidfd, Signal::KILL);
@@ -121,6 +131,11 @@ impl Mark {
         let survived = |pid| io::Error::other(format!("process {pid} survived SIGKILL"));
         survivors.first().map(survived).map_or(Ok(()), Err)
     }
+}
+
+fn is_child(pid: i32, parent: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    status.contains(&format!("\nPPid:\t{parent}\n"))
 }
 
 /// Returns true if the process exits within `timeout`.

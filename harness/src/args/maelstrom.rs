@@ -67,6 +67,9 @@ pub(crate) struct MaelstromArgs {
     /// Seed for all random choices [default: random]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
+    /// As for `ordeal run`: auto, namespaces or unprivileged [default: auto]
+    #[arg(long, value_name = "KIND", hide_possible_values = true)]
+    pub(crate) sandbox: Option<crate::plan::SandboxSetting>,
     /// Results directory
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,

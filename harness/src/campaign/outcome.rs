@@ -4,6 +4,7 @@ use super::matrix::CaseEntry;
 use crate::checks::unplanned_deaths;
 use crate::evidence::{Evidence, NodeDeath, StoredRun};
 use crate::facts::EpisodeCoverage;
+use crate::plan::SandboxSetting;
 use crate::store::HistoryError;
 use crate::verdict::EPISODES;
 use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
@@ -49,6 +50,9 @@ pub(crate) struct CaseOutcome {
     /// The themes of which a round counted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) themes: BTreeSet<String>,
+    /// Whether the run had no namespaces.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unprivileged: bool,
 }
 
 /// A description of a run's problem without run-specific details. Runs are grouped by it.
@@ -87,6 +91,7 @@ impl CaseOutcome {
             kept: None,
             events: reached_events(verdict),
             themes: counted_themes(verdict),
+            unprivileged: opened.evidence.plan.sandbox == SandboxSetting::Unprivileged,
         })
     }
 
@@ -107,6 +112,7 @@ impl CaseOutcome {
             kept: None,
             events: BTreeMap::new(),
             themes: BTreeSet::new(),
+            unprivileged: false,
         }
     }
 

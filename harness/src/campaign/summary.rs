@@ -186,6 +186,7 @@ pub(crate) mod tests {
                 took_ms,
                 events: BTreeMap::new(),
                 themes: ["blackout".into()].into(),
+                unprivileged: exit == 0,
                 kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
             };
         let outcomes = cases.iter().zip(ends).map(outcome).collect();

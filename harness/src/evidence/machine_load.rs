@@ -65,6 +65,17 @@ struct CpuSample {
     cpu_time: CpuTime,
 }
 
+impl CpuTime {
+    /// Returns the fraction of their runnable time in which the threads ran, but at least a tenth.
+    fn share(self) -> f64 {
+        if self.waited.is_zero() {
+            1.0
+        } else {
+            self.ran.div_duration_f64(self.ran + self.waited).max(0.1)
+        }
+    }
+}
+
 impl MachineLoad {
     /// Records that a timer started at `at` fired late by `by`.
     pub(crate) fn record_delay(&mut self, at: Time, by: Duration) {
@@ -113,12 +124,13 @@ impl MachineLoad {
     /// has a floor, so that a deadline that follows it still passes.
     pub(crate) fn cpu_share(&self) -> f64 {
         let latest = self.accounts.last().map(|sample| sample.cpu_time);
-        let CpuTime { ran, waited } = latest.unwrap_or_default();
-        if waited.is_zero() {
-            1.0
-        } else {
-            ran.div_duration_f64(ran + waited).max(0.1)
-        }
+        latest.unwrap_or_default().share()
+    }
+
+    /// Returns the time from `from` to `to`, scaled like [`MachineLoad::cpu_share`].
+    pub(crate) fn worked(&self, from: Time, to: Time) -> Duration {
+        let time = Duration::from_nanos(to.0.saturating_sub(from.0));
+        time.mul_f64(self.cpu_time_within(from, to).share())
     }
 
     /// Returns the load between `from` and `to`, scaled so that 1.0 is the threshold of overload.

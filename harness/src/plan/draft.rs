@@ -83,7 +83,7 @@ pub(crate) struct Draft {
     pub(crate) nodes: Option<u32>,
     /// Run the nodes in namespaces, or unprivileged: on loopback addresses, without power loss,
     /// file damage and packet loss [default: auto, which uses namespaces if they are allowed]
-    #[arg(long, value_parser = one_of::<SandboxSetting>(&["auto", "namespaces", "unprivileged"]))]
+    #[arg(long, value_name = "KIND")]
     pub(crate) sandbox: Option<SandboxSetting>,
     /// Network backend: auto, iptables (with tc) or switch [default: auto, which uses iptables if
     /// it supports all planned faults]

@@ -7,14 +7,13 @@ use ordeal_nemesis::network::BackendPreference;
 use serde::{Deserialize, Serialize};
 
 /// The way in which the nodes are separated from each other and from the machine.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum SandboxSetting {
-    /// Namespaces, unless the machine forbids them.
+    // Namespaces, unless the machine forbids them.
     #[default]
     Auto,
     Namespaces,
-    /// Loopback addresses and a relay.
     Unprivileged,
 }
 

@@ -86,7 +86,17 @@ impl CampaignView<'_> {
         } else {
             title(self.summary.exit())
         };
-        (word, format!("{done}: {}", tally(&exits)))
+        let limit = match self
+            .summary
+            .runs
+            .iter()
+            .filter(|it| it.unprivileged)
+            .count()
+        {
+            0 => String::new(),
+            count => format!("; {count} had no namespaces, and so no power loss or file damage"),
+        };
+        (word, format!("{done}: {}{limit}", tally(&exits)))
     }
 }
 

@@ -82,7 +82,7 @@ fn seccomp_supports_disk_faults_but_not_power_loss() {
     let flags = "--nemesis disk --disk seccomp --workload set --time 15s --seed 3";
     let output = results.run(&words(flags));
     let printed = transcript(&output);
-    assert_exit(&output, 0);
+    results.assert_passed(&output, "faults");
     let plan = results.read("plan.toml");
     assert!(plan.contains("disk_used = \"seccomp"), "{plan}");
     assert!(results.has_proof("disk-met"), "{printed}");

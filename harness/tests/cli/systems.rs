@@ -134,7 +134,7 @@ fn assert_served(system: &str) {
     let mix = format!("shares = {{ {shares} }}\n");
     let path = results.write("mix.toml", &mix);
     let target = directory.to_str().unwrap();
-    let keys = "concurrency = 6\nrate = 100\nwarm_up = '0s'";
+    let keys = "concurrency = 6\nrate = 100\nwarm_up = '0s'\nop_timeout = '20s'";
     let scenario = results.write_scenario(keys, &["wait = 'ok 200'"]);
     let mut plan = vec![&scenario, "--target", target];
     // A system with several roles needs its default number of nodes.

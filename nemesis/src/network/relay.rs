@@ -10,6 +10,7 @@
 //! streams and datagrams instead of packets, so it cannot lose, copy, reorder or corrupt one.
 
 mod address;
+mod argument;
 mod connection;
 mod datagrams;
 mod engine;
@@ -21,7 +22,7 @@ mod sockets;
 mod token;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt, io,
     net::Ipv4Addr,
     os::{
@@ -164,7 +165,7 @@ impl Relay {
             }
             let datagram = |it: Edge| {
                 format!(
-                    "{} received a datagram from a socket that no node has bound",
+                    "{} received a datagram whose sender had already closed its unbound socket",
                     it.to
                 )
             };
@@ -322,7 +323,7 @@ impl Place {
             node: number(self.node.into()),
             block: self.block,
             relay: self.engine.clone(),
-            bound: BTreeSet::new(),
+            sockets: BTreeMap::new(),
         })
     }
 }

@@ -28,6 +28,9 @@ const DAEMON_STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval for polling whether a daemon is listening.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The interval for checking whether an orphan has exited.
+const REAP_INTERVAL: Duration = Duration::from_millis(200);
+
 /// The delay between rounds of SIGKILL. A killed process exits within microseconds unless it is
 /// blocked in the kernel.
 const KILL_INTERVAL: Duration = Duration::from_micros(200);
@@ -35,7 +38,14 @@ const KILL_INTERVAL: Duration = Duration::from_micros(200);
 impl Supervisor {
     /// Waits until all processes of the node have exited, reaps the root and records the outcome.
     pub(super) fn watch(&self, tree: &ProcessTree) {
-        tree.await_root_exit(None);
+        // Without a pid namespace, only a scan reaps the node's orphans.
+        let interval = self.namespace.mark().map(|_| REAP_INTERVAL);
+        while !tree.await_root_exit(interval) {
+            let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+            if matches!(waitid(WaitId::All, peek), Ok(Some(_))) {
+                drop(tree.scan());
+            }
+        }
         let root_status = status(tree, WaitIdOptions::NOWAIT);
         let daemonized = self.await_descendants(tree, root_status);
         let mut state = self.lock();

@@ -33,7 +33,8 @@ impl Guard {
 pub fn enter_unprivileged(cleanup: impl FnOnce()) -> Result<Guard, SandboxError> {
     let mark = Mark::fresh();
     let cleanup = || {
-        destroy(mark);
+        // This process may have other children.
+        destroy(mark, None);
         cleanup();
     };
     enter_as(Some(mark), cleanup).map(|_| Guard(mark))
@@ -64,10 +65,11 @@ pub fn namespace_obstacle() -> io::Result<Option<String>> {
     Ok((read? > 0).then_some(reason))
 }
 
-/// Kills the processes that have `mark`, and reaps those that this process has adopted.
-pub(super) fn destroy(mark: Mark) {
+/// Kills the processes that have `mark` or descend from `parent`, and reaps those that this process
+/// has adopted.
+pub(super) fn destroy(mark: Mark, parent: Option<u32>) {
     // Nothing more can be done about a process that survives SIGKILL.
-    let _ = mark.destroy();
+    let _ = mark.destroy_with(parent);
     let reap = || waitpid(None, Some(WaitPidFlag::WNOHANG));
     while reap().is_ok_and(|status| status != WaitStatus::StillAlive) {}
 }

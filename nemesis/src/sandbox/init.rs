@@ -21,7 +21,7 @@ use nix::{
 
 use super::{
     guard::destroy,
-    namespaces::MOUNT_PROC,
+    namespaces::{MOUNT_PROC, SET_MARK},
     outer::{exit_code, report_text},
 };
 use crate::{mark::Mark, sys};
@@ -33,7 +33,9 @@ pub(super) fn run(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>, report:
         Ok(ForkSide::Init { harness, signals }) => {
             drop(report);
             let code = supervise(outer, &signals, harness);
-            mark.into_iter().for_each(destroy);
+            if let Some(mark) = mark {
+                destroy(mark, Some(std::process::id()));
+            }
             sys::exit_now(code)
         }
         Err(failed) => failed,
@@ -83,7 +85,7 @@ fn set_up(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>) -> Result<ForkS
         Ok(ForkResult::Child) => {
             setsid().map_err(|e| ("setsid", e))?;
             if let Some(mark) = mark {
-                mark.apply().map_err(|e| ("setrlimit RLIMIT_LOCKS", e))?;
+                mark.apply().map_err(|e| (SET_MARK, e))?;
                 // Yama lets a process access the memory of its descendants only.
                 adopt_orphans()?;
             }

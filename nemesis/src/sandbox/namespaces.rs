@@ -43,6 +43,7 @@ pub(super) fn unshare_all() -> Result<bool, SandboxError> {
 pub(super) fn explain(call: &str, source: io::Error) -> SandboxError {
     let errno = Errno::from_raw(source.raw_os_error().unwrap_or(0));
     let advice = match advice(errno, setting) {
+        _ if call == SET_MARK => None,
         // AppArmor can allow a user namespace but withhold its capabilities. Mounting /proc then
         // fails too, so this explanation takes precedence.
         Some(advice) if advice == APPARMOR => Some(advice),
@@ -57,6 +58,9 @@ pub(super) fn explain(call: &str, source: io::Error) -> SandboxError {
 
 /// The name under which init reports a failure to mount the sandbox's /proc.
 pub(super) const MOUNT_PROC: &str = "mount /proc";
+
+/// The name under which the harness reports a failure to take its mark.
+pub(super) const SET_MARK: &str = "set RLIMIT_LOCKS, which needs `ulimit -x unlimited`";
 
 /// A user namespace may mount /proc only if that does not reveal paths masked in the existing one.
 const MASKED_PROC: &str = "parts of /proc are masked, which container runtimes do by default; run \

@@ -8,11 +8,11 @@ use std::{
 };
 
 use ordeal_nemesis::{
-    Edge, Endpoint, Node, PacketEffect,
+    Edge, Endpoint, Node,
     internal::{Guard, Relay, create_relay},
     network::{Network, NetworkError, PacketSeed, PartitionId},
 };
-use rustix::net::sockopt::set_tcp_user_timeout;
+use rustix::net::{AddressFamily, SocketType, sockopt::set_tcp_user_timeout};
 
 use crate::{
     cases,
@@ -132,6 +132,14 @@ fn local_addresses_stay_within_their_node(guard: &Guard) {
     assert_eq!(from_outside.unwrap_err(), ErrorKind::ConnectionRefused);
     let _beside_them = ["0.0.0.0", "::"].map(|ip| listen(&relay, N1, ip));
     let of_peer = relay.address(N2);
+    let server = listen(&relay, N2, "0.0.0.0");
+    connect(&relay, N1.into(), &server);
+    let shown = in_node(&relay, N1, move || {
+        let bound = TcpListener::bind(("::1", PORT + 1)).unwrap().local_addr();
+        let connected = TcpStream::connect((of_peer, PORT)).unwrap().local_addr();
+        (bound.unwrap().to_string(), connected.unwrap().ip())
+    });
+    assert_eq!(shown, ("[::1]:9001".to_owned(), relay.address(N1).into()));
     let foreign = in_node(&relay, N1, move || TcpListener::bind((of_peer, 0)));
     assert_eq!(foreign.unwrap_err().kind(), ErrorKind::AddrNotAvailable);
 }
@@ -206,12 +214,7 @@ fn packet_effects_apply_to_streams(guard: &Guard) {
     let [mut near, mut far] = connect(&relay, N1.into(), &listener);
     let (edges, seed) = ([Edge::new(N1, N2)].into(), PacketSeed { seed: 1, fault: 1 });
     let shape = |text: &str| relay.shape(&edges, &text.parse().unwrap(), seed);
-    let heal = |id| {
-        assert_eq!(
-            relay.unshape(id).unwrap().missing(),
-            [] as [PacketEffect; 0]
-        )
-    };
+    let heal = |id| assert!(relay.unshape(id).unwrap().missing().is_empty());
     // 25,000 bytes take 200 ms at this rate.
     for text in ["delay 200ms", "rate 1mbit"] {
         let (id, start) = (shape(text).unwrap(), Instant::now());
@@ -252,11 +255,9 @@ fn datagram_sockets(relay: &Relay) -> [UdpSocket; 2] {
     sockets
 }
 
-/// Sends a datagram from n1 to the port of `ip`, through `socket` or else a new unbound one.
-fn send(relay: &Relay, socket: Option<&UdpSocket>, ip: Ipv4Addr, text: &'static str) {
-    use rustix::net::{AddressFamily, SocketType};
-    let unbound = || rustix::net::socket(AddressFamily::INET, SocketType::DGRAM, None).unwrap();
-    let socket = socket.map_or_else(|| unbound().into(), |it| it.try_clone().unwrap());
+/// Sends a datagram from n1 to the port of `ip`.
+fn send(relay: &Relay, socket: &UdpSocket, ip: Ipv4Addr, text: &'static str) {
+    let socket = socket.try_clone().unwrap();
     in_node(relay, N1, move || {
         socket.send_to(text.as_bytes(), (ip, PORT)).unwrap()
     });
@@ -288,10 +289,10 @@ fn datagrams_are_forwarded_and_cut(guard: &Guard) {
     // A node may learn the real address of another from what that one advertises.
     for ip in [relay.address(N2), real_address(&second)] {
         let id = cut(&relay, &[Edge::new(N1, N2)]);
-        send(&relay, Some(&first), ip, "lost");
+        send(&relay, &first, ip, "lost");
         until(|| relay.dropped(id).unwrap().total() == 1);
         relay.heal(id).unwrap();
-        send(&relay, Some(&first), ip, "after");
+        send(&relay, &first, ip, "after");
         assert_eq!(
             receive(&second),
             ("after".into(), (relay.address(N1), PORT).into())
@@ -308,11 +309,30 @@ fn traffic_around_the_relay_voids_a_partition(guard: &Guard) {
     let relay = relay(guard);
     let is_void = |id| matches!(relay.heal(id), Err(NetworkError::Bypassed(_)));
     let [_, second] = datagram_sockets(&relay);
-    let id = cut(&relay, &[Edge::new(N1, N2)]);
-    send(&relay, None, relay.address(N2), "anonymous");
-    assert_eq!(receive(&second).0, "anonymous");
-    assert!(is_void(id) && relay.cuts().is_empty());
-    assert!(!is_void(cut(&relay, &[Edge::new(N1, N2)])));
+    // The relay attributes a socket that is not bound, as long as it is open.
+    let unbound = rustix::net::socket(AddressFamily::INET, SocketType::DGRAM, None).unwrap();
+    let (unbound, id) = (UdpSocket::from(unbound), cut(&relay, &[Edge::new(N2, N1)]));
+    send(&relay, &unbound, relay.address(N2), "request");
+    let (_, sender) = receive(&second);
+    assert_eq!(sender.ip(), relay.address(N1));
+    second.send_to(b"lost", sender).unwrap();
+    until(|| relay.dropped(id).unwrap().total() == 1);
+    assert!(!is_void(id));
+    second.send_to(b"response", sender).unwrap();
+    assert_eq!(receive(&unbound).0, "response");
+
+    // Whether the relay sees this socket before it is closed is a race.
+    until(|| {
+        let id = cut(&relay, &[Edge::new(N1, N2)]);
+        for _ in 0..50 {
+            let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+            socket
+                .send_to(b"anonymous", (relay.address(N2), PORT))
+                .unwrap();
+        }
+        is_void(id)
+    });
+    assert!(relay.cuts().is_empty());
 
     let listener = listen(&relay, N2, "0.0.0.0");
     let _own = in_node(&relay, N2, || {
@@ -322,5 +342,5 @@ fn traffic_around_the_relay_voids_a_partition(guard: &Guard) {
     assert!(!is_void(cut(&relay, &of_clients)));
     let _direct = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     assert!(is_void(cut(&relay, &of_clients)));
-    assert!(!is_void(cut(&relay, &[Edge::new(N1, N2)])));
+    assert!(!is_void(cut(&relay, &[Edge::new(N2, N1)])));
 }

@@ -64,6 +64,7 @@ impl MaelstromArgs {
             nemesis: Some(nemesis),
             final_restart: Some(false),
             seed: self.seed,
+            sandbox: self.sandbox,
             maelstrom: Some(settings),
             ..Draft::default()
         })

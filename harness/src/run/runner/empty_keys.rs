@@ -3,11 +3,12 @@
 
 use super::Runner;
 use crate::run::error::RunError;
+use ordeal_checker::history::Time;
 use ordeal_workloads::{Key, Request};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The number of each worker's first requests whose keys are read.
 const REQUESTS: usize = 20;
@@ -17,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 impl Runner<'_> {
     /// Reads the objects that the run starts with, without recording that. The prefix is new, so a
     /// sample suffices: data shows that the client ignores the prefix.
-    pub(super) async fn require_empty_keys(&mut self, deadline: Instant) -> Result<(), RunError> {
+    pub(super) async fn require_empty_keys(&mut self, start: Time) -> Result<(), RunError> {
         let capabilities = self.plan.capabilities();
         // Only built-in operations have a reference model that gives the initial results.
         if capabilities.starts_empty || !capabilities.has_built_in_operations {
@@ -30,7 +31,7 @@ impl Runner<'_> {
                 if let Some(result) = self.probers[node].peek(&read).await? {
                     break result;
                 }
-                if Instant::now() >= deadline {
+                if self.is_start_overdue(start) {
                     return Err(RunError::Declaration(format!(
                         "no node of the external cluster served `{read}` within {:?}; check the \
                          addresses in external.nodes, and clients.log",

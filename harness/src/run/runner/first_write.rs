@@ -6,7 +6,7 @@ use crate::evidence::NodeDeath;
 use crate::facts::NodeOutput;
 use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
-use ordeal_checker::history::Outcome;
+use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -21,10 +21,13 @@ const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
 impl Runner<'_> {
     /// Starts and sets up the cluster, and waits for the first acknowledged write.
     pub(in crate::run) async fn first_write(&mut self) -> Result<(), RunError> {
-        let (start, within) = (Instant::now(), self.setting.parts.target.times().start);
-        self.start_roles(start + within).await?;
+        let (start, within) = (
+            self.setting.clock.now(),
+            self.setting.parts.target.times().start,
+        );
+        self.start_roles(start).await?;
         self.set_up(start, within).await?;
-        self.require_empty_keys(start + within).await?;
+        self.require_empty_keys(start).await?;
         let mut last = "no node reported itself as leader".to_owned();
         if self.plan.capabilities().has_client_programs {
             last += "; the client's stderr is in clients.log";
@@ -32,7 +35,7 @@ impl Runner<'_> {
         let has_one_leader = self.cluster.reports_leader() && self.plan.topology().roles.len() == 1;
         for attempt in 0.. {
             self.check_startup()?;
-            if start.elapsed() >= within {
+            if self.is_start_overdue(start) {
                 break;
             }
             let leader = if has_one_leader {
@@ -104,20 +107,27 @@ impl Runner<'_> {
     }
 
     /// Sends the setup request to each node in turn until one succeeds.
-    async fn set_up(&self, start: Instant, within: Duration) -> Result<(), RunError> {
+    async fn set_up(&self, start: Time, within: Duration) -> Result<(), RunError> {
         let (target, deadline) = (&self.setting.parts.target, self.plan.op_timeout.0);
         for node in self.context.nodes[..self.probers.len()].iter().cycle() {
             self.check_startup()?;
             let Err(last) = target.set_up(*node, deadline).await else {
                 break;
             };
-            if start.elapsed() >= within {
+            if self.is_start_overdue(start) {
                 let logs = self.logs();
                 return Err(RunError::NotSetUp { within, last, logs });
             }
             sleep(SETUP_RETRY_DELAY).await;
         }
         Ok(())
+    }
+
+    /// Returns true if the startup timeout has passed since `start`. As in episodes, the clock
+    /// slows down while threads wait for a CPU.
+    pub(super) fn is_start_overdue(&self, start: Time) -> bool {
+        let now = self.setting.clock.now();
+        self.load_monitor.load.lock().worked(start, now) >= self.setting.parts.target.times().start
     }
 
     pub(super) fn logs(&self) -> String {

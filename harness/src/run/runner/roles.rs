@@ -13,7 +13,7 @@ use ordeal_nemesis::process::{Lifecycle as _, State};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The interval between checks of the nodes' status.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -22,8 +22,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Runner<'_> {
     /// Starts each role once those that it comes after are bootstrapped, and then bootstraps the
-    /// cluster. `deadline` is the end of the startup timeout.
-    pub(super) async fn start_roles(&self, deadline: Instant) -> Result<(), RunError> {
+    /// cluster. The startup timeout runs from `start`.
+    pub(super) async fn start_roles(&self, start: Time) -> Result<(), RunError> {
         let (topology, nodes) = (self.plan.topology(), &self.deployed.nodes);
         let roles = topology.roles.iter().map(|role| {
             let members = topology.members(Some(&role.name));
@@ -60,8 +60,8 @@ impl Runner<'_> {
             let index = match started.iter().position(|role| !is_awaited(role)) {
                 Some(index) => index,
                 None => {
-                    let index = self.await_any_ready(&started, deadline).await?;
-                    self.bootstrap(started[index].1[0], Task::BootstrapRole, deadline)
+                    let index = self.await_any_ready(&started, start).await?;
+                    self.bootstrap(started[index].1[0], Task::BootstrapRole, start)
                         .await?;
                     index
                 }
@@ -69,8 +69,7 @@ impl Runner<'_> {
             let (name, _) = started.remove(index);
             done.insert(name);
         }
-        self.bootstrap(Node(1), Task::BootstrapCluster, deadline)
-            .await
+        self.bootstrap(Node(1), Task::BootstrapCluster, start).await
     }
 
     /// Starts those `members` of a role that are down, as far as their order allows.
@@ -93,7 +92,7 @@ impl Runner<'_> {
     async fn await_any_ready(
         &self,
         roles: &[(String, Vec<Node>)],
-        deadline: Instant,
+        start: Time,
     ) -> Result<usize, RunError> {
         loop {
             let mut unready = Vec::new();
@@ -108,7 +107,7 @@ impl Runner<'_> {
             }
             let node = unready[0];
             self.check_startup()?;
-            if Instant::now() >= deadline {
+            if self.is_start_overdue(start) {
                 let tasks = &self.deployed.nodes.tasks;
                 let silent = || {
                     format!(
@@ -127,7 +126,7 @@ impl Runner<'_> {
         &self,
         node: Node,
         task: fn(usize) -> Task,
-        deadline: Instant,
+        start: Time,
     ) -> Result<(), RunError> {
         let mut index = 0;
         loop {
@@ -136,7 +135,7 @@ impl Runner<'_> {
             match spawn_blocking(move || tasks.run(node, &task(index))).await? {
                 None => return Ok(()),
                 Some(Ok(_)) => index += 1,
-                Some(Err(error)) if Instant::now() >= deadline => {
+                Some(Err(error)) if self.is_start_overdue(start) => {
                     return Err(self.not_started(error.to_string()));
                 }
                 Some(Err(_)) => sleep(RETRY_DELAY).await,

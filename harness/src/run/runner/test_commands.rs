@@ -16,7 +16,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The interval between checks of whether the set-up is complete.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -94,8 +94,8 @@ impl Runner<'_> {
     /// Starts the roles, and waits until all `containers` run and one has sent `setup_complete`.
     async fn await_setup(&mut self, containers: &[(Node, PathBuf)]) -> Result<(), RunError> {
         let within = self.setting.parts.target.times().start;
-        let deadline = Instant::now() + within;
-        self.start_roles(deadline).await?;
+        let start = self.setting.clock.now();
+        self.start_roles(start).await?;
         let are_running = || {
             containers
                 .iter()
@@ -103,7 +103,7 @@ impl Runner<'_> {
         };
         while !(self.is_set_up.load(Relaxed) && are_running()) {
             self.check_startup()?;
-            if Instant::now() >= deadline {
+            if self.is_start_overdue(start) {
                 let last = "no container sent `setup_complete`, through an SDK or in \
                             $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
                 let (last, logs) = (last.to_owned(), self.logs());

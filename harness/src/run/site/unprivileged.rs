@@ -55,7 +55,7 @@ impl Site for UnprivilegedSite {
             relay.clone(),
         );
         let on_exit = move |mut exit: UnexpectedExit| {
-            exit.log_tail.extend(network.denial());
+            exit.panic = network.denial().or(exit.panic);
             on_exit(exit);
         };
         Ok(Box::new(LocalMachines {

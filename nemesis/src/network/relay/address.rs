@@ -30,6 +30,9 @@ const ANY_V6: u8 = 100;
 const LOCAL_V4: u8 = 101;
 const LOCAL_V6: u8 = 102;
 
+/// The address that Debian gives to the name of the machine.
+const HOST_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
+
 /// The addresses of one run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Block(pub(super) u32);
@@ -89,7 +92,7 @@ impl Block {
             IpAddr::V6(ip) if ip.is_unspecified() => ANY_V6,
             IpAddr::V6(ip) => ip.is_loopback().then_some(LOCAL_V6)?,
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => node,
-            IpAddr::V4(Ipv4Addr::LOCALHOST) => LOCAL_V4,
+            IpAddr::V4(Ipv4Addr::LOCALHOST | HOST_NAME) => LOCAL_V4,
             IpAddr::V4(ip) if self.owner(ip) == Some(node) => self.split(ip)?.1,
             IpAddr::V4(_) => return None,
         };
@@ -102,7 +105,7 @@ impl Block {
         match address.to_canonical() {
             IpAddr::V6(ip) if ip.is_unspecified() || ip.is_loopback() => own(&[LOCAL_V6, ANY_V6]),
             IpAddr::V6(_) => Destination::Foreign,
-            IpAddr::V4(Ipv4Addr::UNSPECIFIED | Ipv4Addr::LOCALHOST) => {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED | Ipv4Addr::LOCALHOST | HOST_NAME) => {
                 own(&[LOCAL_V4, node, ANY_V6])
             }
             IpAddr::V4(ip) => match self.owner(ip) {

@@ -2,7 +2,8 @@
 //!
 //! For each port that a node has bound, the relay binds the same port on the node's usual address.
 //! A datagram arrives at the receiver's such socket, and leaves through the sender's. The source
-//! address identifies the sender. A client gets a port on an address of the relay instead.
+//! address identifies the sender. A client's socket, or a node's unbound one, is a guest: it gets a
+//! port of the relay's choice instead.
 
 use std::{
     collections::{BTreeMap, VecDeque, btree_map::Entry},
@@ -20,13 +21,13 @@ use rustix::{
 use super::{
     address::{Block, CLIENTS, STAND_IN},
     passage::{Packet, Passage},
-    sockets::{Listeners, Protocol},
+    sockets::{Listeners, Protocol, udp_inodes},
     token::Token,
 };
 use crate::{network::switch::Matrix, sys};
 
-/// The number of client sockets that can receive replies. The oldest one is forgotten first.
-const CLIENTS_MAX: usize = 256;
+/// The number of guests that can receive replies. The oldest one is forgotten first.
+const GUESTS_MAX: usize = 256;
 /// The size of a receive buffer, if the kernel permits it.
 const BUFFER_BYTES: usize = 16 << 20;
 
@@ -40,11 +41,20 @@ struct Datagram {
     bytes: Vec<u8>,
 }
 
+#[derive(Clone, Copy)]
+struct Guest {
+    address: SocketAddrV4,
+    endpoint: u8,
+    /// The socket that stands in for it.
+    key: Key,
+}
+
 pub(super) struct Datagrams {
     block: Block,
     sockets: BTreeMap<Key, UdpSocket>,
-    /// The real address of each client's socket, and the port that stands in for it.
-    clients: VecDeque<(SocketAddrV4, u16)>,
+    guests: VecDeque<Guest>,
+    /// The node of each unbound socket that has sent, by inode.
+    pub(super) unbound: BTreeMap<u64, u8>,
     /// The delayed datagrams, by due time and sequence number.
     delayed: BTreeMap<(Instant, u64), Datagram>,
     sequence: u64,
@@ -55,7 +65,8 @@ impl Datagrams {
         Self {
             block,
             sockets: BTreeMap::new(),
-            clients: VecDeque::new(),
+            guests: VecDeque::new(),
+            unbound: BTreeMap::new(),
             delayed: BTreeMap::new(),
             sequence: 0,
         }
@@ -65,7 +76,7 @@ impl Datagrams {
     pub(super) fn update(&mut self, listeners: &Listeners, events: &OwnedFd) -> io::Result<()> {
         let ports = listeners.ports(self.block, Protocol::Udp);
         self.sockets
-            .retain(|key, _| key.0 == STAND_IN || ports.contains(key));
+            .retain(|key, _| ports.contains(key) || self.guests.iter().any(|it| it.key == *key));
         let opened = ports
             .into_iter()
             .map(|key| self.open(key, events).map(drop));
@@ -94,45 +105,60 @@ impl Datagrams {
         Ok(key)
     }
 
-    /// Returns the socket through which the datagrams from `source` leave.
-    fn exit(&mut self, from: u8, source: SocketAddrV4, events: &OwnedFd) -> io::Result<Key> {
-        if from != CLIENTS {
-            return self.open((from, source.port()), events);
+    /// Returns the endpoint of the socket `source`, unless it has been closed and may be a node's.
+    fn sender(&self, source: SocketAddrV4) -> io::Result<Option<u8>> {
+        let owner = self.block.owner(*source.ip());
+        if owner.is_some() || self.unbound.is_empty() {
+            return Ok(owner.or(Some(CLIENTS)));
         }
-        if let Some((_, port)) = self.clients.iter().find(|it| it.0 == source) {
-            return Ok((STAND_IN, *port));
+        let inodes = udp_inodes(source.port())?;
+        let node = inodes.iter().find_map(|inode| self.unbound.get(inode));
+        Ok((!inodes.is_empty()).then(|| node.copied().unwrap_or(CLIENTS)))
+    }
+
+    /// Returns the socket through which the datagrams of the guest at `address` leave.
+    fn host(&mut self, address: SocketAddrV4, endpoint: u8, events: &OwnedFd) -> io::Result<Key> {
+        let is_same = |it: &&Guest| (it.address, it.endpoint) == (address, endpoint);
+        if let Some(guest) = self.guests.iter().find(is_same) {
+            return Ok(guest.key);
         }
-        let key = self.open((STAND_IN, 0), events)?;
-        self.clients.push_back((source, key.1));
-        if self.clients.len() > CLIENTS_MAX
-            && let Some((_, port)) = self.clients.pop_front()
-        {
-            self.sockets.remove(&(STAND_IN, port));
+        if self.guests.len() == GUESTS_MAX {
+            self.guests.pop_front();
         }
+        let receiver = if endpoint == CLIENTS {
+            STAND_IN
+        } else {
+            endpoint
+        };
+        let key = self.open((receiver, 0), events)?;
+        self.guests.push_back(Guest {
+            address,
+            endpoint,
+            key,
+        });
         Ok(key)
     }
 
-    /// Takes one datagram from the socket `key`, and queues it. Returns its receiver if its source
-    /// address names no endpoint: then a node may have sent it from a socket that it did not bind.
+    /// Takes one datagram from the socket `key`, and queues it. Returns its receiver if its sender
+    /// is unknown.
     pub(super) fn receive(
         &mut self,
         key: Key,
-        (listeners, matrix, events): (&Listeners, &Matrix, &OwnedFd),
+        (listeners, matrix, events): (&mut Listeners, &Matrix, &OwnedFd),
         buffer: &mut [u8],
     ) -> io::Result<Option<u8>> {
         let received = self.sockets.get(&key).map(|it| it.recv_from(buffer));
         let Some(Ok((payload, SocketAddr::V4(source)))) = received else {
             return Ok(None);
         };
-        let (to, target) = if key.0 == STAND_IN {
-            let client = self.clients.iter().find(|it| it.1 == key.1);
-            (CLIENTS, client.map(|it| it.0))
-        } else {
-            let addresses = self.block.reachable(key.0);
-            (key.0, listeners.find(Protocol::Udp, &addresses, key.1))
+        let bound = listeners.find(Protocol::Udp, &self.block.reachable(key.0), key.1);
+        let guest = self.guests.iter().find(|it| it.key == key);
+        let guest = guest.map(|it| (it.endpoint, it.address));
+        let Some((to, target)) = guest.or(bound.map(|it| (key.0, it))) else {
+            return Ok(None);
         };
-        let sender = self.block.owner(*source.ip());
-        let (from, now) = (sender.unwrap_or(CLIENTS), Instant::now());
+        let sender = self.sender(source)?;
+        let from = sender.unwrap_or(CLIENTS);
         let packet = Packet {
             endpoints: [from, to],
             ports: [source.port(), key.1],
@@ -141,12 +167,18 @@ impl Datagrams {
         };
         if matrix.has(from.into())
             && matrix.passes(from.into(), to.into())
-            && let Some(target) = target
-            && let Passage::Arrives { due, .. } = packet.cross(matrix, now)
+            && let Passage::Arrives { due, .. } = packet.cross(matrix, Instant::now())
         {
+            let through = if from != CLIENTS && self.block.split(*source.ip()).is_some() {
+                // The reply can come before the next listing.
+                listeners.add_sender(source);
+                self.open((from, source.port()), events)?
+            } else {
+                self.host(source, from, events)?
+            };
             let datagram = Datagram {
                 endpoints: packet.endpoints,
-                through: self.exit(from, source, events)?,
+                through,
                 target,
                 bytes: buffer[..payload].to_vec(),
             };

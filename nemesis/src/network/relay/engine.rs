@@ -57,9 +57,16 @@ impl Remote {
     ) -> Option<T> {
         let (reply, answer) = mpsc::sync_channel(1);
         let request = move |engine: &mut Engine| drop(reply.send(work(engine)));
-        self.requests.send(Box::new(request)).ok()?;
-        rustix::io::write(&*self.wake, &1_u64.to_ne_bytes()).ok()?;
+        self.tell(request);
         answer.recv().ok()
+    }
+
+    /// Like [`Remote::ask`], without waiting.
+    pub(super) fn tell(&self, work: impl FnOnce(&mut Engine) + Send + 'static) {
+        if self.requests.send(Box::new(work)).is_ok() {
+            // The write fails only if the eventfd's 64-bit counter overflows.
+            let _ = rustix::io::write(&*self.wake, &1_u64.to_ne_bytes());
+        }
     }
 }
 
@@ -73,7 +80,7 @@ pub(super) struct Engine {
     /// The time of the next listing of the nodes' sockets, and the interval before it.
     next_scan: (Instant, Duration),
     entrances: Entrances,
-    datagrams: Datagrams,
+    pub(super) datagrams: Datagrams,
     connections: BTreeMap<u32, Connection>,
     last_id: u32,
     timers: BTreeSet<(Instant, u32)>,
@@ -137,7 +144,10 @@ impl Engine {
                     }
                     Token::Entrance(route) => {
                         let result = self.accept(route);
-                        self.note(result);
+                        // Without free descriptors, the same event would return at once.
+                        if self.note(result).is_none() {
+                            thread::sleep(SCAN_INTERVAL_MIN);
+                        }
                     }
                     Token::Datagrams(receiver, port) => self.receive((receiver, port)),
                     Token::Connection(id, side) => {
@@ -299,7 +309,7 @@ impl Engine {
     }
 
     fn receive(&mut self, key: (u8, u16)) {
-        let state = (&self.listeners, &self.matrix, &self.events);
+        let state = (&mut self.listeners, &self.matrix, &self.events);
         let result = self.datagrams.receive(key, state, &mut self.buffer);
         if let Some(to) = self.note(result).flatten() {
             let cut = (1..=self.nodes).filter(|from| self.matrix.is_cut((*from).into(), to.into()));

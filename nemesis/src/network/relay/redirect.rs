@@ -4,18 +4,16 @@
 //! over the socket instead would need `pidfd_getfd`, which containers deny.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     fs::{self, File},
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
-    os::{
-        fd::OwnedFd,
-        unix::fs::{FileExt as _, MetadataExt as _},
-    },
+    net::{IpAddr, SocketAddr},
+    os::{fd::OwnedFd, unix::fs::MetadataExt as _},
 };
 
 use super::{
     address::{Block, Destination},
+    argument::{Argument, answer},
     engine::{Engine, Remote},
     entrances::Route,
     sockets::Protocol,
@@ -30,59 +28,19 @@ pub(super) struct Redirector {
     pub(super) node: u8,
     pub(super) block: Block,
     pub(super) relay: Remote,
-    /// The inodes of the sockets that have been bound.
-    pub(super) bound: BTreeSet<u64>,
+    /// The sockets that have been bound or connected, by inode.
+    pub(super) sockets: BTreeMap<u64, KnownSocket>,
 }
 
-/// An IP socket address in the memory of a process.
-struct Argument<'a> {
-    memory: &'a File,
-    pointer: u64,
-    address: SocketAddr,
-}
+/// The number of sockets that are remembered. Nothing announces that one has been closed.
+const SOCKETS_MAX: usize = 1 << 16;
 
-impl<'a> Argument<'a> {
-    /// Returns `None` for another family, and for an address that the kernel will reject.
-    fn read(memory: &'a File, pointer: u64, length: u64) -> Option<Self> {
-        let mut bytes = [0; 24];
-        let length = usize::try_from(length & u64::from(u32::MAX))
-            .ok()?
-            .min(bytes.len());
-        memory.read_exact_at(&mut bytes[..length], pointer).ok()?;
-        let [low, high, port_high, port_low, a, b, c, d, six @ ..] = bytes;
-        let ip = match (u16::from_ne_bytes([low, high]).into(), length) {
-            (libc::AF_INET, 16..) => IpAddr::from([a, b, c, d]),
-            (libc::AF_INET6, 24) => IpAddr::from(six),
-            _ => return None,
-        };
-        let address = SocketAddr::new(ip, u16::from_be_bytes([port_high, port_low]));
-        Some(Self {
-            memory,
-            pointer,
-            address,
-        })
-    }
-
-    /// Reads the address of the `msghdr` at `pointer`.
-    fn of_message(memory: &'a File, pointer: u64) -> Option<Self> {
-        let mut words = [[0; 8]; 2];
-        memory
-            .read_exact_at(words.as_flattened_mut(), pointer)
-            .ok()?;
-        let [name, length] = words.map(u64::from_ne_bytes);
-        Self::read(memory, Some(name).filter(|it| *it != 0)?, length)
-    }
-
-    /// Replaces the IP address, and lets the call continue.
-    fn replace(&self, ip: Ipv4Addr) -> io::Result<SyscallReply> {
-        let write = |bytes: &[u8], offset| self.memory.write_all_at(bytes, self.pointer + offset);
-        match self.address.ip() {
-            old if old.to_canonical() == ip => {}
-            IpAddr::V4(_) => write(&ip.octets(), 4)?,
-            IpAddr::V6(_) => write(&ip.to_ipv6_mapped().octets(), 8)?,
-        }
-        Ok(SyscallReply::Continue)
-    }
+/// What is known about a socket of the node.
+#[derive(Default)]
+pub(super) struct KnownSocket {
+    is_bound: bool,
+    /// The answer to `getsockname`, unless the kernel gives it.
+    local: Option<SocketAddr>,
 }
 
 impl Interceptor for Redirector {
@@ -92,6 +50,7 @@ impl Interceptor for Redirector {
             libc::SYS_listen,
             libc::SYS_connect,
             libc::SYS_sendmmsg,
+            libc::SYS_getsockname,
         ];
         let only_v6 = libc::IPV6_V6ONLY.unsigned_abs();
         let some = [
@@ -108,7 +67,7 @@ impl Interceptor for Redirector {
             if error.kind() == io::ErrorKind::PermissionDenied {
                 let denial = format!(
                     "ordeal denied a socket call of n{}, because it cannot access the process \
-                     ({error}); without namespaces, a node must not change its user",
+                     ({error}); without namespaces, a node must keep its user and stay dumpable",
                     self.node
                 );
                 self.relay.ask(|engine| engine.denial = Some(denial));
@@ -118,7 +77,7 @@ impl Interceptor for Redirector {
         // The reply fails only if the caller has exited.
         let _ = sys::reply_to_syscall(listener, call.id, reply);
         if [libc::SYS_bind, libc::SYS_listen].contains(&call.number) {
-            self.relay.ask(Engine::expect_socket);
+            self.relay.tell(Engine::expect_socket);
         }
     }
 }
@@ -139,14 +98,8 @@ impl Redirector {
         let path = format!("/proc/{}/mem", call.thread);
         let memory = &File::options().read(true).write(true).open(path)?;
         let (arguments, flags) = match call.number {
-            // An unbound socket would listen on all interfaces.
-            libc::SYS_listen => {
-                return Ok(match socket(call) {
-                    Some((Protocol::Tcp, inode)) if !self.bound.contains(&inode) => {
-                        SyscallReply::Errno(libc::EDESTADDRREQ)
-                    }
-                    _ => SyscallReply::Continue,
-                });
+            libc::SYS_listen | libc::SYS_getsockname => {
+                return Ok(self.inspect(memory, call));
             }
             libc::SYS_sendto => (vec![Argument::read(memory, fifth, sixth)], fourth),
             libc::SYS_sendmsg => (vec![Argument::of_message(memory, second)], third),
@@ -165,7 +118,7 @@ impl Redirector {
                     None => Ok(SyscallReply::Continue),
                     Some((it, (_, inode))) if number == libc::SYS_bind => self.bind(&it, inode),
                     Some((it, (Protocol::Tcp, inode))) => self.connect(&it, inode),
-                    Some((it, (Protocol::Udp, _))) => self.send(&it),
+                    Some((it, (Protocol::Udp, inode))) => self.send(&it, inode),
                 };
             }
         };
@@ -174,20 +127,47 @@ impl Redirector {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
         for argument in arguments.iter().flatten() {
-            self.send(argument)?;
+            self.send(argument, socket(call).map_or(0, |it| it.1))?;
         }
         Ok(SyscallReply::Continue)
+    }
+
+    /// Handles the calls that pass no address in.
+    fn inspect(&self, memory: &File, call: &Syscall) -> SyscallReply {
+        let socket = socket(call);
+        let known = socket.and_then(|(_, inode)| self.sockets.get(&inode));
+        let address = match (call.number, socket) {
+            // An unbound socket would listen on all interfaces.
+            (libc::SYS_listen, Some((Protocol::Tcp, _))) if known.is_none() => {
+                return SyscallReply::Errno(libc::EDESTADDRREQ);
+            }
+            (libc::SYS_getsockname, _) => known.and_then(|it| it.local),
+            _ => None,
+        };
+        match address.map(|it| answer(memory, [call.args[1], call.args[2]], it)) {
+            Some(Ok(())) => SyscallReply::FakeSuccess,
+            _ => SyscallReply::Continue,
+        }
+    }
+
+    fn remember(&mut self, inode: u64) -> &mut KnownSocket {
+        if self.sockets.len() >= SOCKETS_MAX {
+            self.sockets.pop_first();
+        }
+        self.sockets.entry(inode).or_default()
     }
 
     fn bind(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let Some(ip) = self.block.bound(self.node, argument.address.ip()) else {
             return Ok(SyscallReply::Errno(libc::EADDRNOTAVAIL));
         };
-        self.bound.insert(inode);
+        let socket = self.remember(inode);
+        // The kernel has yet to choose a port for 0.
+        (socket.is_bound, socket.local) = (true, Some(argument.address).filter(|it| it.port() > 0));
         argument.replace(ip)
     }
 
-    fn connect(&self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+    fn connect(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let (from, port, block) = (self.node, argument.address.port(), self.block);
         let ip = match block.destination(from, argument.address.ip()) {
             Destination::Foreign => return Ok(SyscallReply::Continue),
@@ -195,18 +175,44 @@ impl Redirector {
                 engine.own_connections.insert(inode);
                 Some(*engine.find(Protocol::Tcp, &addresses, port)?.ip())
             }),
-            Destination::Peer(to) => self.relay.ask(move |engine| {
-                let is_admitted = engine.admit(Route { from, to, port });
-                is_admitted.then(|| block.entrance(from, to))
-            }),
+            Destination::Peer(to) => {
+                self.show_own_address(inode, argument.address);
+                self.relay.ask(move |engine| {
+                    let is_admitted = engine.admit(Route { from, to, port });
+                    is_admitted.then(|| block.entrance(from, to))
+                })
+            }
         };
         // The kernel would pass the connection to any program that listens on all addresses.
         let refusal = Ok(SyscallReply::Errno(libc::ECONNREFUSED));
         ip.flatten().map_or(refusal, |ip| argument.replace(ip))
     }
 
+    /// Makes a connection to `peer` appear to come from the node's address, which a program may
+    /// announce. The real one is 127.0.0.1, with a port that the kernel has yet to choose.
+    fn show_own_address(&mut self, inode: u64, peer: SocketAddr) {
+        let own = self.block.public(self.node);
+        let ip = if peer.is_ipv4() {
+            IpAddr::V4(own)
+        } else {
+            own.to_ipv6_mapped().into()
+        };
+        let [low, high, ..] = inode.to_le_bytes();
+        let socket = self.remember(inode);
+        let invented = (!socket.is_bound).then(|| u16::from_le_bytes([low, high | 0x80]));
+        let port = socket.local.map(|it| it.port()).or(invented);
+        socket.local = port.map(|port| SocketAddr::new(ip, port));
+    }
+
     /// Redirects a datagram. Programs compare the addresses of their peers, so those stay the same.
-    fn send(&self, argument: &Argument<'_>) -> io::Result<SyscallReply> {
+    fn send(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+        if !self.sockets.contains_key(&inode) {
+            // The source address of an unbound socket does not name its node.
+            let node = self.node;
+            self.remember(inode);
+            self.relay
+                .ask(move |engine| engine.datagrams.unbound.insert(inode, node));
+        }
         let (ip, port) = (argument.address.ip(), argument.address.port());
         match self.block.destination(self.node, ip) {
             Destination::Peer(to) => argument.replace(self.block.public(to)),

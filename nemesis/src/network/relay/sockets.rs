@@ -42,6 +42,11 @@ impl Listeners {
         ))
     }
 
+    /// Adds a UDP socket that has just sent a datagram.
+    pub(super) fn add_sender(&mut self, address: SocketAddrV4) {
+        self.0.insert((Protocol::Udp, address));
+    }
+
     /// Returns the first of `addresses` that has a socket on `port`.
     pub(super) fn find(
         &self,
@@ -67,15 +72,29 @@ impl Listeners {
 
 /// Returns the IPv4 addresses of the sockets in `/proc/net/NAME`, in any state or only in `state`.
 fn read_table(name: &str, state: Option<&str>) -> io::Result<Vec<SocketAddrV4>> {
-    let mut text = fs::read_to_string(format!("/proc/net/{name}"))?;
-    // A kernel without IPv6 lacks this file.
-    text += &fs::read_to_string(format!("/proc/net/{name}6")).unwrap_or_default();
     let local = |line: &str| {
         let mut fields = line.split_whitespace();
         let address = socket_address(fields.nth(1)?);
         address.filter(|_| state.is_none() || fields.nth(1) == state)
     };
-    Ok(text.lines().filter_map(local).collect())
+    Ok(table(name)?.lines().filter_map(local).collect())
+}
+
+/// Returns the inodes of the UDP sockets on `port`.
+pub(super) fn udp_inodes(port: u16) -> io::Result<Vec<u64>> {
+    let suffix = format!(":{port:04X}");
+    let inode = |line: &str| {
+        let mut fields = line.split_whitespace();
+        fields.nth(1).filter(|local| local.ends_with(&suffix))?;
+        fields.nth(7)?.parse().ok()
+    };
+    Ok(table("udp")?.lines().filter_map(inode).collect())
+}
+
+fn table(name: &str) -> io::Result<String> {
+    // A kernel without IPv6 lacks the second file.
+    let six = fs::read_to_string(format!("/proc/net/{name}6")).unwrap_or_default();
+    Ok(fs::read_to_string(format!("/proc/net/{name}"))? + &six)
 }
 
 /// Returns the IPv4 addresses of the listening TCP sockets, from sock_diag(7).

@@ -1,0 +1,80 @@
+//! Reads and writes the socket addresses in the memory of a process that waits in a system call.
+
+use std::{
+    fs::File,
+    io,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    os::unix::fs::FileExt as _,
+};
+
+use crate::sys::SyscallReply;
+
+/// An IP socket address in the memory of a process.
+pub(super) struct Argument<'a> {
+    memory: &'a File,
+    pointer: u64,
+    pub(super) address: SocketAddr,
+}
+
+impl<'a> Argument<'a> {
+    /// Returns `None` for another family, and for an address that the kernel will reject.
+    pub(super) fn read(memory: &'a File, pointer: u64, length: u64) -> Option<Self> {
+        let mut bytes = [0; 24];
+        let length = usize::try_from(length & u64::from(u32::MAX))
+            .ok()?
+            .min(bytes.len());
+        memory.read_exact_at(&mut bytes[..length], pointer).ok()?;
+        let [low, high, port_high, port_low, a, b, c, d, six @ ..] = bytes;
+        let ip = match (u16::from_ne_bytes([low, high]).into(), length) {
+            (libc::AF_INET, 16..) => IpAddr::from([a, b, c, d]),
+            (libc::AF_INET6, 24) => IpAddr::from(six),
+            _ => return None,
+        };
+        let address = SocketAddr::new(ip, u16::from_be_bytes([port_high, port_low]));
+        Some(Self {
+            memory,
+            pointer,
+            address,
+        })
+    }
+
+    /// Reads the address of the `msghdr` at `pointer`.
+    pub(super) fn of_message(memory: &'a File, pointer: u64) -> Option<Self> {
+        let mut words = [[0; 8]; 2];
+        memory
+            .read_exact_at(words.as_flattened_mut(), pointer)
+            .ok()?;
+        let [name, length] = words.map(u64::from_ne_bytes);
+        Self::read(memory, Some(name).filter(|it| *it != 0)?, length)
+    }
+
+    /// Replaces the IP address, and lets the call continue.
+    pub(super) fn replace(&self, ip: Ipv4Addr) -> io::Result<SyscallReply> {
+        let write = |bytes: &[u8], offset| self.memory.write_all_at(bytes, self.pointer + offset);
+        match self.address.ip() {
+            old if old.to_canonical() == ip => {}
+            IpAddr::V4(_) => write(&ip.octets(), 4)?,
+            IpAddr::V6(_) => write(&ip.to_ipv6_mapped().octets(), 8)?,
+        }
+        Ok(SyscallReply::Continue)
+    }
+}
+
+/// Answers `getsockname` with `address`. `pointers` are its last two arguments.
+pub(super) fn answer(memory: &File, pointers: [u64; 2], address: SocketAddr) -> io::Result<()> {
+    let (family, rest) = match address.ip() {
+        IpAddr::V4(ip) => (2_u16, [&ip.octets()[..], &[0; 8]].concat()),
+        IpAddr::V6(ip) => (10, [&[0; 4][..], &ip.octets(), &[0; 4]].concat()),
+    };
+    let mut bytes = [
+        &family.to_ne_bytes()[..],
+        &address.port().to_be_bytes(),
+        &rest,
+    ]
+    .concat();
+    let (mut capacity, length) = ([0; 4], u32::try_from(bytes.len()).expect("at most 28"));
+    memory.read_exact_at(&mut capacity, pointers[1])?;
+    bytes.truncate(u32::from_ne_bytes(capacity) as usize);
+    memory.write_all_at(&bytes, pointers[0])?;
+    memory.write_all_at(&length.to_ne_bytes(), pointers[1])
+}
