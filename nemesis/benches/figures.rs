@@ -1,13 +1,9 @@
-//! Measures the figures that the README quotes. Run `cargo bench -p ordeal-nemesis --bench
-//! figures`, optionally followed by names from `main`, as in `-- iptables round-trips`.
+//! Measures the figures that the README quotes and that `.ci/speed` compares. Run `cargo bench -p
+//! ordeal-nemesis --bench figures`, optionally followed by names from `main`, as in `-- iptables`.
 #![allow(clippy::unwrap_used, reason = "a bench fails by panicking")]
 
-#[path = "figures/accuracy.rs"]
-mod accuracy;
 #[path = "figures/clock.rs"]
 mod clock;
-#[path = "figures/iptables.rs"]
-mod iptables;
 
 use std::{
     collections::BTreeMap,
@@ -23,9 +19,12 @@ use std::{
 
 use nix::sys::socket::{setsockopt, sockopt::RcvBufForce};
 use ordeal_nemesis::{
-    Edge, Grudge, Keep, Node, Scope, Targets,
-    disk::{Directories, Disks, FuseDisks},
-    network::{Network, NetworkError, PacketSeed, Ports, Switch, SwitchOptions, address},
+    Edge, Grudge, Node, Scope, Targets,
+    disk::{Directories, FuseDisks},
+    network::{
+        Iptables, IptablesOptions, Network, NetworkError, PacketSeed, Ports, Switch, SwitchOptions,
+        Variant, address,
+    },
     process::{Lifecycle, NodeCommand, Processes},
     sandbox::{self, Sandbox},
 };
@@ -42,12 +41,11 @@ fn main() {
     let parts = [
         ("networks", setup as fn(&Sandbox)),
         ("cuts", cuts),
-        ("iptables", iptables::cuts),
+        ("iptables", iptables),
         ("shapings", shapings),
         ("processes", processes),
         ("clocks", clocks),
         ("round-trips", round_trips),
-        ("accuracy", accuracy::accuracy),
         ("load", loads),
         ("disks", disks),
     ];
@@ -119,12 +117,27 @@ fn switch(sandbox: &Sandbox, nodes: u16) -> Switch {
 }
 
 fn setup(sandbox: &Sandbox) {
-    for (nodes, count) in [(3, 20), (5, 20), (50, 3)] {
-        let times = (0..count)
-            .map(|_| timed(|| switch(sandbox, nodes)))
-            .collect();
-        row(&format!("create a network of {nodes} nodes"), times);
+    let times = (0..20).map(|_| timed(|| switch(sandbox, 5)));
+    row("create a network of 5 nodes", times.collect());
+}
+
+fn iptables(sandbox: &Sandbox) {
+    /// The time allowed for the kernel to free the rules of a healed partition.
+    const FREED: Duration = Duration::from_millis(30);
+    let options = IptablesOptions {
+        variant: Variant::Nft,
+        ..IptablesOptions::default()
+    };
+    let create = || Iptables::create(sandbox, 5, &options);
+    if let Err(error @ NetworkError::Missing { .. }) = create() {
+        return println!("| nft: {error} | | | | |");
     }
+    let times = (0..5).map(|_| timed(|| create().unwrap()));
+    row("nft: create a network of 5 nodes", times.collect());
+    let (network, grudge) = (create().unwrap(), Grudge::isolate(Node(1), 5));
+    let (cut, heal) = install_and_heal(50, FREED, |_| network.cut(&grudge), |id| network.heal(id));
+    row("nft: partition one of 5 nodes", cut);
+    row("… and heal it, verified", heal);
 }
 
 fn cuts(sandbox: &Sandbox) {
@@ -165,16 +178,14 @@ fn processes(sandbox: &Sandbox) {
         log: directory.path().join("log"),
     };
     let processes = Processes::new(&switch, BTreeMap::from([(n1, command)]), |_| {});
-    let (mut start, mut pause, mut resume, mut kill) = (vec![], vec![], vec![], vec![]);
+    let (mut pause, mut kill) = (vec![], vec![]);
     for _ in 0..200 {
-        start.push(timed(|| processes.start(n1).unwrap()));
+        processes.start(n1).unwrap();
         pause.push(timed(|| processes.pause(n1).unwrap()));
-        resume.push(timed(|| processes.resume(n1).unwrap()));
+        processes.resume(n1).unwrap();
         kill.push(timed(|| processes.kill(n1).unwrap()));
     }
-    row("start a process", start);
-    row("pause it, confirmed", pause);
-    row("resume it, confirmed", resume);
+    row("pause a process, confirmed", pause);
     row("kill it, confirmed", kill);
 }
 
@@ -204,45 +215,27 @@ fn ping_pong(way: &str, socket: &UdpSocket, at: SocketAddr) {
     row(&format!("round trip {way}"), times);
 }
 
-/// Measures a log with one fsync per entry on a simulated disk and on the real one, and a power
-/// loss.
+/// Measures a log with one fsync per entry on a simulated disk and on the real one.
 fn disks(sandbox: &Sandbox) {
     let directory = tempfile::tempdir().unwrap();
     let [simulated, real] = ["simulated", "real"].map(|name| directory.path().join(name));
     fs::create_dir(&simulated).unwrap();
     fs::create_dir(&real).unwrap();
     let paths = BTreeMap::from([(Node(1), simulated.clone())]);
-    let mut disks = None;
-    let mount = || disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).ok();
-    row("mount a disk", vec![timed(mount)]);
-    let disks = disks.expect("FUSE is available");
+    let _disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).unwrap();
     for (path, kind) in [(&simulated, "simulated"), (&real, "real")] {
         let mut log = fs::File::create(path.join("log")).unwrap();
         let mut append = |bytes: &[u8]| {
             log.write_all(bytes).unwrap();
             log.sync_data().unwrap();
         };
-        for size in [128, 4096] {
-            let entry = vec![7; size];
-            let times = (0..2000).map(|_| timed(|| append(&entry))).collect();
-            row(
-                &format!("append {size} bytes and fsync, {kind} disk"),
-                times,
-            );
-        }
+        let times = (0..2000).map(|_| timed(|| append(&[7; 4096]))).collect();
+        row(&format!("append 4 KiB and fsync, {kind} disk"), times);
         let megabyte = vec![7; 1 << 20];
         let took = timed(|| (0..200).for_each(|_| log.write_all(&megabyte).unwrap()));
         let speed = 200.0 / took.as_secs_f64();
         println!("| write without fsync, {kind} disk | {speed:.0} MB/s | | | 200 |");
     }
-    let times = (0..50).map(|_| {
-        fs::write(simulated.join("unsynced"), vec![7; 1 << 20]).unwrap();
-        timed(|| disks.lose_power(Node(1), Keep::Torn, 1).unwrap())
-    });
-    row(
-        "lose power with 1 MB unsynced, and remount",
-        times.collect(),
-    );
 }
 
 fn round_trips(sandbox: &Sandbox) {

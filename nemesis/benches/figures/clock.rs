@@ -18,7 +18,7 @@ use ordeal_nemesis::{
     sandbox::Sandbox,
 };
 
-use super::{row, switch, timed};
+use super::{row, switch};
 
 /// The argument that makes this executable run [`read_clock_forever`].
 pub(crate) const READER_FLAG: &str = "--read-clock";
@@ -35,8 +35,7 @@ pub(crate) fn read_clock_forever() {
     }
 }
 
-/// Measures the cost of reading the clock without the patch, with the patch and with a skew, and
-/// the cost of applying and removing a skew.
+/// Measures the cost of reading the clock without the patch and with a skew.
 pub(crate) fn clocks(sandbox: &Sandbox) {
     let switch = switch(sandbox, 1);
     let directory = tempfile::tempdir().unwrap();
@@ -44,11 +43,7 @@ pub(crate) fn clocks(sandbox: &Sandbox) {
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
-    for (label, is_patched, skew) in [
-        ("read the clock, unpatched", false, None),
-        ("… patched, without skew", true, None),
-        ("… patched, one hour ahead", true, Some(hour)),
-    ] {
+    for (label, skew) in [("read the clock", None), ("… one hour ahead", Some(hour))] {
         let log = directory.path().join(label);
         let command = NodeCommand {
             program: std::env::current_exe().unwrap(),
@@ -60,7 +55,7 @@ pub(crate) fn clocks(sandbox: &Sandbox) {
         let clocks = Arc::new(VdsoClocks::new([n1]));
         let options = SpawnOptions {
             prepare: None,
-            clocks: is_patched.then(|| Arc::clone(&clocks)),
+            clocks: skew.map(|_| Arc::clone(&clocks)),
         };
         let commands = BTreeMap::from([(n1, command)]);
         let processes = Processes::with_options(&switch, commands, |_| {}, &options);
@@ -72,26 +67,5 @@ pub(crate) fn clocks(sandbox: &Sandbox) {
         let whole = output.rsplit_once('\n').map_or("", |(whole, _)| whole);
         let times = whole.lines().map(|line| line.parse().unwrap());
         row(label, times.map(Duration::from_nanos).collect());
-        if skew.is_some() {
-            changes(&processes, &clocks, hour);
-        }
     }
-}
-
-fn changes(processes: &Processes, clocks: &VdsoClocks, skew: Skew) {
-    let n1 = Node(1);
-    let mut start = Vec::new();
-    for _ in 0..100 {
-        start.push(timed(|| processes.start(n1).unwrap()));
-        processes.kill(n1).unwrap();
-    }
-    row("start a process with the clock patch", start);
-    processes.start(n1).unwrap();
-    let (mut install, mut heal) = (vec![], vec![]);
-    for _ in 0..1000 {
-        install.push(timed(|| clocks.set(n1, Some(skew)).unwrap().unwrap()));
-        heal.push(timed(|| clocks.set(n1, None).unwrap().unwrap()));
-    }
-    row("skew its clock, confirmed", install);
-    row("remove the skew, confirmed", heal);
 }

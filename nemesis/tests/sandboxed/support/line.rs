@@ -5,8 +5,7 @@
 //! is sent, so a fence datagram sent after the heal arrives last. Delayed packets are awaited by
 //! count.
 //!
-//! A busy machine can only make packets later, so tests assert lower bounds on latency. The
-//! `accuracy` part of the `figures` benchmark measures how close the latency is to them.
+//! A busy machine can only make packets later, so tests assert lower bounds on latency.
 
 use std::{
     collections::BTreeSet,
