@@ -25,7 +25,6 @@ mod power;
 mod probe;
 mod process;
 mod seccomp;
-mod signal;
 mod table;
 
 use ordeal_nemesis::sandbox::Sandbox;
@@ -131,7 +130,6 @@ fn measured() -> Vec<Measured> {
         network_rows(),
         power_loss_rows(),
         disk::rows(),
-        signal::rows(),
         process_rows(),
         seccomp_rows(),
         clock_rows(),
@@ -158,6 +156,11 @@ fn power_loss_rows() -> Vec<Measured> {
 
 fn process_rows() -> Vec<Measured> {
     measured_here! {
+        "`kill n1`": "open connections close and new ones are refused; then a new process serves",
+            "signals": process::kill;
+        "`pause n1`": "every thread is in state T and requests time out; then the same process \
+                       responds, with a matching gap in its execution",
+            "signals": process::pause;
         "`stop`": "a graceful exit, then refused connections, then a new process serves",
             "signals": process::stop;
         "`restart all`": "every node exits gracefully and serves again",

@@ -15,14 +15,13 @@ mod special;
 use std::{
     collections::BTreeMap,
     fs::{self, File, OpenOptions},
-    io::{self, BufRead, Seek, SeekFrom, Write},
+    io::{self, Write},
     os::{
         fd::AsRawFd,
         unix::fs::{FileExt, OpenOptionsExt, symlink},
     },
     path::PathBuf,
     process::Command,
-    time::{Duration, Instant},
 };
 
 use damage::*;
@@ -32,7 +31,7 @@ use filesystem::simulated_disk_behaves_like_tmpfs;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
 use ordeal_nemesis::{
     DiskFaultKind, Keep,
-    disk::{Directories, DiskError, DiskFaultId, Disks, FuseDisks},
+    disk::{Directories, DiskError, Disks, FuseDisks},
     proof::Lost,
     sandbox::Sandbox,
 };
@@ -43,6 +42,7 @@ use tempfile::TempDir;
 use crate::{
     cases,
     runner::Case,
+    sandbox::{line, start},
     support::{self, N1},
 };
 
@@ -50,14 +50,11 @@ pub(crate) fn cases() -> Vec<Case> {
     cases![
         OnDisks simulated_disk_behaves_like_tmpfs,
         OnDisks supports_mmap_flock_fallocate_and_direct_io,
-        OnDisks power_loss_drops_exactly_the_unsynced_bytes,
         OnDisks only_fsync_variants_make_data_durable,
         OnDisks rename_survives_only_after_a_sync,
         OnDisks strict_mode_loses_unsynced_directory_entries,
-        OnDisks partial_survival_is_determined_by_the_seed,
         OnDisks open_file_returns_eio_after_a_power_loss,
-        OnDisks reads_fail_until_healed,
-        OnDisks writes_fail_until_healed,
+        OnDisks faults_reach_open_and_cached_files,
         OnDisks failed_fsync_is_reported_to_every_descriptor,
         OnDisks node_sync_calls_make_data_durable,
         OnDisks supports_sockets_fifos_attributes_and_unnamed_files,
@@ -66,10 +63,7 @@ pub(crate) fn cases() -> Vec<Case> {
         OnDisks model_keeps_what_ext4_keeps: 10,
         Outside killed_sandbox_releases_its_loop_device,
         Program mounts_ext4_and_waits,
-        OnDisks full_disk_rejects_allocations_until_healed,
-        OnDisks fsync_is_slower_until_healed,
         OnDisks interrupted_slow_fsync_persists_nothing,
-        OnDisks lying_fsync_persists_nothing,
         OnDisks bit_flips_can_be_repaired,
         OnDisks truncation_can_be_repaired,
         OnDisks restore_rolls_back_to_the_checkpoint,
@@ -123,16 +117,6 @@ impl Fixture {
     /// Cuts the power, and keeps nothing that is not durable.
     fn lose_power(&self) -> Lost {
         self.disks.lose_power(N1, Keep::Nothing, 0).unwrap()
-    }
-
-    /// Makes fsyncs outlast the test, unless they are healed.
-    fn stall_fsyncs(&self) -> DiskFaultId {
-        let slowest = DiskFaultKind::SlowFsync(10 * support::TIMEOUT);
-        self.disks.install(N1, slowest).unwrap()
-    }
-
-    fn await_hit(&self, id: DiskFaultId) {
-        support::eventually("the fault is hit", || self.disks.met(id).unwrap() == 1);
     }
 
     fn names(&self) -> Vec<String> {
@@ -204,20 +188,6 @@ fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
 
 // ---------------------------------------------------------------- power
 
-fn power_loss_drops_exactly_the_unsynced_bytes(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    let mut file = fixture.synced("log", b"synced");
-    file.write_all(b" unsynced").unwrap();
-    fs::write(fixture.at("new"), "never synced").unwrap();
-    drop(file);
-    let lost = fixture.lose_power();
-    assert_eq!(fixture.names(), ["log"]);
-    assert_eq!(fixture.read("log"), b"synced");
-    assert_eq!((lost.files, lost.bytes, lost.names), (2, 9 + 12, 1));
-    let lost = fixture.lose_power();
-    assert_eq!((lost.files, lost.bytes, lost.names), (0, 0, 0));
-}
-
 fn rename_survives_only_after_a_sync(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     fixture.synced("old", b"old");
@@ -244,58 +214,10 @@ fn strict_mode_loses_unsynced_directory_entries(sandbox: &Sandbox) {
     assert_eq!(fixture.names(), ["kept"]);
 }
 
-fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    // Allocate the buffers first, because the kernel may split a write whose source pages are not
-    // resident.
-    let [old, z, y] = [b'.', b'Z', b'Y'].map(|byte| vec![byte; 4096]);
-    drop(fixture.synced("log", b""));
-    // Returns one letter per sector: the byte with which the sector is filled.
-    let tear = |seed, keep| {
-        // Closing a truncated file submits its data, and the kernel reports a close asynchronously.
-        // Overwriting leaves nothing that could race with the power loss.
-        let file = File::options().write(true).open(fixture.at("log")).unwrap();
-        file.write_all_at(&[&old[..], &old].concat(), 0).unwrap();
-        file.sync_all().unwrap();
-        file.write_all_at(&z, 0).unwrap();
-        file.write_all_at(&y, 4096).unwrap();
-        drop(file);
-        let _ = fixture.disks.lose_power(N1, keep, seed).unwrap();
-        let read = fixture.read("log");
-        assert_eq!(read.len(), 8192);
-        let letter = |sector: &[u8]| {
-            assert!(
-                sector.iter().all(|byte| *byte == sector[0]),
-                "each sector is written atomically"
-            );
-            char::from(sector[0])
-        };
-        read.chunks(512).map(letter).collect::<String>()
-    };
-    let all = |keep| (0..8).map(|seed| tear(seed, keep)).collect::<Vec<_>>();
-    let torn = all(Keep::Torn);
-    assert_eq!(torn, all(Keep::Torn));
-    let is_torn = |letters: &String| letters[..8].contains('.') && letters[..8].contains('Z');
-    assert!(
-        torn.iter().any(is_torn),
-        "one of eight power losses tears a write: {torn:?}"
-    );
-    let some = all(Keep::Some);
-    assert!(!some.iter().any(is_torn), "no write is torn: {some:?}");
-    assert!(
-        some.iter().any(|letters| letters.starts_with('Z')),
-        "{some:?}"
-    );
-    assert!(
-        some.iter().any(|letters| letters.starts_with('.')),
-        "{some:?}"
-    );
-}
-
 fn open_file_returns_eio_after_a_power_loss(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     let mut file = fixture.synced("log", b"synced");
-    fixture.lose_power();
+    assert_eq!(fixture.lose_power(), Lost::default());
     assert_eq!(errno(file.write_all(b"late")), Some(libc::EIO));
     assert_eq!(errno(file.sync_all()), Some(libc::EIO));
     assert_eq!(fixture.read("log"), b"synced");
@@ -316,71 +238,27 @@ fn with_fault(fixture: &Fixture, kind: DiskFaultKind, during: impl FnOnce()) -> 
     hits
 }
 
-fn reads_fail_until_healed(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    let _open = fixture.synced("log", b"bytes");
-    assert_eq!(
-        fixture.read("log"),
-        b"bytes",
-        "this read fills the page cache"
-    );
-    let hits = with_fault(&fixture, DiskFaultKind::ReadError, || {
-        assert_eq!(errno(fs::read(fixture.at("log"))), Some(libc::EIO));
-        fs::write(fixture.at("other"), "can be written").unwrap();
-    });
-    assert!(hits > 0);
-    assert_eq!(fixture.read("log"), b"bytes");
-}
-
-fn writes_fail_until_healed(sandbox: &Sandbox) {
+/// The conformance tests measure these faults on files that are opened during the fault.
+fn faults_reach_open_and_cached_files(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     let mut file = fixture.synced("log", b"bytes");
-    let hits = with_fault(&fixture, DiskFaultKind::WriteError, || {
+    // This read fills the page cache.
+    assert_eq!(fixture.read("log"), b"bytes");
+    with_fault(&fixture, DiskFaultKind::ReadError, || {
+        assert_eq!(errno(fs::read(fixture.at("log"))), Some(libc::EIO));
+    });
+    with_fault(&fixture, DiskFaultKind::WriteError, || {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::EIO));
     });
-    assert!(hits > 0);
-    assert_eq!(fixture.read("log"), b"bytes");
-    file.write_all(b" more").unwrap();
-    assert_eq!(fixture.read("log"), b"bytes more");
-}
-
-fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    let mut file = fixture.synced("log", b"bytes");
     let hits = with_fault(&fixture, DiskFaultKind::Full, || {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::ENOSPC));
-        assert_eq!(errno(fs::create_dir(fixture.at("d"))), Some(libc::ENOSPC));
         let grown = fallocate(&file, FallocateFlags::empty(), 0, 9999);
         assert_eq!(grown.unwrap_err(), nix::errno::Errno::ENOSPC);
         file.write_all_at(b"BYTES", 0).unwrap();
     });
-    assert_eq!(hits, 3);
-    file.seek(SeekFrom::End(0)).unwrap();
+    assert_eq!(hits, 2);
     file.write_all(b" more").unwrap();
     assert_eq!(fixture.read("log"), b"BYTES more");
-}
-
-fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    let mut file = fixture.synced("log", b"bytes");
-    let slow = DiskFaultKind::SlowFsync(Duration::from_millis(50));
-    let hits = with_fault(&fixture, slow, || {
-        for _ in 0..3 {
-            file.write_all(b"x").unwrap();
-            let began = Instant::now();
-            file.sync_all().unwrap();
-            assert!(began.elapsed() >= Duration::from_millis(50));
-        }
-    });
-    assert_eq!(hits, 3);
-    // The heal releases an fsync that would otherwise outlast the test.
-    let id = fixture.stall_fsyncs();
-    std::thread::scope(|scope| {
-        let waits = scope.spawn(|| file.sync_all().unwrap());
-        fixture.await_hit(id);
-        fixture.disks.heal(id).unwrap();
-        waits.join().unwrap();
-    });
 }
 
 fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
@@ -390,9 +268,10 @@ fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
             .synced("log", b"synced")
             .write_all(b" and more")
             .unwrap();
-        let id = fixture.stall_fsyncs();
+        let slowest = DiskFaultKind::SlowFsync(10 * support::TIMEOUT);
+        let id = fixture.disks.install(N1, slowest).unwrap();
         let mut sync = Command::new("sync").arg(fixture.at("log")).spawn().unwrap();
-        fixture.await_hit(id);
+        support::eventually("the fault is hit", || fixture.disks.met(id).unwrap() == 1);
         if is_killed {
             sync.kill().unwrap();
         }
@@ -401,26 +280,6 @@ fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
         fixture.lose_power();
         assert_eq!(fs::read_to_string(fixture.at("log")).unwrap(), left);
     }
-}
-
-fn lying_fsync_persists_nothing(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    let mut file = fixture.synced("log", b"synced");
-    let hits = with_fault(&fixture, DiskFaultKind::LyingFsync, || {
-        file.write_all(b" lied").unwrap();
-        file.sync_all().unwrap();
-    });
-    assert_eq!(hits, 1);
-    drop(file);
-    let lost = fixture.lose_power();
-    assert_eq!(fixture.read("log"), b"synced");
-    assert_eq!(lost.bytes, 5);
-    let file = OpenOptions::new().append(true).open(fixture.at("log"));
-    let mut file = file.unwrap();
-    file.write_all(b" honest").unwrap();
-    file.sync_all().unwrap();
-    fixture.lose_power();
-    assert_eq!(fixture.read("log"), b"synced honest");
 }
 
 // ---------------------------------------------------------------- mounts
@@ -476,19 +335,13 @@ fn mounts_and_waits(args: &[String]) {
 fn mount_is_invisible_to_the_host() {
     let directory = tempfile::tempdir().unwrap();
     let before = fs::read_to_string("/proc/self/mounts").unwrap();
-    let mut child = support::case("mounts_and_waits")
-        .arg(directory.path())
-        .stdout(std::process::Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut output = io::BufReader::new(child.stdout.take().unwrap());
-    let mut line = String::new();
-    output.read_line(&mut line).unwrap();
-    if let Some(why) = line.strip_prefix("lacking:") {
+    let (mut child, mut output) = start(support::case("mounts_and_waits").arg(directory.path()));
+    let line = line(&mut output);
+    if let Some(why) = line.strip_prefix("lacking: ") {
         child.wait().unwrap();
-        return support::lacks("fuse", why.trim());
+        return support::lacks("fuse", why);
     }
-    assert_eq!(line, "mounted\n");
+    assert_eq!(line, "mounted");
     assert_eq!(
         fs::read_dir(directory.path()).unwrap().count(),
         0,

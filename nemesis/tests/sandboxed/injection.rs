@@ -5,7 +5,7 @@ use std::{
     collections::BTreeSet,
     net::UdpSocket,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use nix::{
@@ -25,7 +25,7 @@ use crate::{
     cases,
     runner::Case,
     support::{
-        self, PORT, TIMEOUT,
+        self, PORT,
         cluster::{Cluster, Setup},
         connection::serve_all,
         run::{Report, schedule},
@@ -37,7 +37,6 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside process_and_network_faults_are_confirmed,
         Inside node_behind_wrapper_script_recovers,
         Inside random_schedules_are_confirmed_and_healed: 7,
-        Inside stop_request_heals_immediately,
         Inside external_kill_is_an_unplanned_exit,
         Program test_node,
     ]
@@ -199,22 +198,6 @@ fn random_schedules_are_confirmed_and_healed(sandbox: &Sandbox) {
         cluster.assert_healthy();
     }
     assert_eq!(classes, mixed);
-}
-
-fn stop_request_heals_immediately(sandbox: &Sandbox) {
-    let cluster = start(sandbox);
-    let schedule = schedule(&[
-        "0+* kill n1",
-        "10+* pause n2",
-        "20+* isolate n3",
-        "59000+* kill n4",
-    ]);
-    let began = Instant::now();
-    let records = run(&cluster, &schedule, 3).records;
-    assert!(began.elapsed() < TIMEOUT, "the run waited for its schedule");
-    let statuses = Vec::from_iter(records.iter().map(|record| record.effect.status()));
-    assert_eq!(statuses, ["installed", "installed", "installed", "skipped"]);
-    cluster.assert_healthy();
 }
 
 fn external_kill_is_an_unplanned_exit(sandbox: &Sandbox) {

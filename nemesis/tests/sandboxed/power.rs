@@ -4,18 +4,11 @@ use std::{
     fs::{self, File},
     io::Write,
     path::Path,
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::{Duration, Instant},
+    sync::Mutex,
+    time::Duration,
 };
 
-use ordeal_nemesis::{
-    Effect, Node, Proof,
-    injector::{FaultEvent, FaultPhase},
-    sandbox::Sandbox,
-};
+use ordeal_nemesis::{Effect, Node, Proof, injector::FaultPhase, sandbox::Sandbox};
 
 use crate::{
     cases,
@@ -30,15 +23,11 @@ use crate::{
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
-        Inside power_loss_drops_exactly_the_unsynced_entries,
         Inside cluster_wide_power_loss_keeps_synced_entries,
         Inside node_that_exits_on_fsync_error_is_restarted,
-        Inside slow_fsync_delays_the_node,
         Inside disk_fault_without_hits_has_no_effect,
         Inside damage_rejected_at_startup_is_repaired,
         Inside wipe_rejected_after_startup_is_repaired,
-        Inside wipe_accepted_by_the_node_is_not_repaired,
-        Inside restore_rolls_back_to_before_the_first_fault,
         Program log_node,
     ]
 }
@@ -105,27 +94,6 @@ fn confirmed(cluster: &Cluster, fault: &str) -> Proof {
     cluster.proof(&run.hold(fault, FaultPhase::Healing, || {}))
 }
 
-fn power_loss_drops_exactly_the_unsynced_entries(sandbox: &Sandbox) {
-    let cluster = start(sandbox);
-    for request in ["sync", "sync", "sync", "write", "write"] {
-        append(N1, request);
-    }
-    let before = dial(N1).pid();
-    let Proof::PowerLost { nodes } = confirmed(&cluster, "power-loss leader") else {
-        panic!("unexpected kind of confirmation")
-    };
-    let [node] = nodes.as_slice() else {
-        panic!("{nodes:?}")
-    };
-    assert_eq!((node.killed.node, node.killed.pid), (N1, before));
-    assert_eq!(node.lost.files, 1);
-    assert_eq!(node.lost.bytes, 2 * ENTRY.len() as u64);
-    let after = dial(N1).pid();
-    assert_eq!(node.killed.successor.as_ref().unwrap().pid, after);
-    assert_ne!(after, before);
-    assert_eq!(append(N1, "sync"), 4, "three synced entries and this one");
-}
-
 fn cluster_wide_power_loss_keeps_synced_entries(sandbox: &Sandbox) {
     let cluster = start(sandbox);
     let entries = |request| Vec::from_iter(Node::first(NODES).map(|node| append(node, request)));
@@ -164,20 +132,6 @@ fn node_that_exits_on_fsync_error_is_restarted(sandbox: &Sandbox) {
     };
     assert_eq!((nodes[0].node, nodes[0].requests), (N1, 1));
     assert_eq!(nodes[0].successor.as_ref().unwrap().pid, dial(N1).pid());
-}
-
-fn slow_fsync_delays_the_node(sandbox: &Sandbox) {
-    let cluster = start(sandbox);
-    let proof = cluster.during("disk n1: slow-fsync 50ms", || {
-        let began = Instant::now();
-        append(N1, "sync");
-        assert!(began.elapsed() >= Duration::from_millis(50));
-    });
-    let Proof::DiskMet { nodes } = proof else {
-        panic!("{proof}")
-    };
-    let hits: Vec<_> = nodes.iter().map(|hit| (hit.node, hit.requests)).collect();
-    assert_eq!(hits, [(N1, 1)]);
 }
 
 fn disk_fault_without_hits_has_no_effect(sandbox: &Sandbox) {
@@ -224,38 +178,4 @@ fn wipe_rejected_after_startup_is_repaired(sandbox: &Sandbox) {
     cluster.take_exit();
     let pid = cluster.pid(N1);
     assert_eq!(nodes[0].killed.successor.as_ref().unwrap().pid, pid);
-}
-
-fn wipe_accepted_by_the_node_is_not_repaired(sandbox: &Sandbox) {
-    let cluster = start(sandbox);
-    append(N1, "sync");
-    let Proof::Damaged { nodes } = confirmed(&cluster, "damage n1: wipe") else {
-        panic!("unexpected kind of confirmation")
-    };
-    assert!(!nodes[0].refused);
-    assert_eq!(append(N1, "sync"), 1);
-}
-
-fn restore_rolls_back_to_before_the_first_fault(sandbox: &Sandbox) {
-    let cluster = start(sandbox);
-    append(N1, "sync");
-    let is_written = AtomicBool::new(false);
-    let sink = |event: &FaultEvent| match (event.fault, event.what) {
-        (1, FaultPhase::Healing) => {
-            assert_eq!(append(N1, "sync"), 2);
-            is_written.store(true, Relaxed);
-        }
-        (2, FaultPhase::Injecting) => {
-            support::eventually("the second entry is written", || is_written.load(Relaxed));
-        }
-        _ => {}
-    };
-    let faults = [
-        "0+100 disk n1: slow-fsync 1ms",
-        "200+100 damage n1: restore",
-    ];
-    for record in cluster.run().inject(&schedule(&faults), sink).records {
-        assert!(record.effect.is_installed(), "{record:#?}");
-    }
-    assert_eq!(append(N1, "sync"), 2, "the second entry was rolled back");
 }

@@ -30,12 +30,10 @@ pub(crate) fn cases() -> Vec<Case> {
     cases![
         Inside kill_reaps_and_restart_gets_a_new_pid,
         Inside pause_and_resume_affect_every_thread,
-        Inside paused_process_can_be_killed,
         Inside stop_allows_a_graceful_exit,
         Inside stop_kills_a_process_that_ignores_sigterm,
         Inside unexpected_exit_is_reported_with_its_panic,
         Inside crash_during_stop_is_an_unexpected_exit,
-        Inside kill_includes_child_processes,
         Inside faults_reach_detached_descendants,
         Inside faults_work_after_the_main_thread_exits,
         Inside wrapped_server_gets_exactly_one_sigterm,
@@ -56,12 +54,9 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside dropping_the_processes_kills_them,
         Program sleeps,
         Program has_threads,
-        Program exits_on_sigterm,
         Program ignores_sigterm,
         Program panics,
         Program aborts_on_sigterm,
-        Program has_a_child,
-        Program has_detached_children,
         Program works,
         Program loses_its_main_thread,
         Program counts_sigterms,
@@ -98,10 +93,6 @@ fn on_sigterm(then: impl FnOnce()) {
     then();
 }
 
-fn exits_on_sigterm(_: &[String]) {
-    on_sigterm(|| println!("goodbye"));
-}
-
 fn ignores_sigterm(args: &[String]) {
     on_sigterm(|| sleeps(&[]));
     sleeps(args);
@@ -114,29 +105,6 @@ fn aborts_on_sigterm(_: &[String]) {
 fn panics(_: &[String]) {
     println!("about to fail");
     panic!("the log is corrupt");
-}
-
-fn has_a_child(args: &[String]) {
-    let mut child = case("sleeps").spawn().unwrap();
-    println!("child {}", child.id());
-    sleeps(args);
-    child.wait().unwrap();
-}
-
-/// Starts a child in its own session, as `setsid -w` does, and a grandchild whose parent has
-/// exited.
-fn has_detached_children(args: &[String]) {
-    let shell = |script: &str| {
-        let mut command = std::process::Command::new("setsid");
-        command.args(["sh", "-c", script]);
-        command.env("PROGRAM", std::env::current_exe().unwrap());
-        command
-    };
-    let mut child = shell("exec $PROGRAM --case works").spawn().unwrap();
-    let orphan = shell("$PROGRAM --case works & true").status();
-    assert!(orphan.unwrap().success());
-    sleeps(args);
-    child.wait().unwrap();
 }
 
 fn works(_: &[String]) {
@@ -170,16 +138,20 @@ fn prints_its_environment(args: &[String]) {
 
 fn kill_reaps_and_restart_gets_a_new_pid(sandbox: &Sandbox) {
     let node = Single::new(sandbox, &case("sleeps"));
-    let pid = node.start();
-    assert!(exists(pid));
-    let killed = node.processes.kill(N1).unwrap();
-    assert_eq!(killed.pid, pid);
-    assert!(!exists(pid), "the process was reaped");
-    assert_eq!(node.processes.state(N1), State::Ended { pid });
-    let again = node.start();
-    assert_ne!(again, pid);
-    assert_eq!(node.processes.state(N1), State::Running { pid: again });
-    assert_eq!(node.log(), "ready\nready\n", "the log is appended to");
+    let mut pid = node.start();
+    for is_paused in [false, true] {
+        assert!(exists(pid));
+        if is_paused {
+            node.processes.pause(N1).unwrap();
+        }
+        assert_eq!(node.processes.kill(N1).unwrap().pid, pid);
+        assert!(!exists(pid), "the process was reaped");
+        assert_eq!(node.processes.state(N1), State::Ended { pid });
+        let before = std::mem::replace(&mut pid, node.start());
+        assert_ne!(pid, before);
+        assert_eq!(node.processes.state(N1), State::Running { pid });
+    }
+    assert_eq!(node.log(), "ready\n".repeat(3), "the log is appended to");
     node.assert_no_deaths();
 }
 
@@ -199,24 +171,13 @@ fn pause_and_resume_affect_every_thread(sandbox: &Sandbox) {
     node.assert_no_deaths();
 }
 
-fn paused_process_can_be_killed(sandbox: &Sandbox) {
-    let node = Single::new(sandbox, &case("sleeps"));
-    let pid = node.start();
-    node.processes.pause(N1).unwrap();
-    assert_eq!(node.processes.kill(N1).unwrap().pid, pid);
-    assert!(!exists(pid));
-    let pid = node.start();
-    assert_eq!(node.processes.state(N1), State::Running { pid });
-    node.assert_no_deaths();
-}
-
 fn stop_allows_a_graceful_exit(sandbox: &Sandbox) {
-    let node = Single::new(sandbox, &case("exits_on_sigterm"));
+    let node = Single::new(sandbox, &case("counts_sigterms"));
     node.start();
     node.processes.pause(N1).unwrap();
     let status = node.processes.stop(N1, TIMEOUT).unwrap();
     assert!(status.success(), "{status}");
-    assert!(node.log().ends_with("goodbye\n"));
+    assert!(node.log().contains("goodbye\n"));
     node.assert_no_deaths();
 }
 
@@ -263,36 +224,24 @@ fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
     assert!(status.starts_with("signal: 6 (SIGABRT)"), "{status}");
 }
 
-fn kill_includes_child_processes(sandbox: &Sandbox) {
-    let node = Single::new(sandbox, &case("has_a_child"));
-    node.start();
-    // Wait until both the parent and the child have written to the log.
-    node.await_count("ready", 2);
-    let child = node.logged("child ")[0];
-    assert!(exists(child));
-    node.processes.pause(N1).unwrap();
-    support::eventually("the child is stopped too", || thread_states(child) == "T");
-    node.processes.kill(N1).unwrap();
-    support::eventually("the child is gone too", || !exists(child));
-}
-
 fn faults_reach_detached_descendants(sandbox: &Sandbox) {
-    let node = Single::new(sandbox, &case("has_detached_children"));
+    // An ordinary child, one in its own session, and a grandchild whose parent has exited.
+    let text = r#"$NODE works & setsid $NODE works & setsid sh -c "$NODE works & true"
+        exec $NODE sleeps"#;
+    let node = Single::new(sandbox, &script(text));
     let first = node.start();
-    node.await_count("worker ", 2);
+    node.await_count("worker ", 3);
     let workers = node.logged("worker ");
-    let all_states = || [first, workers[0], workers[1]].map(thread_states);
+    let all_states = || [first, workers[0], workers[1], workers[2]].map(thread_states);
     let paused = node.processes.pause(N1).unwrap();
-    assert_eq!(all_states(), ["T", "T", "T"]);
-    assert_eq!(
-        (paused.pid, paused.processes, paused.threads),
-        (first, 3, 3)
-    );
+    assert_eq!(all_states(), ["T"; 4]);
+    assert_eq!((paused.pid, paused.processes), (first, 4));
+    assert_eq!(paused.threads, 4);
     node.processes.resume(N1).unwrap();
     assert!(!all_states().concat().contains('T'), "all processes resume");
     node.processes.slow(N1, 20).unwrap();
     support::eventually("all processes are stopped periodically", || {
-        all_states() == ["T", "T", "T"]
+        all_states() == ["T"; 4]
     });
     support::eventually("stops are counted", || {
         let slowed = node.processes.slowed(N1);

@@ -8,12 +8,10 @@
 //! as ignored. `ORDEAL_REQUIRE` lists features whose absence is a failure instead, as in
 //! `fuse netem`. The value `all` requires every feature, and each filter to match a test.
 
-#[path = "runner/outcomes.rs"]
-pub(crate) mod outcomes;
-
 use std::{
     cmp::Reverse,
-    env,
+    collections::BTreeMap,
+    env, fmt,
     fs::File,
     io::{Read, Seek},
     process::{Command, ExitCode, Stdio},
@@ -24,8 +22,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-use self::outcomes::{Outcome, TestOutcomes};
 
 const TESTS_PER_CORE: usize = 5;
 
@@ -40,6 +36,28 @@ const IGNORED: u8 = 77;
 
 /// Whether this process's test was skipped.
 static IS_LACKING: AtomicBool = AtomicBool::new(false);
+
+/// The environment variable that passes the result lines of earlier tests to a [`Case::last`].
+pub(crate) const EARLIER: &str = "ORDEAL_TEST_OUTCOMES";
+
+/// The outcome of one test.
+enum Outcome {
+    Passed,
+    /// The test failed with this output.
+    Failed(String),
+    /// The test was skipped for this reason.
+    Ignored(String),
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passed => f.write_str("ok"),
+            Self::Failed(_) => f.write_str("FAILED"),
+            Self::Ignored(why) => write!(f, "ignored, {why}"),
+        }
+    }
+}
 
 type Body = Box<dyn Fn(&[String]) + Sync>;
 
@@ -79,7 +97,7 @@ impl Case {
         }
     }
 
-    /// Makes the test run alone after all others, whose [`outcomes`] it can read.
+    /// Makes the test run alone after all others, whose outcomes it finds in [`EARLIER`].
     pub(crate) fn last(self) -> Self {
         let role = Role::LastTest;
         Self { role, ..self }
@@ -178,7 +196,7 @@ fn is_required(feature: &str) -> bool {
 
 /// Marks the current test as ignored because this machine lacks `feature`. The test must return
 /// afterward.
-pub(crate) fn lacks(feature: &str, description: impl std::fmt::Display) {
+pub(crate) fn lacks(feature: &str, description: impl fmt::Display) {
     assert!(
         !is_required(feature),
         "{feature} is required here: {description}"
@@ -189,7 +207,7 @@ pub(crate) fn lacks(feature: &str, description: impl std::fmt::Display) {
 
 /// Ends the current test as ignored because this machine lacks `feature`. Nothing is dropped, so
 /// the test must not own a temporary directory yet.
-pub(crate) fn skip(feature: &str, description: impl std::fmt::Display) -> ! {
+pub(crate) fn skip(feature: &str, description: impl fmt::Display) -> ! {
     lacks(feature, description);
     std::process::exit(IGNORED.into())
 }
@@ -220,7 +238,7 @@ pub(crate) fn case(name: &str) -> Command {
 fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
     let began = Instant::now();
     println!("\nrunning {} tests", tests.len());
-    let outcomes = Mutex::new(TestOutcomes::default());
+    let outcomes = Mutex::new(BTreeMap::new());
     let run = |name: &str, before: &str| {
         let began = Instant::now();
         let (outcome, output) = run_test(name, before);
@@ -231,7 +249,7 @@ fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
         let time = options.has("--report-time");
         let time = time.then(|| format!(" <{:.3}s>", began.elapsed().as_secs_f64()));
         println!("test {name} ... {outcome}{}", time.unwrap_or_default());
-        outcomes.add(name, outcome);
+        outcomes.insert(name.to_owned(), outcome);
     };
     let (last, others): (Vec<&Case>, Vec<&Case>) =
         tests.iter().partition(|case| case.role == Role::LastTest);
@@ -246,15 +264,22 @@ fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
             });
         }
     });
+    let outcomes = || outcomes.lock().expect("the lock is not poisoned");
     for case in last {
-        let before = outcomes.lock().map(|outcomes| outcomes.to_string());
-        run(&case.name, &before.expect("the lock is not poisoned"));
+        let before: String = outcomes()
+            .iter()
+            .map(|(name, it)| format!("{name} {it}\n"))
+            .collect();
+        run(&case.name, &before);
     }
-    report(&outcomes.lock().expect("the lock is not poisoned"), began)
+    report(&outcomes(), began)
 }
 
-fn report(outcomes: &TestOutcomes, began: Instant) -> ExitCode {
-    let [passed, failed, ignored] = outcomes.counts();
+fn report(outcomes: &BTreeMap<String, Outcome>, began: Instant) -> ExitCode {
+    let count = |is: fn(&&Outcome) -> bool| outcomes.values().filter(is).count();
+    let passed = count(|it| matches!(it, Outcome::Passed));
+    let failed = count(|it| matches!(it, Outcome::Failed(_)));
+    let ignored = outcomes.len() - passed - failed;
     let (verdict, code) = match failed {
         0 => ("ok", ExitCode::SUCCESS),
         _ => {
@@ -262,8 +287,10 @@ fn report(outcomes: &TestOutcomes, began: Instant) -> ExitCode {
             ("FAILED", ExitCode::FAILURE)
         }
     };
-    for (name, output) in outcomes.failures() {
-        println!("\n---- {name} ----\n{output}");
+    for (name, outcome) in outcomes {
+        if let Outcome::Failed(output) = outcome {
+            println!("\n---- {name} ----\n{output}");
+        }
     }
     println!(
         "\ntest result: {verdict}. {passed} passed; {failed} failed; {ignored} ignored; \
@@ -280,7 +307,7 @@ fn run_test(name: &str, before: &str) -> (Outcome, String) {
     let mut file = tempfile::tempfile().expect("a temporary file");
     let writer = || File::try_clone(&file).expect("a second descriptor");
     let mut command = case(name);
-    command.env(outcomes::VARIABLE, before);
+    command.env(EARLIER, before);
     let child = command.stdout(writer()).stderr(writer()).spawn();
     let (mut child, began) = (child.expect("the test binary starts"), Instant::now());
     let (has_deadline, mut remark) = (env::var_os("ORDEAL_SEEDS").is_none(), "");

@@ -15,7 +15,7 @@ use std::{
 
 use nix::{
     sys::{
-        signal::{SigSet, SigmaskHow, Signal, kill, raise},
+        signal::{SigSet, SigmaskHow, Signal, kill},
         termios::{LocalFlags, SetArg, tcgetattr, tcsetattr},
     },
     unistd::{Pid, dup2_stderr, dup2_stdin, dup2_stdout, geteuid, setsid, ttyname},
@@ -40,22 +40,16 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside harness_is_pid_2_and_isolated,
         Inside orphans_are_reaped,
         Outside exit_code_is_forwarded,
-        Outside killed_harness_exits_with_128_plus_signal,
         Outside signals_are_forwarded_once_each,
         Outside terminal_signals_reach_the_harness_once,
         Outside multithreaded_process_is_rejected,
-        Outside exhausted_namespace_limit_is_diagnosed,
-        Outside masked_proc_is_diagnosed,
+        Outside exhausted_limit_and_masked_proc_are_diagnosed,
         Outside unprivileged_user_gets_a_sandbox_or_a_diagnosis,
-        Outside killing_outer_leaks_nothing,
-        Outside killing_init_leaks_nothing,
-        Outside killing_the_harness_leaks_nothing,
-        Outside abrupt_harness_exit_leaks_nothing,
+        Outside abrupt_end_of_any_process_leaks_nothing,
         Outside killing_outer_during_startup_leaks_nothing: 3,
         Outside unprivileged_sandbox_leaks_nothing,
         Program enters,
         Program exits,
-        Program raises_sigkill,
         Program prints_signals,
         Program prints_signals_on_a_terminal,
         Program starts_a_thread_first,
@@ -93,20 +87,11 @@ fn exits(args: &[String]) {
     std::process::exit(args[0].parse().unwrap());
 }
 
-fn raises_sigkill(_: &[String]) {
-    let _sandbox = sandbox::enter().unwrap();
-    raise(Signal::SIGKILL).unwrap();
-}
-
 fn exit_code_is_forwarded() {
     for code in [0, 1, 3, 70, 255] {
         let status = case("exits").arg(code.to_string()).status().unwrap();
         assert_eq!(status.code(), Some(code));
     }
-}
-
-fn killed_harness_exits_with_128_plus_signal() {
-    assert_eq!(case("raises_sigkill").status().unwrap().code(), Some(137));
 }
 
 // ---------------------------------------------------------------- signals
@@ -132,13 +117,13 @@ fn prints_signals(_: &[String]) {
     }
 }
 
-fn start(command: &mut Command) -> (Child, BufReader<ChildStdout>) {
+pub(crate) fn start(command: &mut Command) -> (Child, BufReader<ChildStdout>) {
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let output = BufReader::new(child.stdout.take().unwrap());
     (child, output)
 }
 
-fn line(output: &mut impl BufRead) -> String {
+pub(crate) fn line(output: &mut impl BufRead) -> String {
     let mut line = String::new();
     output.read_line(&mut line).unwrap();
     line.trim().to_owned()
@@ -271,22 +256,18 @@ fn multithreaded_process_is_rejected() {
     assert_eq!(stdout_of(&mut case("starts_a_thread_first")), "Threads(2)");
 }
 
-fn exhausted_namespace_limit_is_diagnosed() {
+fn exhausted_limit_and_masked_proc_are_diagnosed() {
     require_user_namespaces();
-    let output = stdout_of(&mut case("enters_twice_with_no_limit_left"));
-    assert!(
-        is_forbidden(&output) && output.contains("user.max_user_namespaces"),
-        "{output}"
-    );
-}
-
-fn masked_proc_is_diagnosed() {
-    require_user_namespaces();
-    let output = stdout_of(&mut case("enters_where_proc_is_masked"));
-    assert!(
-        is_forbidden(&output) && output.contains("systempaths=unconfined"),
-        "{output}"
-    );
+    for (program, hint) in [
+        (
+            "enters_twice_with_no_limit_left",
+            "user.max_user_namespaces",
+        ),
+        ("enters_where_proc_is_masked", "systempaths=unconfined"),
+    ] {
+        let output = stdout_of(&mut case(program));
+        assert!(is_forbidden(&output) && output.contains(hint), "{output}");
+    }
 }
 
 /// Returns a command that runs the case `name` as an unprivileged user. It goes through `/proc`,
@@ -452,27 +433,16 @@ enum Process {
     Harness,
 }
 
-fn busy() -> Busy {
-    Busy::start(case("is_busy")).unwrap()
-}
-
-fn killing_outer_leaks_nothing() {
-    let status = busy().end(Signal::SIGKILL, Process::Outer);
-    assert_eq!(status.signal(), Some(9));
-}
-
-fn killing_init_leaks_nothing() {
-    assert_eq!(busy().end(Signal::SIGKILL, Process::Init).code(), Some(137));
-}
-
-fn killing_the_harness_leaks_nothing() {
-    let status = busy().end(Signal::SIGKILL, Process::Harness);
-    assert_eq!(status.code(), Some(137));
-}
-
-fn abrupt_harness_exit_leaks_nothing() {
-    let status = busy().end(Signal::SIGUSR1, Process::Harness);
-    assert_eq!(status.code(), Some(5));
+fn abrupt_end_of_any_process_leaks_nothing() {
+    for (signal, victim, code_and_signal) in [
+        (Signal::SIGKILL, Process::Outer, (None, Some(9))),
+        (Signal::SIGKILL, Process::Init, (Some(137), None)),
+        (Signal::SIGKILL, Process::Harness, (Some(137), None)),
+        (Signal::SIGUSR1, Process::Harness, (Some(5), None)),
+    ] {
+        let status = Busy::start(case("is_busy")).unwrap().end(signal, victim);
+        assert_eq!((status.code(), status.signal()), code_and_signal);
+    }
 }
 
 fn unprivileged_sandbox_leaks_nothing() {

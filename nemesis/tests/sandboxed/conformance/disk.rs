@@ -1,6 +1,9 @@
 //! Faults of the FUSE backend, as observed by a process that reads, writes and fsyncs.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::{Duration, Instant},
+};
 
 use nix::libc::{EIO, ENOENT, ENOSPC};
 use ordeal_nemesis::{DiskFaultKind, Proof, disk::Disks, injector::FaultPhase, sandbox::Sandbox};
@@ -70,6 +73,14 @@ fn synced(probe: &mut Connection, name: &str, text: &str) {
     probe.must(&format!("sync {name}"));
 }
 
+/// Returns the number of requests that hit the fault, which must all be from n1.
+fn hits(proof: &Proof) -> u64 {
+    match proof {
+        Proof::DiskMet { nodes } if nodes.len() == 1 && nodes[0].node == N1 => nodes[0].requests,
+        other => panic!("{other}"),
+    }
+}
+
 /// Asserts that the disk of n1 works normally, and that synced data survives a power loss.
 fn assert_healthy(cluster: &Cluster) {
     let mut probe = dial(N1);
@@ -124,13 +135,14 @@ pub(crate) fn fsync_error(sandbox: &Sandbox) {
 pub(crate) fn full(sandbox: &Sandbox) {
     let (cluster, mut probe) = start(sandbox);
     probe.must("over block 2 a");
-    cluster.during("disk n1: full", || {
+    let proof = cluster.during("disk n1: full", || {
         for request in ["append log -more", "append new file", "make other"] {
             assert_eq!(probe.errno(request), ENOSPC, "{request}");
         }
         probe.must("over block 2 b");
         probe.must("sync block");
     });
+    assert_eq!(hits(&proof), 3);
     assert_eq!(probe.bytes("block"), vec![b'b'; 2 * SECTOR]);
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -more");
@@ -149,11 +161,8 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
             assert_eq!(probe.errno(request), ENOSPC, "{request}");
         }
     });
-    let Proof::DiskMet { nodes } = &proof else {
-        panic!("{proof}")
-    };
     // The short write, the retry of its remainder, and the three later requests.
-    assert_eq!(nodes[0].requests, 5, "{proof}");
+    assert_eq!(hits(&proof), 5);
     probe.must("append log x");
     assert_healthy(&cluster);
 }
@@ -170,9 +179,10 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
         };
         (0..10).map(sync).min().unwrap()
     };
-    cluster.during("disk n1: slow-fsync 50ms", || {
+    let proof = cluster.during("disk n1: slow-fsync 50ms", || {
         assert!(fastest_of_ten() >= SLOWER);
     });
+    assert_eq!(hits(&proof), 10);
     let disks = cluster.disks.as_ref().unwrap();
     let slowest = DiskFaultKind::SlowFsync(10 * TIMEOUT);
     let id = disks.install(N1, slowest).unwrap();
@@ -187,13 +197,17 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
 
 pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     let (cluster, mut probe) = start(sandbox);
-    cluster.during("disk n1: lying-fsync", || {
+    let proof = cluster.during("disk n1: lying-fsync", || {
         synced(&mut probe, "log", "-lied");
     });
+    assert_eq!(hits(&proof), 1);
     assert_eq!(probe.text("log"), "synced-lied");
-    cluster.during("power-loss n1", || {});
+    let proof = cluster.during("power-loss n1", || {});
+    assert!(matches!(proof, Proof::PowerLost { nodes } if nodes[0].lost.bytes == 5));
     assert_eq!(dial(N1).text("log"), "synced");
+    synced(&mut dial(N1), "log", "-honest");
     assert_healthy(&cluster);
+    assert_eq!(dial(N1).text("log"), "synced-honest");
 }
 
 pub(crate) fn lying_write(sandbox: &Sandbox) {
@@ -255,27 +269,39 @@ pub(crate) fn truncate(sandbox: &Sandbox) {
 
 pub(crate) fn restore(sandbox: &Sandbox) {
     let (cluster, _) = start(sandbox);
-    let run = cluster.run();
-    let report = run.inject(&schedule(&["0+* damage n1: restore"]), |event| {
-        if event.what == FaultPhase::Injecting {
-            synced(&mut dial(N1), "log", "-newer");
-        } else if event.what == FaultPhase::Installed {
-            assert_eq!(dial_again(N1).text("log"), "synced");
-            run.stop.request();
+    let (run, is_written) = (cluster.run(), AtomicBool::new(false));
+    // The files are rolled back to before the first fault, not just to before the restore.
+    let faults = ["0+100 disk n1: slow-fsync 1ms", "200+* damage n1: restore"];
+    let report = run.inject(&schedule(&faults), |event| {
+        match (event.fault, event.what) {
+            (1, FaultPhase::Healing) => {
+                synced(&mut dial(N1), "log", "-newer");
+                is_written.store(true, Relaxed);
+            }
+            (2, FaultPhase::Injecting) => {
+                eventually("the log is longer", || is_written.load(Relaxed));
+            }
+            (2, FaultPhase::Installed) => run.stop.request(),
+            _ => {}
         }
     });
-    cluster.proof(&report);
+    for record in report.records {
+        assert!(record.effect.is_installed() && record.healed, "{record:#?}");
+    }
+    assert_eq!(dial(N1).text("log"), "synced");
+    cluster.assert_healthy();
     assert_healthy(&cluster);
 }
 
 pub(crate) fn wipe(sandbox: &Sandbox) {
     let (cluster, _) = start(sandbox);
-    cluster.during("damage n1: wipe", || {
+    let proof = cluster.during("damage n1: wipe", || {
         let mut probe = dial_again(N1);
         assert_eq!(probe.must("names"), "");
         assert_eq!(probe.errno("read log"), ENOENT);
         synced(&mut probe, "log", "fresh");
     });
+    assert!(matches!(proof, Proof::Damaged { nodes } if !nodes[0].refused));
     assert_eq!(dial(N1).text("log"), "fresh");
     assert_healthy(&cluster);
 }

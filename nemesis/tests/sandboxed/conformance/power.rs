@@ -2,13 +2,12 @@
 
 use std::{io::ErrorKind, time::Duration};
 
-use ordeal_nemesis::sandbox::Sandbox;
+use ordeal_nemesis::{Keep, Proof, disk::Disks, sandbox::Sandbox};
 
 use super::probe::{SECTOR, on_disks};
 use crate::support::{
     N1, N2, TIMEOUT,
     backend::Backend,
-    cluster::Cluster,
     connection::{Connection, dial},
     in_node,
 };
@@ -25,7 +24,7 @@ pub(crate) fn power_loss_drops_unsynced_data(sandbox: &Sandbox, backend: Backend
     peer.must("append log -not");
     peer.must("append new not");
     dial(N2).must("append log here");
-    cluster.during("power-loss n1", || {
+    let proof = cluster.during("power-loss leader", || {
         // The node is unreachable for both clients and other nodes.
         let open = || Connection::open(N1, SILENCE).unwrap_err().kind();
         assert_eq!(open(), ErrorKind::TimedOut);
@@ -42,21 +41,28 @@ pub(crate) fn power_loss_drops_unsynced_data(sandbox: &Sandbox, backend: Backend
     }
     let mut probe = dial(N1);
     assert_ne!(probe.pid(), before);
+    let Proof::PowerLost { nodes } = proof else {
+        panic!("{proof}")
+    };
+    let (killed, lost) = (&nodes[0].killed, &nodes[0].lost);
+    assert_eq!((nodes.len(), killed.node, killed.pid), (1, N1, before));
+    assert_eq!(killed.successor.as_ref().unwrap().pid, probe.pid());
+    assert_eq!((lost.files, lost.bytes, lost.names), (2, 4 + 3, 1));
     assert_eq!(probe.must("names"), "log");
     assert_eq!(probe.text("log"), "synced");
     assert_eq!(dial(N2).text("log"), "here", "n2 did not lose power");
 }
 
-/// Overwrites 16 synced sectors with `a`, then the first 8 with `b`, and loses power. Returns the
-/// letter in each sector.
-fn survivors(cluster: &Cluster, keep: &str) -> String {
+/// Overwrites 16 synced sectors with `a`, then the first 8 with `b`, and calls `lose_power`.
+/// Returns the letter in each sector.
+fn survivors(lose_power: impl FnOnce()) -> String {
     let mut probe = dial(N1);
     probe.must("over log 16 .");
     probe.must("sync log");
     for write in ["over log 16 a", "over log 8 b"] {
         probe.must(write);
     }
-    cluster.during(&format!("power-loss n1: {keep}"), || {});
+    lose_power();
     let bytes = dial(N1).bytes("log");
     assert_eq!(bytes.len(), 16 * SECTOR);
     let letter = |sector: &[u8]| {
@@ -67,22 +73,32 @@ fn survivors(cluster: &Cluster, keep: &str) -> String {
     bytes.chunks(SECTOR).map(letter).collect()
 }
 
-pub(crate) fn keeps_some(sandbox: &Sandbox) {
+/// Returns the survivors of the injected `fault`, and then those of `keep` with eight other seeds.
+fn outcomes(sandbox: &Sandbox, fault: &str, keep: Keep) -> Vec<String> {
     let cluster = on_disks(sandbox, Backend::Auto);
+    let disks = cluster.disks.as_ref().unwrap();
+    let all = || {
+        let mut all = vec![survivors(|| drop(cluster.during(fault, || {})))];
+        all.extend((0..8).map(|seed| survivors(|| _ = disks.lose_power(N1, keep, seed).unwrap())));
+        all
+    };
+    let first = all();
+    assert_eq!(all(), first, "the seed decides");
+    first
+}
+
+pub(crate) fn keeps_some(sandbox: &Sandbox) {
     let [a, b, old] = ["aaaaaaaa", "bbbbbbbb", "........"];
-    let any = [(old, old), (a, a), (b, old), (b, a)].map(|(one, other)| format!("{one}{other}"));
-    let first = survivors(&cluster, "some");
-    assert!(
-        any.contains(&first),
-        "each write survives entirely or not at all: {first}"
-    );
-    assert_eq!(survivors(&cluster, "some"), first);
+    let is_whole = |it: &String| [a, b, old].contains(&&it[..8]) && [a, old].contains(&&it[8..]);
+    let all = outcomes(sandbox, "power-loss n1: some", Keep::Some);
+    assert!(all.iter().all(is_whole), "a page is torn: {all:?}");
+    for first in [b, old] {
+        assert!(all.iter().any(|one| one.starts_with(first)), "{all:?}");
+    }
 }
 
 pub(crate) fn keeps_sectors(sandbox: &Sandbox) {
-    let cluster = on_disks(sandbox, Backend::Auto);
-    let first = survivors(&cluster, "torn");
+    let first = &outcomes(sandbox, "power-loss n1: torn", Keep::Torn)[0];
     let is_torn = first[..8] != first[..1].repeat(8) || first[8..] != first[8..9].repeat(8);
     assert!(is_torn, "this seed tears a write: {first}");
-    assert_eq!(survivors(&cluster, "torn"), first);
 }

@@ -18,36 +18,22 @@ use ordeal_nemesis::{
 };
 use tempfile::TempDir;
 
-use crate::support::{N1, TIMEOUT, case, eventually, node_command, single::Single, sys};
+use crate::support::{
+    N1, TIMEOUT, case,
+    connection::{dial_again, serve_all},
+    eventually, node_command,
+    single::Single,
+    sys,
+};
 
 // ---------------------------------------------------------------- the program
 
-/// Runs a server that reads `OPERATION FILE` requests from one named pipe. It writes 0 or an errno
-/// to another, followed by the elapsed milliseconds or, for the operation `time`, the current time.
+/// Runs a server for requests of the form `OPERATION FILE`. The request `time` returns the time.
 pub(crate) fn syscall_server(_: &[String]) {
-    let mut request = String::new();
-    loop {
-        request.clear();
-        // The pipe is reopened for each request.
-        let mut pipe = File::open("requests").unwrap();
-        pipe.read_to_string(&mut request).unwrap();
-        // Close the pipe now, so that the next request is not written to a reader that is about to
-        // close.
-        drop(pipe);
-        let (operation, path) = request.trim().rsplit_once(' ').unwrap();
-        let began = Instant::now();
-        let number = match perform(operation, Path::new(path)) {
-            Ok(()) => 0,
-            Err(error) => error.raw_os_error().unwrap(),
-        };
-        let ms = match operation {
-            "time" => now_ms(),
-            _ => u64::try_from(began.elapsed().as_millis()).unwrap(),
-        };
-        let response = format!("{number} {ms}");
-        let mut pipe = OpenOptions::new().write(true).open("responses").unwrap();
-        pipe.write_all(response.as_bytes()).unwrap();
-    }
+    serve_all(N1, &|request| match request.rsplit_once(' ') {
+        Some((operation, path)) => perform(operation, Path::new(path)).map(|()| String::new()),
+        None => Ok(now_ms().to_string()),
+    });
 }
 
 #[allow(
@@ -101,7 +87,6 @@ fn perform(operation: &str, path: &Path) -> io::Result<()> {
             nix::unistd::sync();
             Ok(())
         }
-        "time" => Ok(()),
         other => panic!("{other}"),
     }
 }
@@ -124,10 +109,6 @@ impl Fixture {
     ) -> Self {
         // On a disk, `syncfs` would wait for the writes of every other program.
         let directory = tempfile::tempdir_in("/dev/shm").unwrap();
-        for pipe in ["requests", "responses"] {
-            let path = directory.path().join(pipe);
-            nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
-        }
         for name in ["data", "beside"] {
             fs::create_dir(directory.path().join(name)).unwrap();
         }
@@ -161,44 +142,41 @@ impl Fixture {
         self.node.processes.start(N1).unwrap();
     }
 
-    /// Performs `operation` on `file`. Returns the errno, or 0, and the elapsed milliseconds.
-    fn operation(&self, operation: &str, file: &str) -> (i32, u64) {
-        let path = |name: &str| self.directory.path().join(name);
-        fs::write(path("requests"), format!("{operation} {file}")).unwrap();
-        let response = fs::read_to_string(path("responses")).unwrap();
-        let (number, ms) = response.split_once(' ').unwrap();
-        (number.parse().unwrap(), ms.parse().unwrap())
-    }
-
-    /// Performs `operation` in the data directory. Returns the errno, or 0.
-    fn errno(&self, operation: &str) -> i32 {
-        self.operation(operation, "data/file").0
-    }
-
     /// Asserts that while `kind` is active, the operations in `fail` fail with errno `number`
     /// and are counted, and those in `others` succeed. After the heal, all must succeed.
     fn fails(&self, kind: DiskFaultKind, number: i32, fail: &[&str], others: &[&str]) {
         let id = self.install(kind);
-        self.assert_outcomes(number, fail, others);
+        assert_outcomes(number, fail, others);
         assert_eq!(self.disks.met(id).unwrap(), fail.len() as u64);
         assert_eq!(self.disks.heal(id).unwrap(), fail.len() as u64);
         assert_eq!(self.disks.ailments(), []);
         for operation in fail.iter().chain(others) {
-            assert_eq!(self.errno(operation), 0, "{operation} after the heal");
+            assert_eq!(errno(operation), 0, "{operation} after the heal");
         }
     }
+}
 
-    /// Asserts that the operations in `fail` fail with errno `number`, but only in the data
-    /// directory, and that those in `others` succeed.
-    fn assert_outcomes(&self, number: i32, fail: &[&str], others: &[&str]) {
-        for operation in fail {
-            assert_eq!(self.errno(operation), number, "{operation}");
-            let (beside, _) = self.operation(operation, "beside/file");
-            assert_eq!(beside, 0, "{operation} outside the data directory");
-        }
-        for operation in others {
-            assert_eq!(self.errno(operation), 0, "{operation}");
-        }
+/// Performs `operation` on `file`. Returns the errno, or 0.
+fn errno_on(operation: &str, file: &str) -> i32 {
+    let response = dial_again(N1).request(&format!("{operation} {file}"));
+    response.unwrap().err().unwrap_or(0)
+}
+
+/// Performs `operation` in the data directory. Returns the errno, or 0.
+fn errno(operation: &str) -> i32 {
+    errno_on(operation, "data/file")
+}
+
+/// Asserts that the operations in `fail` fail with errno `number`, but only in the data
+/// directory, and that those in `others` succeed.
+fn assert_outcomes(number: i32, fail: &[&str], others: &[&str]) {
+    for operation in fail {
+        assert_eq!(errno(operation), number, "{operation}");
+        let beside = errno_on(operation, "beside/file");
+        assert_eq!(beside, 0, "{operation} outside the data directory");
+    }
+    for operation in others {
+        assert_eq!(errno(operation), 0, "{operation}");
     }
 }
 
@@ -249,13 +227,13 @@ pub(crate) fn full(sandbox: &Sandbox) {
         "name",
     ];
     let others = [&IN_PLACE[..], &["shorter", "fsync"]].concat();
-    fixture.assert_outcomes(libc::ENOSPC, &GROW, &others);
+    assert_outcomes(libc::ENOSPC, &GROW, &others);
     let path = fixture.directory.path().join("data/file");
     let length = fs::metadata(path).unwrap().len();
     assert_eq!(length, 4, "the file did not grow");
     assert_eq!(fixture.disks.heal(id).unwrap(), 10);
     for operation in GROW {
-        assert_eq!(fixture.errno(operation), 0, "{operation} after the heal");
+        assert_eq!(errno(operation), 0, "{operation} after the heal");
     }
 }
 
@@ -263,15 +241,13 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
     let kilobyte = DiskFaultKind::FullAfter(1);
     let fixture = Fixture::start(sandbox, &[kilobyte]);
     let id = fixture.install(kilobyte);
-    let append = || fixture.errno("append");
-    assert_eq!(fixture.errno("grow"), libc::ENOSPC);
+    let append = || errno("append");
+    assert_eq!(errno("grow"), libc::ENOSPC);
     for already in (0..1024).step_by(4) {
         assert_eq!(append(), 0, "after growing by {already} bytes");
     }
     assert_eq!(append(), libc::ENOSPC);
-    for (operation, file) in [("write", "data/file"), ("append", "beside/file")] {
-        assert_eq!(fixture.operation(operation, file).0, 0);
-    }
+    assert_eq!((errno("write"), errno_on("append", "beside/file")), (0, 0));
     let path = fixture.directory.path().join("data/file");
     assert_eq!(fs::metadata(&path).unwrap().len(), 4 + 1024);
     // Truncating a file frees space.
@@ -286,14 +262,12 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     let slow = DiskFaultKind::SlowFsync(Duration::from_millis(80));
     let fixture = Fixture::start(sandbox, &[slow]);
     let id = fixture.install(slow);
+    assert_eq!(errno("write"), 0);
     for operation in SYNC {
-        let (number, ms) = fixture.operation(operation, "data/file");
-        assert!(
-            number == 0 && ms >= 80,
-            "{operation}: {number} after {ms} ms"
-        );
+        let began = Instant::now();
+        assert_eq!(errno(operation), 0, "{operation}");
+        assert!(began.elapsed().as_millis() >= 80, "{operation}");
     }
-    assert_eq!(fixture.errno("write"), 0);
     assert_eq!(fixture.disks.heal(id).unwrap(), SYNC.len() as u64);
     // The heal releases a call that would otherwise outlast the test.
     let slowest = DiskFaultKind::SlowFsync(10 * TIMEOUT);
@@ -303,15 +277,16 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
             eventually("the call is delayed", || disks.met(id).unwrap() == 1);
             disks.heal(id).unwrap();
         });
-        assert_eq!(fixture.errno("fsync"), 0);
+        assert_eq!(errno("fsync"), 0);
     });
     // A process with a delayed call can be killed.
     let id = fixture.install(slowest);
-    fs::write(fixture.directory.path().join("requests"), "fsync data/file").unwrap();
+    let call = std::thread::spawn(|| dial_again(N1).request("fsync data/file"));
     eventually("the call is delayed", || disks.met(id).unwrap() == 1);
     let _ = fixture.node.processes.kill(N1).unwrap();
     let state = fixture.node.processes.state(N1);
     assert!(matches!(state, State::Ended { .. }));
+    call.join().unwrap().unwrap_err();
     fixture.disks.heal(id).unwrap();
 }
 
@@ -320,9 +295,9 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     let fixture = Fixture::start(sandbox, &both);
     let id = fixture.install(DiskFaultKind::LyingFsync);
     for operation in SYNC {
-        assert_eq!(fixture.errno(operation), 0);
+        assert_eq!(errno(operation), 0);
     }
-    assert_eq!(fixture.errno("sync"), 0);
+    assert_eq!(errno("sync"), 0);
     // The three synchronous writes are not affected, because their sync cannot be skipped
     // separately.
     assert_eq!(fixture.disks.heal(id).unwrap(), 5);
@@ -351,10 +326,10 @@ pub(crate) fn combines_with_clock_skew(sandbox: &Sandbox) {
     let fixture = Fixture::with_clocks(sandbox, &faults, Some(Arc::clone(&clocks)));
     let is_ahead = |ms| {
         let before = now_ms();
-        let (_, reported) = fixture.operation("time", "data/file");
+        let reported: u64 = dial_again(N1).must("time").parse().unwrap();
         (before..=now_ms()).contains(&(reported - ms))
     };
-    let fsync = || fixture.errno("fsync");
+    let fsync = || errno("fsync");
     assert!(is_ahead(0) && fsync() == 0);
     let id = fixture.install(DiskFaultKind::FsyncError);
     let hour = Skew::Offset {

@@ -2,10 +2,9 @@
 
 use std::{
     fs::{self, File},
-    io::{BufRead, BufReader, Write},
+    io::Write,
     os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
-    process::Stdio,
     time::Duration,
 };
 
@@ -16,7 +15,10 @@ use ordeal_nemesis::{
 };
 
 use super::{N1, errno};
-use crate::support;
+use crate::{
+    sandbox::{line, start},
+    support,
+};
 
 /// Mounts `file_system` on `path`, or marks the test as ignored if this machine cannot.
 pub(crate) fn mount(sandbox: &Sandbox, path: &Path, file_system: FileSystem) -> Option<LoopDisks> {
@@ -87,12 +89,9 @@ pub(crate) fn mounts_ext4_and_waits(args: &[String]) {
 pub(crate) fn killed_sandbox_releases_its_loop_device() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = support::case("mounts_ext4_and_waits");
-    let command = command.arg(directory.path()).stdout(Stdio::piped());
-    let (mut child, mut line) = (command.spawn().unwrap(), String::new());
-    BufReader::new(child.stdout.as_mut().unwrap())
-        .read_line(&mut line)
-        .unwrap();
-    let attached = fs::read_to_string(line.trim());
+    let (mut child, mut output) = start(command.arg(directory.path()));
+    let line = line(&mut output);
+    let attached = fs::read_to_string(&line);
     child.kill().unwrap();
     child.wait().unwrap();
     if let Some(reason) = line.strip_prefix("lacking:") {
@@ -100,7 +99,7 @@ pub(crate) fn killed_sandbox_releases_its_loop_device() {
     }
     let attached = attached.unwrap();
     support::eventually("the device is released", || {
-        !fs::read_to_string(line.trim()).is_ok_and(|now| now == attached)
+        !fs::read_to_string(&line).is_ok_and(|now| now == attached)
     });
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }

@@ -76,7 +76,7 @@ fn now_s() -> i64 {
 
 /// Returns a node command that runs `script`, in which `$NODE` starts a helper program of this
 /// binary.
-fn script(text: &str) -> Command {
+pub(super) fn script(text: &str) -> Command {
     let program = std::env::current_exe().unwrap();
     let mut shell = Command::new("sh");
     shell.args(["-c", text]);
