@@ -159,9 +159,7 @@ impl Injection<'_> {
         while tap.confirmation().is_none() && !self.is_due_unhit(&senders) {
             self.wait_to_poll();
         }
-        tap.confirmation()
-            .into_iter()
-            .for_each(|it| self.confirmed(it));
+        tap.confirmation().iter().for_each(|it| self.installed(it));
         self.await_healing();
         network.untap(self.planned.id);
         let idle = || FaultEffect::NoEffect("no TCP connection sent data".to_owned());

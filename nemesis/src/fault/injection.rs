@@ -296,15 +296,10 @@ impl<'a> Injection<'a> {
 
     /// Emits the `installed` event with `proof`. Later calls do nothing.
     pub(crate) fn installed(&mut self, proof: &Confirmation) {
-        self.confirmed(proof.clone());
-    }
-
-    /// Emits the `installed` event for any kind of evidence. Later calls do nothing.
-    pub(crate) fn confirmed(&mut self, proof: Confirmation) {
         if std::mem::replace(&mut self.is_installed, true) {
             return;
         }
-        let proof = self.with_trigger(proof);
+        let proof = self.with_trigger(proof.clone());
         let message = self.annotate(&proof.to_string());
         self.emit(FaultPhase::Installed, Some(proof), message);
     }

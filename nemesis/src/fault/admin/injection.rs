@@ -240,7 +240,7 @@ impl Injection<'_> {
         // The target does not report its log, so its acknowledgment is the only evidence.
         let nodes = nodes.iter().map(|node| (*node, String::new())).collect();
         let confirmation = Confirmation::Command { command, nodes };
-        self.confirmed(confirmation.clone());
+        self.installed(&confirmation);
         self.await_healing();
         Ok((FaultEffect::Installed(confirmation), true))
     }

@@ -55,7 +55,7 @@ impl<'a> Injection<'a> {
             }
         }
         if let Some(confirmation) = &confirmation {
-            self.confirmed(confirmation.clone());
+            self.installed(confirmation);
         }
         self.await_healing();
         for &node in nodes.iter().filter(|_| fault.may_stop) {

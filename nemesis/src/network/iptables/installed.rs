@@ -12,6 +12,7 @@ use crate::{
     node::{Edge, Endpoint},
     proof::{Dropped, Shaped},
     shaping::Shaping,
+    text::joined,
 };
 
 /// The installed partitions and packet faults, by identifier.
@@ -140,7 +141,7 @@ impl InstalledFault {
         }
         Err(NetworkError::Disturbed {
             id: self.id,
-            at: format_sites(&self.disturbed),
+            at: joined(&self.disturbed, ", "),
             met: counters.to_string(),
         })
     }
@@ -200,12 +201,6 @@ pub(super) fn check_effects(shaping: &Shaping) -> Result<(), NetworkError> {
         Some(effect) => Err(NetworkError::Cannot { effect }),
         None => Ok(()),
     }
-}
-
-/// Formats `sites` as a list, such as `n1, n3`.
-pub(super) fn format_sites(sites: &BTreeSet<Endpoint>) -> String {
-    let names: Vec<String> = sites.iter().map(Endpoint::to_string).collect();
-    names.join(", ")
 }
 
 /// Returns the endpoints of `edges`.

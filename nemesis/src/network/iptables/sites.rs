@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Iptables,
-    installed::{InstalledFault, QueueChange, QueueChanges, format_sites},
+    installed::{InstalledFault, QueueChange, QueueChanges},
     queues,
     removal::{Removal, Removed},
     rules::{self, RuleCount},
@@ -14,6 +14,7 @@ use crate::{
     network::{Namespace, Network as _, NetworkError},
     node::Endpoint,
     sync::in_parallel,
+    text::joined,
 };
 
 impl Iptables {
@@ -141,7 +142,7 @@ impl Iptables {
         };
         Err(NetworkError::Half {
             id: fault.id,
-            at: format_sites(at),
+            at: joined(at, ", "),
             error: Box::new(error),
             why: Box::new(why),
         })

@@ -1,16 +1,13 @@
 //! A queue of delayed packets, ordered by delivery time.
 
-use std::{cmp::Reverse, collections::BinaryHeap, time::Instant};
+use std::{collections::BTreeMap, time::Instant};
 
 /// The capacity of the queue: about one second of the switch's maximum throughput.
 const DELAYED_MAX: usize = 100_000;
 
 /// A packet awaiting delivery.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug)]
 pub(super) struct DelayedPacket {
-    due: Instant,
-    /// A tiebreaker that keeps packets with the same due time in order.
-    sequence: u64,
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) bytes: Vec<u8>,
@@ -19,46 +16,39 @@ pub(super) struct DelayedPacket {
 /// The delayed packets of all edges.
 #[derive(Debug, Default)]
 pub(super) struct DelayQueue {
-    heap: BinaryHeap<Reverse<DelayedPacket>>,
+    /// The packets by due time, and then in the order of their arrival.
+    packets: BTreeMap<(Instant, u64), DelayedPacket>,
     pushed: u64,
 }
 
 impl DelayQueue {
     /// Enqueues a packet. Returns false if the queue is full.
     pub(super) fn push(&mut self, due: Instant, from: usize, to: usize, bytes: Vec<u8>) -> bool {
-        if self.heap.len() >= DELAYED_MAX {
+        if self.packets.len() >= DELAYED_MAX {
             return false;
         }
         self.pushed += 1;
-        let sequence = self.pushed;
-        self.heap.push(Reverse(DelayedPacket {
-            due,
-            sequence,
-            from,
-            to,
-            bytes,
-        }));
+        let packet = DelayedPacket { from, to, bytes };
+        self.packets.insert((due, self.pushed), packet);
         true
     }
 
     /// Returns the earliest due time.
     pub(super) fn first_due(&self) -> Option<Instant> {
-        self.heap.peek().map(|Reverse(first)| first.due)
+        self.packets.keys().next().map(|(due, _)| *due)
     }
 
     /// Returns the latest due time on the edge from port `from` to port `to`.
     pub(super) fn last_due(&self, from: usize, to: usize) -> Option<Instant> {
-        let packets = self.heap.iter().map(|Reverse(packet)| packet);
-        let on_edge = packets.filter(|packet| (packet.from, packet.to) == (from, to));
-        on_edge.map(|packet| packet.due).max()
+        let mut packets = self.packets.iter();
+        let ((due, _), _) = packets.rfind(|(_, it)| (it.from, it.to) == (from, to))?;
+        Some(*due)
     }
 
     /// Removes and returns the first packet if it is due at `now`.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<DelayedPacket> {
-        if self.first_due()? > now {
-            return None;
-        }
-        self.heap.pop().map(|Reverse(first)| first)
+        let first = self.packets.first_entry()?;
+        (first.key().0 <= now).then(|| first.remove())
     }
 
     /// Removes and returns, in order, the packets on edges for which `is_shaped` is false.
@@ -66,14 +56,9 @@ impl DelayQueue {
         &mut self,
         is_shaped: impl Fn(usize, usize) -> bool,
     ) -> Vec<DelayedPacket> {
-        let all = std::mem::take(&mut self.heap);
-        let (stay, mut free): (Vec<_>, Vec<_>) = all
-            .into_iter()
-            .map(|Reverse(packet)| packet)
-            .partition(|packet| is_shaped(packet.from, packet.to));
-        self.heap = stay.into_iter().map(Reverse).collect();
-        free.sort();
-        free
+        let is_free = |_: &_, packet: &mut DelayedPacket| !is_shaped(packet.from, packet.to);
+        let free = self.packets.extract_if(.., is_free);
+        free.map(|(_, packet)| packet).collect()
     }
 }
 
