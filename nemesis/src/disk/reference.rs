@@ -14,26 +14,6 @@ use super::{
     volume::{Attributes, InodeKind, NewInode, ROOT, Volume},
 };
 
-#[derive(Debug, Clone)]
-pub(super) enum FsOp {
-    Create(String),
-    Mkdir(String),
-    Write(String, u64, u8, usize),
-    Resize(String, u64),
-    Unlink(String),
-    Rmdir(String),
-    Rename(String, String),
-    Link(String, String),
-    Fsync(String),
-    Fdatasync(String),
-    FsyncDirectory(String),
-    LosePower,
-}
-
-fn parent_path(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(parent, _)| parent)
-}
-
 fn number(volume: &Volume, path: &str) -> Result<u64, Errno> {
     let names = path.split('/').filter(|name| !name.is_empty());
     let mut here = ROOT;
@@ -44,52 +24,50 @@ fn number(volume: &Volume, path: &str) -> Result<u64, Errno> {
 }
 
 fn parent_and_name<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr), Errno> {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    Ok((number(volume, parent_path(path))?, OsStr::new(name)))
+    let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+    Ok((number(volume, parent)?, OsStr::new(name)))
 }
 
-pub(super) fn apply_op(volume: &mut Volume, op: &FsOp) -> Result<(), Errno> {
+/// Applies one operation, which is written as its name, a path and further arguments.
+fn apply_op(volume: &mut Volume, op: &str) -> Result<(), Errno> {
     let (by, now) = (Attributes::default(), Duration::ZERO);
-    match op {
-        FsOp::Create(path) => {
-            let (parent, name) = parent_and_name(volume, path)?;
-            volume.make(parent, name, NewInode::File, by).map(drop)
+    let words: Vec<&str> = op.split_whitespace().collect();
+    let inode = number(volume, words[1]);
+    let (parent, name) = parent_and_name(volume, words[1])?;
+    match (words[0], &words[2..]) {
+        ("create", []) => volume.make(parent, name, NewInode::File, by).map(drop),
+        ("mkdir", []) => volume.make(parent, name, NewInode::Directory, by).map(drop),
+        ("write", [at, byte, length]) => {
+            let bytes = vec![byte.parse().unwrap(); length.parse().unwrap()];
+            let at = at.parse().unwrap();
+            volume.change(inode?, FileChange::Write { at, bytes })
         }
-        FsOp::Mkdir(path) => {
-            let (parent, name) = parent_and_name(volume, path)?;
-            volume.make(parent, name, NewInode::Directory, by).map(drop)
-        }
-        FsOp::Write(path, at, byte, length) => {
-            let number = number(volume, path)?;
-            let (at, bytes) = (*at, vec![*byte; *length]);
-            volume.change(number, FileChange::Write { at, bytes })
-        }
-        FsOp::Resize(path, len) => volume.change(number(volume, path)?, FileChange::Resize(*len)),
-        FsOp::Unlink(path) => {
-            let (parent, name) = parent_and_name(volume, path)?;
-            volume.unlink(parent, name, now)
-        }
-        FsOp::Rmdir(path) => {
-            let (parent, name) = parent_and_name(volume, path)?;
-            volume.directory(volume.find(parent, name)?)?;
+        ("resize", [length]) => volume.change(inode?, FileChange::Resize(length.parse().unwrap())),
+        ("unlink", []) => volume.unlink(parent, name, now),
+        ("rmdir", []) => {
+            volume.directory(inode?)?;
             volume.rmdir(parent, name, now)
         }
-        FsOp::Rename(from, to) => {
-            let (from, to) = (parent_and_name(volume, from)?, parent_and_name(volume, to)?);
-            volume.rename(from, to, now)
-        }
-        FsOp::Link(from, to) => {
-            let number = number(volume, from)?;
+        ("rename", [to]) => volume.rename((parent, name), parent_and_name(volume, to)?, now),
+        ("link", [to]) => {
             let (parent, name) = parent_and_name(volume, to)?;
-            volume.link(number, parent, name, now)
+            volume.link(inode?, parent, name, now)
         }
-        FsOp::Fsync(path) => volume.sync(number(volume, path)?, false),
-        FsOp::Fdatasync(path) => volume.sync(number(volume, path)?, true),
-        FsOp::FsyncDirectory(path) => volume.sync_directory(number(volume, path)?),
-        FsOp::LosePower => {
+        ("fsync", []) => volume.sync(inode?, false),
+        ("fdatasync", []) => volume.sync(inode?, true),
+        ("fsyncdir", []) => volume.sync_directory(inode?),
+        ("crash", []) => {
             let _ = volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
             Ok(())
         }
+        _ => panic!("unknown operation: {op}"),
+    }
+}
+
+/// Applies operations that are separated by semicolons, and must all succeed.
+pub(super) fn apply(volume: &mut Volume, ops: &str) {
+    for op in ops.split(';') {
+        apply_op(volume, op).expect(op);
     }
 }
 
@@ -109,26 +87,25 @@ pub(super) fn contents(volume: &Volume) -> BTreeMap<String, Option<Vec<u8>>> {
     contents.collect()
 }
 
-fn path() -> impl Strategy<Value = String> {
+fn op() -> impl Strategy<Value = String> {
     let paths = ["a", "b", "d", "d/a", "d/b", "d/e", "d/e/a", "f", "f/a"];
-    prop::sample::select(paths.to_vec()).prop_map(str::to_owned)
-}
-
-fn op() -> impl Strategy<Value = FsOp> {
-    let write = (path(), 0..20_000_u64, any::<u8>(), 1..6000_usize);
+    let path = || prop::sample::select(paths.to_vec());
+    let on = |name| path().prop_map(move |path| format!("{name} {path}"));
+    let between = |name| (on(name), path()).prop_map(|(op, to)| format!("{op} {to}"));
+    let write = (on("write"), 0..20_000, any::<u8>(), 1..6000);
     prop_oneof![
-        4 => path().prop_map(FsOp::Create),
-        2 => path().prop_map(FsOp::Mkdir),
-        8 => write.prop_map(|(path, at, byte, length)| FsOp::Write(path, at, byte, length)),
-        2 => (path(), 0..20_000_u64).prop_map(|(path, len)| FsOp::Resize(path, len)),
-        2 => path().prop_map(FsOp::Unlink),
-        1 => path().prop_map(FsOp::Rmdir),
-        4 => (path(), path()).prop_map(|(from, to)| FsOp::Rename(from, to)),
-        1 => (path(), path()).prop_map(|(from, to)| FsOp::Link(from, to)),
-        3 => path().prop_map(FsOp::Fsync),
-        3 => path().prop_map(FsOp::Fdatasync),
-        2 => path().prop_map(FsOp::FsyncDirectory),
-        2 => Just(FsOp::LosePower),
+        4 => on("create"),
+        2 => on("mkdir"),
+        8 => write.prop_map(|(op, at, byte, length)| format!("{op} {at} {byte} {length}")),
+        2 => (on("resize"), 0..20_000).prop_map(|(op, length)| format!("{op} {length}")),
+        2 => on("unlink"),
+        1 => on("rmdir"),
+        4 => between("rename"),
+        1 => between("link"),
+        3 => on("fsync"),
+        3 => on("fdatasync"),
+        2 => on("fsyncdir"),
+        2 => Just("crash /".to_owned()),
     ]
 }
 
@@ -147,12 +124,8 @@ proptest! {
         for one in &ops {
             let _ = apply_op(&mut volume, one);
         }
-        let name = OsStr::new("kept");
-        let kept = volume.make(ROOT, name, NewInode::File, Attributes::default()).unwrap();
-        apply_op(&mut volume, &FsOp::Write("kept".into(), 5, 7, 5)).unwrap();
-        volume.sync(kept, true).unwrap();
-        volume.sync_directory(ROOT).unwrap();
-        apply_op(&mut volume, &FsOp::Write("kept".into(), 600, 1, 600)).unwrap();
+        apply(&mut volume, "create kept; write kept 5 7 5; fdatasync kept; fsyncdir /");
+        apply(&mut volume, "write kept 600 1 600");
         let keep = if torn { Keep::Torn } else { Keep::Some };
         let mut again = volume.clone();
         let _ = volume.lose_power(keep, &mut ChaCha8Rng::seed_from_u64(seed));
@@ -171,21 +144,12 @@ proptest! {
 #[test]
 fn strict_mode_loses_unsynced_directory_entries() {
     let mut volume = empty(Directories::Strict);
-    let ops = [
-        FsOp::Mkdir("d".into()),
-        FsOp::FsyncDirectory(String::new()),
-        FsOp::Create("d/a".into()),
-        FsOp::Write("d/a".into(), 0, 7, 3),
-        FsOp::Fsync("d/a".into()),
-    ];
-    for one in &ops {
-        apply_op(&mut volume, one).unwrap();
-    }
+    apply(&mut volume, "mkdir d; fsyncdir /");
+    apply(&mut volume, "create d/a; write d/a 0 7 3; fsync d/a");
     let mut synced = volume.clone();
-    apply_op(&mut volume, &FsOp::LosePower).unwrap();
+    apply(&mut volume, "crash /");
     assert_eq!(contents(&volume), [("d".to_owned(), None)].into());
-    apply_op(&mut synced, &FsOp::FsyncDirectory("d".into())).unwrap();
-    apply_op(&mut synced, &FsOp::LosePower).unwrap();
+    apply(&mut synced, "fsyncdir d; crash /");
     assert_eq!(contents(&synced)["d/a"], Some(vec![7; 3]));
 }
 
@@ -215,8 +179,7 @@ fn old_changes_are_written_back() {
     ];
     for (directories, seconds, length) in cases {
         let mut volume = empty(directories);
-        apply_op(&mut volume, &FsOp::Create("a".into())).unwrap();
-        apply_op(&mut volume, &FsOp::Write("a".into(), 0, 7, 3)).unwrap();
+        apply(&mut volume, "create a; write a 0 7 3");
         volume.advance(Duration::from_secs(seconds));
         let (_, files) = volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
         let left = contents(&volume).remove("a").flatten();
@@ -232,10 +195,7 @@ fn old_changes_are_written_back() {
 #[test]
 fn excess_unsynced_data_is_written_back() {
     let mut volume = empty(Directories::Journalled);
-    apply_op(&mut volume, &FsOp::Create("a".into())).unwrap();
-    for _ in 0..17 {
-        apply_op(&mut volume, &FsOp::Write("a".into(), 0, 1, 1 << 20)).unwrap();
-    }
-    apply_op(&mut volume, &FsOp::LosePower).unwrap();
+    let writes = "write a 0 1 1048576;".repeat(17);
+    apply(&mut volume, &format!("create a; {writes} crash /"));
     assert_eq!(contents(&volume)["a"], Some(vec![1; 1 << 20]));
 }

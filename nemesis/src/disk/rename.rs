@@ -89,24 +89,17 @@ mod tests {
 
     use crate::disk::{
         Directories, Keep,
-        reference::{FsOp, apply_op, contents, empty},
+        reference::{apply, contents, empty},
     };
 
     /// Renames the four-byte file `new` to `to`, next to an empty file `log`, and then loses power.
     /// Returns the distinct outcomes as lists of files and lengths.
     fn after_a_rename(directories: Directories, to: &str) -> Vec<String> {
         let mut volume = empty(directories);
-        let ops = [
-            FsOp::Mkdir("d".into()),
-            FsOp::Create("log".into()),
-            FsOp::Create("new".into()),
-            FsOp::Write("new".into(), 0, 7, 4),
-        ];
-        for op in &ops {
-            apply_op(&mut volume, op).unwrap();
-        }
+        apply(&mut volume, "mkdir d; create log");
+        apply(&mut volume, "create new; write new 0 7 4");
         volume.sync_all();
-        apply_op(&mut volume, &FsOp::Rename("new".into(), to.into())).unwrap();
+        apply(&mut volume, &format!("rename new {to}"));
         let left = |seed| {
             let mut volume = volume.clone();
             let _ = volume.lose_power(Keep::Some, &mut ChaCha8Rng::seed_from_u64(seed));
@@ -154,22 +147,11 @@ mod tests {
             (Strict, "old", 0),
         ] {
             let mut volume = empty(directories);
-            let ops = [
-                FsOp::Create("old".into()),
-                FsOp::Create("new".into()),
-                FsOp::Write("new".into(), 0, 7, 4),
-                FsOp::Rename("new".into(), to.into()),
-                FsOp::FsyncDirectory(String::new()),
-                FsOp::LosePower,
-            ];
-            for op in &ops {
-                apply_op(&mut volume, op).unwrap();
-            }
-            assert_eq!(
-                contents(&volume)[to],
-                Some(vec![7; length]),
-                "{directories:?}"
-            );
+            apply(&mut volume, "create old; create new; write new 0 7 4");
+            apply(&mut volume, &format!("rename new {to}; fsyncdir /"));
+            apply(&mut volume, "crash /");
+            let left = &contents(&volume)[to];
+            assert_eq!(*left, Some(vec![7; length]), "{directories:?}");
         }
     }
 }

@@ -68,12 +68,7 @@ mod tests {
     use super::*;
 
     fn planned(at_ms: u64, for_ms: u64, fault: &str) -> ScheduledFault {
-        ScheduledFault {
-            id: 1,
-            at_ms,
-            for_ms,
-            fault: fault.parse().unwrap(),
-        }
+        ScheduledFault::of(1, at_ms, for_ms, fault)
     }
 
     #[test]

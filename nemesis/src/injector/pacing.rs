@@ -242,15 +242,6 @@ impl<'a> Pacer<'a> {
 mod tests {
     use super::*;
 
-    fn planned(at_ms: u64, fault: &str) -> ScheduledFault {
-        ScheduledFault {
-            id: 1,
-            at_ms,
-            for_ms: 1000,
-            fault: fault.parse().unwrap(),
-        }
-    }
-
     #[test]
     fn gap_around_damage_counts_from_the_actual_heal() {
         for (first, second, needs_gap) in [
@@ -259,7 +250,8 @@ mod tests {
             ("damage n2: wipe", "clients n1", false),
             ("kill n1", "kill n2", false),
         ] {
-            let (first, second) = (planned(0, first), planned(5000, second));
+            let first = ScheduledFault::of(1, 0, 1000, first);
+            let second = ScheduledFault::of(2, 5000, 1000, second);
             let progress = Progress::new(&Topology::uniform(3), &first, &Pacing::NONE);
             assert_eq!(progress.holds_up(&second), needs_gap, "{second:?}");
             progress.finish(&Pacing::NONE);

@@ -79,30 +79,22 @@ mod tests {
     fn only_live_remote_connections_count_as_open() {
         let own = Ipv4Addr::new(10, 77, 0, 1);
         let word = |address: [u8; 4]| format!("{:08X}", u32::from_ne_bytes(address));
-        let line = |remote, state| {
-            let (local, remote) = (word([10, 77, 0, 1]), word(remote));
-            format!("   0: {local}:1F40 {remote}:A1B2 {state} 00000000:00000000 00:00000000")
-        };
-        assert!(is_open(&line([10, 77, 0, 2], "01"), own));
-        assert!(is_open(&line([10, 77, 0, 254], "04"), own));
-        assert!(!is_open(&line([10, 77, 0, 2], "05"), own));
-        assert!(!is_open(&line([10, 77, 0, 2], "06"), own));
-        assert!(!is_open(&line([10, 77, 0, 1], "01"), own));
-        assert!(!is_open(&line([0, 0, 0, 0], "0A"), own));
-        // IPv4-mapped addresses on an IPv6 socket.
-        let mapped = |address, state| {
-            let (local, of_ipv4) = (word([10, 77, 0, 1]), word([0, 0, 0xFF, 0xFF]));
-            let none = word([0; 4]).repeat(2);
-            let (local, remote) = (format!("{none}{of_ipv4}{local}"), word(address));
-            format!("   0: {local}:1F40 {none}{of_ipv4}{remote}:A1B2 {state} 00000000:00000000")
-        };
-        assert!(is_open(&mapped([10, 77, 0, 2], "01"), own));
-        assert!(is_open(&mapped([10, 77, 0, 254], "04"), own));
-        assert!(!is_open(&mapped([10, 77, 0, 2], "06"), own));
-        assert!(!is_open(&mapped([10, 77, 0, 1], "01"), own));
-        assert!(!is_open(
-            "  sl  local_address rem_address   st tx_queue",
-            own
-        ));
+        // An IPv6 socket has IPv4-mapped addresses.
+        let mapped = word([0; 4]).repeat(2) + &word([0, 0, 0xFF, 0xFF]);
+        for (remote, state, expected) in [
+            ([10, 77, 0, 2], "01", true),
+            ([10, 77, 0, 254], "04", true),
+            ([10, 77, 0, 2], "05", false),
+            ([10, 77, 0, 2], "06", false),
+            ([10, 77, 0, 1], "01", false),
+            ([0, 0, 0, 0], "0A", false),
+        ] {
+            for prefix in ["", &mapped] {
+                let (local, remote) = (word(own.octets()), word(remote));
+                let line = format!("   0: {prefix}{local}:1F40 {prefix}{remote}:A1B2 {state} 0:0");
+                assert_eq!(is_open(&line, own), expected, "{line}");
+            }
+        }
+        assert!(!is_open("  sl  local_address rem_address   st", own));
     }
 }

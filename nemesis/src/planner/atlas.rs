@@ -220,94 +220,52 @@ fn max_powered_off(failing: &FaultSpec, other: &FaultSpec, count: u16) -> usize 
 mod tests {
     use super::*;
 
-    fn schedule(faults: &[&str]) -> FaultPlan {
-        let faults = (1_u32..).zip(faults).map(|(id, text)| ScheduledFault {
-            id,
-            at_ms: u64::from(id),
-            for_ms: 1,
-            fault: text.parse().unwrap(),
-        });
-        FaultPlan {
-            faults: faults.collect(),
+    #[test]
+    fn damage_and_power_losses_after_unreliable_fsyncs_destroy_disks() {
+        // Each row has the faults, the nodes that they may destroy, and how many at most.
+        for row in [
+            "damage n1: bit-flip 1; kill n3; damage n2: wipe => n1 n2, 2",
+            // Each role counts as new nodes.
+            "damage leader: truncate => n1 n2 n3 n4 n5, 1",
+            "damage leader: truncate; damage one: wipe => n1 n2 n3 n4 n5, 2",
+            "damage n1: wipe; damage n1 n2: wipe; damage one: wipe => n1 n2 n3 n4 n5, 3",
+            "damage minority: wipe; damage all: wipe => n1 n2 n3 n4 n5, 5",
+            // A lying fsync destroys only with a power loss.
+            "disk all: lying-fsync => , 0",
+            "disk n1 n2: lying-fsync; power-loss n2 n3 => n2, 1",
+            "disk one: lying-fsync; power-loss n1 => n1, 1",
+            "disk all: lying-fsync; power-loss leader => n1 n2 n3 n4 n5, 5",
+            // A failed fsync destroys only before a power loss.
+            "disk n1 n2: fsync-error => , 0",
+            "power-loss all; disk all: fsync-error => , 0",
+            "power-loss all: torn; disk n2: fsync-error => , 0",
+            "disk n1 n2: fsync-error; power-loss n3 => , 0",
+            "disk n1 n2: fsync-error; power-loss n2 n3 => n2, 1",
+            "disk n1 n2: fsync-error; power-loss leader => n1 n2, 1",
+            "disk n1 n2: fsync-error; power-loss leader; power-loss leader => n1 n2, 2",
+            "disk n1 n2: fsync-error; power-loss all; damage n1 n2: wipe => n1 n2, 2",
+            "disk n1 n2: fsync-error; power-loss n1; damage n3: wipe => n1 n3, 2",
+            "disk leader: fsync-error; power-loss n1 n2 => n1 n2, 1",
+            "disk all: fsync-error; power-loss one => n1 n2 n3 n4 n5, 1",
+            "disk all: fsync-error; power-loss all => n1 n2 n3 n4 n5, 5",
+        ] {
+            let (faults, _) = row.split_once(" => ").unwrap();
+            let plan = FaultPlan::of(&Vec::from_iter(faults.split("; ")));
+            let (nodes, most) = (
+                crate::text::spaced(plan.destroyed(5)),
+                plan.max_destroyed(5),
+            );
+            assert_eq!(format!("{faults} => {nodes}, {most}"), row);
         }
-    }
-
-    fn destroyed_by(faults: &[&str]) -> String {
-        let nodes = schedule(faults).destroyed(5);
-        let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-        names.join(" ")
-    }
-
-    #[test]
-    fn damage_accumulates_over_the_run() {
-        let faults = ["damage n1: bit-flip 1", "kill n3", "damage n2: wipe"];
-        assert_eq!(destroyed_by(&faults), "n1 n2");
-        assert_eq!(destroyed_by(&["damage leader: truncate"]), "n1 n2 n3 n4 n5");
-    }
-
-    #[test]
-    fn each_role_counts_as_new_nodes() {
-        let most = |faults: &[&str]| schedule(faults).max_destroyed(5);
-        assert_eq!(most(&["damage leader: truncate"]), 1);
-        assert_eq!(most(&["damage leader: truncate", "damage one: wipe"]), 2);
-        assert_eq!(
-            most(&["damage n1: wipe", "damage n1 n2: wipe", "damage one: wipe"]),
-            3
-        );
-        assert_eq!(most(&["damage minority: wipe", "damage all: wipe"]), 5);
-        assert_eq!(most(&["disk one: lying-fsync", "power-loss n1"]), 1);
-        assert_eq!(most(&["disk all: lying-fsync", "power-loss leader"]), 5);
-    }
-
-    #[test]
-    fn fsync_error_destroys_only_before_power_loss() {
-        let failing = "disk n1 n2: fsync-error";
-        assert_eq!(destroyed_by(&[failing]), "");
-        assert_eq!(destroyed_by(&["power-loss all", failing]), "");
-        assert_eq!(destroyed_by(&[failing, "power-loss n2 n3"]), "n2");
-        assert_eq!(destroyed_by(&[failing, "power-loss leader"]), "n1 n2");
-        let most = |faults: &[&str]| schedule(faults).max_destroyed(5);
-        assert_eq!(most(&[failing, "power-loss leader"]), 1);
-        assert_eq!(
-            most(&[failing, "power-loss leader", "power-loss leader"]),
-            2
-        );
-        assert_eq!(most(&[failing, "power-loss n3"]), 0);
-        assert_eq!(most(&[failing, "power-loss all", "damage n1 n2: wipe"]), 2);
-        assert_eq!(most(&[failing, "power-loss n1", "damage n3: wipe"]), 2);
-        assert_eq!(most(&["disk leader: fsync-error", "power-loss n1 n2"]), 1);
-        assert_eq!(most(&["disk all: fsync-error", "power-loss one"]), 1);
-        assert_eq!(most(&["disk all: fsync-error", "power-loss all"]), 5);
-        assert_eq!(most(&["power-loss all", "disk all: fsync-error"]), 0);
-    }
-
-    #[test]
-    fn lying_fsync_destroys_only_with_power_loss() {
-        assert_eq!(destroyed_by(&["disk all: lying-fsync"]), "");
-        assert_eq!(
-            destroyed_by(&["power-loss all: torn", "disk n2: fsync-error"]),
-            ""
-        );
-        assert_eq!(
-            destroyed_by(&["disk n1 n2: lying-fsync", "power-loss n2 n3"]),
-            "n2"
-        );
     }
 
     /// Returns the ids of two faults that are too close in a three-node cluster. Each fault is
     /// given as start time, duration and notation.
     fn close(faults: &[(u64, u64, &str)]) -> Option<(u32, u32)> {
-        let faults = (1..)
-            .zip(faults)
-            .map(|(id, (at_ms, for_ms, text))| ScheduledFault {
-                id,
-                at_ms: *at_ms,
-                for_ms: *for_ms,
-                fault: text.parse().unwrap(),
-            });
-        let schedule = FaultPlan {
-            faults: faults.collect(),
-        };
+        let faults = (1..).zip(faults);
+        let faults = faults.map(|(id, it)| ScheduledFault::of(id, it.0, it.1, it.2));
+        let faults = faults.collect();
+        let schedule = FaultPlan { faults };
         schedule.too_close(3).map(|(one, other)| (one.id, other.id))
     }
 
@@ -341,25 +299,11 @@ mod tests {
 
     #[test]
     fn power_loss_after_lying_fsync_counts_as_damage() {
-        let (lie, powered_off) = ("disk n1: lying-fsync", "power-loss n1");
-        assert_eq!(close(&[(0, 20_000, lie), (9000, 1000, powered_off)]), None);
-        assert_eq!(
-            close(&[
-                (0, 20_000, lie),
-                (8000, 900, "kill n2"),
-                (9000, 1000, powered_off)
-            ]),
-            Some((3, 2))
-        );
-        let other = "power-loss n3";
-        assert_eq!(
-            close(&[
-                (0, 20_000, lie),
-                (8000, 900, "kill n2"),
-                (9000, 1000, other)
-            ]),
-            None
-        );
+        let (lie, kill) = ((0, 20_000, "disk n1: lying-fsync"), (8000, 900, "kill n2"));
+        let [same, other] = ["power-loss n1", "power-loss n3"].map(|it| (9000, 1000, it));
+        assert_eq!(close(&[lie, same]), None);
+        assert_eq!(close(&[lie, kill, same]), Some((3, 2)));
+        assert_eq!(close(&[lie, kill, other]), None);
     }
 
     #[test]

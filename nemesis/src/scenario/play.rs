@@ -392,13 +392,6 @@ mod tests {
         }
     }
 
-    fn script(steps: &[&str]) -> Script {
-        let steps = steps.iter().map(|step| toml::from_str(step).unwrap());
-        Script {
-            steps: steps.collect(),
-        }
-    }
-
     /// Runs `script` against the observations and returns one line per event and action.
     fn transcript(script: &Script, observations: Vec<Observation>) -> Vec<String> {
         let mut play = Interpreter::new(script, 3, 1);
@@ -437,12 +430,10 @@ mod tests {
 
     #[test]
     fn injects_at_current_leader_and_heals_by_name() {
-        let script = script(&[
-            "let = 'old'\nis = '$leader'",
-            "inject = 'kill $old'\nas = 'crash'",
-            "wait = 'leader is not $old'\nwithin = '2s'",
-            "heal = 'crash'",
-        ]);
+        let script = Script::of(
+            "let $old = $leader; inject kill $old as crash;
+             wait leader is not $old within 2s; heal crash",
+        );
         let moved = |now_ms| Observation {
             leaders: vec![Node(2)],
             ..observed(now_ms)
@@ -463,14 +454,10 @@ mod tests {
 
     #[test]
     fn timeout_ends_scenario_but_failed_expectation_continues() {
-        let steps = script(&[
-            "expect = 'no leader'",
-            "wait = 'no leader'\nwithin = '1s'",
-            "wait = '1s'",
-        ]);
+        let steps = Script::of("expect no leader; wait no leader within 1s; wait 1s");
         let lines = transcript(&steps, vec![observed(0), observed(500), observed(1000)]);
         assert_eq!(lines.last().unwrap(), "1000 Missed(2)");
-        let held = script(&["expect = 'leader is n1'\nfor = '1s'"]);
+        let held = Script::of("expect leader is n1 for 1s");
         let moved = Observation {
             leaders: vec![Node(2)],
             ..observed(700)
@@ -482,7 +469,7 @@ mod tests {
 
     #[test]
     fn unconfirmed_or_unhealed_fault_ends_scenario() {
-        let script = script(&["inject = 'kill n1'", "heal = 'all'"]);
+        let script = Script::of("inject kill n1; heal all");
         for (states, end) in [
             ([over(false, true), over(false, true)], "10 Missed(1)"),
             ([FaultState::Installed, over(true, false)], "30 Missed(2)"),
@@ -501,7 +488,7 @@ mod tests {
 
     #[test]
     fn failure_during_unhealed_fault_counts_as_missed() {
-        let steps = script(&["expect = 'no leader'", "wait = '1s'"]);
+        let steps = Script::of("expect no leader; wait 1s");
         let healed = with(observed(0), 1, over(true, true));
         let left = with(observed(0), 1, over(false, false));
         let healed = transcript(&steps, vec![healed]);
@@ -517,7 +504,7 @@ mod tests {
             leaders: Vec::new(),
             ..observed(now_ms)
         };
-        let steps = script(&["inject = 'kill $leader'"]);
+        let steps = Script::of("inject kill $leader");
         let observations = vec![leaderless(0), leaderless(LEADER_TIMEOUT_MS)];
         let lines = transcript(&steps, observations);
         assert_eq!(lines.last().unwrap(), "5000 Missed(1)");
@@ -526,7 +513,7 @@ mod tests {
 
     #[test]
     fn same_seed_picks_the_same_nodes() {
-        let steps = script(&["inject = 'kill $follower'", "inject = 'pause $minority'"]);
+        let steps = Script::of("inject kill $follower; inject pause $minority");
         let observations = || vec![observed(0), with(observed(9), 1, FaultState::Installed)];
         assert_eq!(
             transcript(&steps, observations()),
@@ -536,7 +523,7 @@ mod tests {
 
     #[test]
     fn admin_step_is_met_only_if_confirmed() {
-        let script = script(&["admin = 'transfer $follower'"]);
+        let script = Script::of("admin transfer $follower");
         for (state, end) in [
             (FaultState::Installed, "20 Done"),
             (over(true, true), "20 Done"),
@@ -555,7 +542,7 @@ mod tests {
 
     #[test]
     fn hold_waits_for_operations_in_flight() {
-        let steps = script(&["workload = 'hold'", "workload = 'resume'"]);
+        let steps = Script::of("hold the workload; resume the workload");
         let busy = |now_ms| Observation {
             under_way: 3,
             ..observed(now_ms)

@@ -178,23 +178,23 @@ fn uniform(count: u16) -> ClusterModel {
 }
 
 #[cfg(test)]
+impl Script {
+    /// Parses steps in their one-line notation, separated by semicolons.
+    pub(super) fn of(lines: &str) -> Self {
+        let steps = lines.split(';').map(|line| Step::from_line(line).unwrap());
+        let steps = steps.collect();
+        Self { steps }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
-    fn script(text: &str) -> Script {
-        #[derive(Deserialize)]
-        struct File {
-            step: Script,
-        }
-        toml::from_str::<File>(text).unwrap().step
-    }
-
     fn error(steps: &[&str]) -> ScriptError {
-        let text: Vec<String> = steps
-            .iter()
-            .map(|step| format!("[[step]]\n{step}\n"))
-            .collect();
-        script(&text.concat()).check(3).unwrap_err()
+        let steps = steps.iter().map(|step| toml::from_str(step).unwrap());
+        let steps = steps.collect();
+        Script { steps }.check(3).unwrap_err()
     }
 
     #[test]
@@ -238,24 +238,17 @@ mod tests {
             "shrink $follower",
             "replace $leader -> n4",
         ];
-        let steps: Vec<String> = commands
-            .iter()
-            .map(|command| format!("[[step]]\nadmin = \"{command}\"\n[[step]]\nheal = \"all\"\n"))
-            .collect();
-        let script = script(&steps.concat());
-        let possible = script.check(3).unwrap();
+        let steps = commands.map(|command| format!("admin {command}; heal all"));
+        let possible = Script::of(&steps.join(";")).check(3).unwrap();
         assert_eq!(possible.faults.len(), commands.len());
         assert_eq!(possible.spares(3), 1, "n4 is a spare");
     }
 
     #[test]
     fn reports_possible_faults_and_duration() {
-        let script = script(
-            "[[step]]\nlet = \"old\"\nis = \"$leader\"\n\
-             [[step]]\nlet = \"new\"\nis = \"$follower\"\n\
-             [[step]]\ninject = \"halves $old $new | $rest\"\n\
-             [[step]]\ninject = \"damage $minority: wipe\"\n[[step]]\nwait = \"3s\"\n\
-             [[step]]\nexpect = \"ok 5\"\nwithin = \"2s\"\n",
+        let script = Script::of(
+            "let $old = $leader; let $new = $follower; inject halves $old $new | $rest;
+             inject damage $minority: wipe; wait 3s; expect ok 5 within 2s",
         );
         let possible = script.check(5).unwrap();
         assert_eq!(possible.faults.len(), 2);

@@ -174,131 +174,88 @@ impl ScriptedFault<'_> {
 mod tests {
     use crate::scenario::Script;
 
-    fn script(steps: &[&str]) -> Script {
-        let steps = steps.iter().map(|step| toml::from_str(step).unwrap());
-        Script {
-            steps: steps.collect(),
-        }
+    /// Expands the abbreviations of these tests, and parses the steps.
+    fn script(steps: &str) -> Script {
+        let steps = steps.replace("KILL", "inject kill n2 as kill");
+        let steps = steps.replace("WIPE", "inject damage n1: wipe as wipe");
+        let steps = steps.replace("LIE", "inject disk n1: lying-fsync");
+        let steps = steps.replace("FIRST", "inject clock n1: +10s as c");
+        let steps = steps.replace("SHORT", "inject clock n1: +10s for 2s");
+        Script::of(&steps.replace("SECOND", "inject clock n1: -5s"))
     }
-
-    fn close(steps: &[&str]) -> Option<(usize, usize)> {
-        let script = script(steps);
-        script.check(3).unwrap();
-        let [one, other] = script.too_close(3)?;
-        Some((one.0, other.0))
-    }
-
-    const KILL: &str = "inject = \"kill n2\"\nas = \"kill\"";
-    const WIPE: &str = "inject = \"damage n1: wipe\"\nas = \"wipe\"";
-    const WAIT: &str = "wait = \"4s\"";
 
     #[test]
     fn damage_needs_guaranteed_time_from_other_faults() {
-        assert_eq!(close(&[WIPE]), None);
-        assert_eq!(close(&[KILL, WIPE]), Some((2, 1)));
-        // The kill is never healed.
-        assert_eq!(close(&[KILL, WAIT, WAIT, WIPE]), Some((4, 1)));
-        let heal = "heal = \"kill\"";
-        assert_eq!(close(&[KILL, heal, WAIT, WIPE]), None);
-        assert_eq!(close(&[KILL, "heal = \"all\"", WAIT, WIPE]), None);
-        // Waiting for a condition may take no time.
-        let serves = "wait = \"serves $all\"\nwithin = \"9s\"";
-        assert_eq!(close(&[KILL, heal, serves, WIPE]), Some((4, 1)));
-        let stays = "expect = \"serves $all\"\nfor = \"4s\"";
-        assert_eq!(close(&[KILL, heal, stays, WIPE]), None);
-        // The other fault follows the damage.
-        assert_eq!(close(&[WIPE, "heal = \"wipe\"", KILL]), Some((1, 3)));
-        assert_eq!(close(&[WIPE, "heal = \"wipe\"", WAIT, KILL]), None);
-        // The other fault heals automatically.
-        let short = "inject = \"kill n2\"\nfor = \"1s\"";
-        assert_eq!(close(&[short, WAIT, WIPE]), Some((3, 1)));
-        assert_eq!(close(&[short, "wait = \"5s\"", WIPE]), None);
-        assert_eq!(close(&["admin = \"transfer n2\"", WIPE]), Some((2, 1)));
-        assert_eq!(close(&["admin = \"snapshot n2\"", WIPE]), None);
+        for (steps, too_close) in [
+            ("WIPE", None),
+            ("KILL; WIPE", Some([2, 1])),
+            // The kill is never healed.
+            ("KILL; wait 4s; wait 4s; WIPE", Some([4, 1])),
+            ("KILL; heal kill; wait 4s; WIPE", None),
+            ("KILL; heal all; wait 4s; WIPE", None),
+            // Waiting for a condition may take no time.
+            ("KILL; heal kill; wait serves $all; WIPE", Some([4, 1])),
+            ("KILL; heal kill; expect serves $all for 4s; WIPE", None),
+            // The other fault follows the damage.
+            ("WIPE; heal wipe; KILL", Some([1, 3])),
+            ("WIPE; heal wipe; wait 4s; KILL", None),
+            // The other fault heals automatically.
+            ("inject kill n2 for 1s; wait 4s; WIPE", Some([3, 1])),
+            ("inject kill n2 for 1s; wait 5s; WIPE", None),
+            ("admin transfer n2; WIPE", Some([2, 1])),
+            ("admin snapshot n2; WIPE", None),
+            // A lying fsync with a power loss counts as damage.
+            ("LIE; inject power-loss n1 for 1s", None),
+            ("LIE; KILL; inject power-loss n1 for 1s", Some([3, 2])),
+            ("KILL; inject power-loss n1 for 1s", None),
+        ] {
+            script(steps).check(3).unwrap();
+            let found = script(steps).too_close(3);
+            assert_eq!(found.map(|it| it.map(|it| it.0)), too_close, "{steps}");
+        }
     }
 
-    #[test]
-    fn lying_fsync_with_power_loss_counts_as_damage() {
-        let lie = "inject = \"disk n1: lying-fsync\"";
-        let loss = "inject = \"power-loss n1\"\nfor = \"1s\"";
-        assert_eq!(close(&[lie, loss]), None);
-        assert_eq!(close(&[lie, KILL, loss]), Some((3, 2)));
-        assert_eq!(close(&[KILL, loss]), None);
+    /// Asserts for each script which step is rejected, and returns the message for the first.
+    fn rejections(scripts: &[(&str, Option<usize>)]) -> String {
+        for (steps, rejected) in scripts {
+            let error = script(steps).check(3).err();
+            assert_eq!(error.map(|it| it.step), *rejected, "{steps}");
+        }
+        script(scripts[0].0).check(3).unwrap_err().to_string()
     }
-
-    fn rejection(steps: &[&str]) -> Option<(usize, String)> {
-        let error = script(steps).check(3).err()?;
-        Some((error.step, error.to_string()))
-    }
-
-    fn step(steps: &[&str]) -> Option<usize> {
-        rejection(steps).map(|(step, _)| step)
-    }
-
-    const FIRST: &str = "inject = \"clock n1: +10s\"\nas = \"c\"";
-    const SECOND: &str = "inject = \"clock n1: -5s\"";
-    const SHORT: &str = "inject = \"clock n1: +10s\"\nfor = \"2s\"";
-    const BRIEFLY: &str = "wait = \"2s\"";
 
     #[test]
     fn rejects_overlapping_clock_faults() {
-        let (number, message) = rejection(&[FIRST, BRIEFLY, SECOND, "heal = \"c\""]).unwrap();
-        assert_eq!(number, 3);
+        let message = rejections(&[
+            ("FIRST; wait 2s; SECOND; heal c", Some(3)),
+            ("FIRST; heal c; SECOND", None),
+            ("FIRST; SECOND; heal all", Some(2)),
+            ("SHORT; SECOND; heal all", Some(2)),
+            ("FIRST; heal all; SECOND", None),
+            ("FIRST; inject clock n2 n3: -5s", None),
+            ("FIRST; inject kill n1", None),
+            // The first fault heals automatically, but waiting for a condition may take no time.
+            ("SHORT; wait 2s; SECOND", None),
+            ("SHORT; wait leader; SECOND", Some(3)),
+            ("SHORT; wait 1s; SECOND", Some(3)),
+            // An unresolved role may match any clock.
+            ("FIRST; inject clock $leader: -5s", Some(2)),
+            ("FIRST; inject clock leader: rate 2", Some(2)),
+            ("let $x = $leader; FIRST; inject clock $x: -5s", Some(3)),
+            ("let $x = n2; FIRST; inject clock $x: -5s", None),
+            ("let $x = n1; FIRST; inject clock $x n2: -5s", Some(3)),
+        ]);
         insta::assert_snapshot!(message);
-        assert_eq!(step(&[FIRST, "heal = \"c\"", SECOND]), None);
-        assert_eq!(step(&[FIRST, SECOND, "heal = \"all\""]), Some(2));
-        assert_eq!(step(&[SHORT, SECOND, "heal = \"all\""]), Some(2));
-        assert_eq!(step(&[FIRST, "heal = \"all\"", SECOND]), None);
-        assert_eq!(step(&[FIRST, "inject = \"clock n2 n3: -5s\""]), None);
-        assert_eq!(step(&[FIRST, "inject = \"kill n1\""]), None);
-        // The first fault heals automatically, but waiting for a condition may take no time.
-        assert_eq!(step(&[SHORT, BRIEFLY, SECOND]), None);
-        assert_eq!(step(&[SHORT, "wait = \"leader\"", SECOND]), Some(3));
-        assert_eq!(step(&[SHORT, "wait = \"1s\"", SECOND]), Some(3));
-    }
-
-    #[test]
-    fn unresolved_role_may_match_any_clock() {
-        let leader = "inject = \"clock $leader: -5s\"";
-        assert_eq!(step(&[FIRST, leader]), Some(2));
-        assert_eq!(step(&[FIRST, "inject = \"clock leader: rate 2\""]), Some(2));
-        let role = [
-            "let = \"x\"\nis = \"$leader\"",
-            FIRST,
-            "inject = \"clock $x: -5s\"",
-        ];
-        assert_eq!(step(&role), Some(3));
-        let other = [
-            "let = \"x\"\nis = \"n2\"",
-            FIRST,
-            "inject = \"clock $x: -5s\"",
-        ];
-        assert_eq!(step(&other), None);
-        let same = [
-            "let = \"x\"\nis = \"n1\"",
-            FIRST,
-            "inject = \"clock $x n2: -5s\"",
-        ];
-        assert_eq!(step(&same), Some(3));
     }
 
     #[test]
     fn rejects_overlapping_membership_changes() {
-        let grow = "inject = \"grow n4\"\nas = \"a\"";
-        let shrink = "inject = \"shrink n2\"\nas = \"b\"";
-        let (number, message) = rejection(&[grow, shrink]).unwrap();
-        assert_eq!(number, 2);
+        let message = rejections(&[
+            ("inject grow n4 as a; inject shrink n2 as b", Some(2)),
+            ("inject grow n4 as a; heal a; inject shrink n2 as b", None),
+            ("admin grow n4; admin transfer n2; admin shrink n2", Some(3)),
+            ("admin grow n4; heal all; inject shrink n2 as b", None),
+        ]);
         insta::assert_snapshot!(message);
-        assert_eq!(step(&[grow, "heal = \"a\"", shrink]), None);
-        let ordered = [
-            "admin = \"grow n4\"",
-            "admin = \"transfer n2\"",
-            "admin = \"shrink n2\"",
-        ];
-        assert_eq!(step(&ordered), Some(3));
-        assert_eq!(
-            step(&["admin = \"grow n4\"", "heal = \"all\"", shrink]),
-            None
-        );
     }
 }

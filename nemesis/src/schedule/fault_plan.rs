@@ -204,25 +204,35 @@ impl FaultSpec {
 }
 
 #[cfg(test)]
+impl ScheduledFault {
+    pub(crate) fn of(id: u32, at_ms: u64, for_ms: u64, fault: &str) -> Self {
+        Self {
+            id,
+            at_ms,
+            for_ms,
+            fault: fault.parse().unwrap(),
+        }
+    }
+}
+
+#[cfg(test)]
+impl FaultPlan {
+    /// Returns overlapping `faults` that start a millisecond apart.
+    pub(crate) fn of(faults: &[&str]) -> Self {
+        let fault = |(id, text): (u32, &&str)| ScheduledFault::of(id, id.into(), 900, text);
+        let faults = (1..).zip(faults).map(fault).collect();
+        Self { faults }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::topology::tests::sharded;
 
-    fn overlapping(faults: &[&str]) -> FaultPlan {
-        let faults = (1..).zip(faults).map(|(id, text)| ScheduledFault {
-            id,
-            at_ms: 0,
-            for_ms: 1000,
-            fault: text.parse().unwrap(),
-        });
-        FaultPlan {
-            faults: faults.collect(),
-        }
-    }
-
     #[test]
     fn faults_conflict_only_within_a_group() {
-        let is_valid = |faults| overlapping(faults).validate(&sharded(), 1000).is_ok();
+        let is_valid = |faults| FaultPlan::of(faults).validate(&sharded(), 1000).is_ok();
         assert!(is_valid(&[
             "kill leader of a",
             "pause leader of b",
@@ -235,7 +245,7 @@ mod tests {
 
     #[test]
     fn destroyed_disks_are_counted_per_group() {
-        let plan = overlapping(&["damage n3 n6: wipe", "damage leader of b: wipe"]);
+        let plan = FaultPlan::of(&["damage n3 n6: wipe", "damage leader of b: wipe"]);
         let destroyed = |group| plan.of_group(&sharded(), group).max_destroyed(3);
         assert_eq!(["router", "a", "b"].map(destroyed), [0, 1, 2]);
     }

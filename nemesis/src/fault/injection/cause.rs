@@ -71,12 +71,7 @@ mod tests {
 
     fn record(fault: &str, met_by: &[(Node, u32)]) -> FaultReport {
         FaultReport {
-            planned: ScheduledFault {
-                id: 1,
-                at_ms: 0,
-                for_ms: 1,
-                fault: fault.parse().unwrap(),
-            },
+            planned: ScheduledFault::of(1, 0, 1, fault),
             nodes: vec![Node(1)],
             window_ns: Some((0, 1)),
             effect: FaultEffect::NoEffect("irrelevant".into()),
@@ -99,39 +94,25 @@ mod tests {
     fn explains_only_plausible_exits_of_affected_processes() {
         let hits = [(Node(1), 7)];
         let eio = exit("exit status: 1", "wal: Input/output error (os error 5)");
-        let abort = exit(
-            "signal: 6 (SIGABRT) (core dumped)",
-            "memory allocation of 64 bytes failed",
-        );
-        let crash = exit(
-            "signal: 11 (SIGSEGV)",
-            "memory allocation of 64 bytes failed",
-        );
+        let no_memory = "memory allocation of 64 bytes failed";
+        let abort = exit("signal: 6 (SIGABRT) (core dumped)", no_memory);
+        let crash = exit("signal: 11 (SIGSEGV)", no_memory);
         let killed = exit("signal: 9 (SIGKILL)", "serving");
-        for failure in [
-            "disk n1: read-error",
-            "disk n1: full after 64kb",
-            "damage n1: wipe",
+        for (fault, explained) in [
+            ("disk n1: read-error", [true, true, false, false]),
+            ("disk n1: full after 64kb", [true, true, false, false]),
+            ("damage n1: wipe", [true, true, false, false]),
+            ("memory n1: 0mb", [false, true, true, false]),
+            ("disk n1: slow-fsync 50ms", [false; 4]),
+            ("pause n1", [false; 4]),
         ] {
-            assert!(record(failure, &hits).explains(&eio), "{failure}");
-            assert!(record(failure, &hits).explains(&abort), "{failure}");
-            assert!(!record(failure, &hits).explains(&crash), "{failure}");
-            assert!(!record(failure, &hits).explains(&killed), "{failure}");
-            assert!(
-                !record(failure, &[]).explains(&eio),
-                "no process hit {failure}"
-            );
-            let other = [(Node(1), 8), (Node(2), 7)];
-            assert!(
-                !record(failure, &other).explains(&eio),
-                "a different process hit {failure}"
-            );
+            let exits = [&eio, &abort, &crash, &killed];
+            let explains = |hits| exits.map(|exit| record(fault, hits).explains(exit));
+            assert_eq!(explains(&hits), explained, "{fault}");
+            for others in [&[][..], &[(Node(1), 8), (Node(2), 7)]] {
+                assert!(!record(fault, others).explains(&eio), "{fault}: {others:?}");
+            }
         }
-        assert!(record("memory n1: 0mb", &hits).explains(&abort));
-        assert!(!record("memory n1: 0mb", &hits).explains(&eio));
-        assert!(!record("memory n1: 0mb", &hits).explains(&killed));
-        assert!(!record("disk n1: slow-fsync 50ms", &hits).explains(&eio));
-        assert!(!record("pause n1", &hits).explains(&eio));
     }
 
     #[test]

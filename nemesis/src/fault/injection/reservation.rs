@@ -151,36 +151,18 @@ mod tests {
     }
 
     fn planned(id: u32, at_ms: u64) -> ScheduledFault {
-        ScheduledFault {
-            id,
-            at_ms,
-            for_ms: 1000,
-            fault: "kill leader".parse().unwrap(),
-        }
+        ScheduledFault::of(id, at_ms, 1000, "kill leader")
     }
 
     #[test]
     fn node_has_one_reservation_at_a_time() {
         let (reservations, next) = (NodeReservations::default(), planned(3, 500));
-        let first = reservations
-            .reserve(&nodes(&[1, 2]), &planned(1, 0))
-            .ok()
-            .unwrap();
-        let reserved = |node, fault| {
-            Some(ReservedNode {
-                node: Node(node),
-                fault,
-            })
-        };
-        assert_eq!(
-            reservations.reserve(&nodes(&[2, 3]), &next).err(),
-            reserved(2, 1),
-            "a reservation is all or nothing"
-        );
-        let second = reservations
-            .reserve(&nodes(&[3]), &planned(2, 500))
-            .ok()
-            .unwrap();
+        let reserve = |numbers, fault| reservations.reserve(&nodes(numbers), &fault);
+        let first = reserve(&[1, 2], planned(1, 0)).ok().unwrap();
+        let reserved = |node, fault| Some(ReservedNode { node, fault });
+        // A reservation is all or nothing.
+        assert_eq!(reserve(&[2, 3], next.clone()).err(), reserved(Node(2), 1));
+        let second = reserve(&[3], planned(2, 500)).ok().unwrap();
         assert!(reservations.all_reserved(&nodes(&[1, 3]), 9));
         assert!(
             !reservations.all_reserved(&nodes(&[1, 3]), 2)
@@ -188,7 +170,7 @@ mod tests {
         );
         assert!(!reservations.all_reserved(&nodes(&[]), 9));
         drop(first);
-        assert_eq!(reservations.any_reserved(&next), reserved(3, 2));
+        assert_eq!(reservations.any_reserved(&next), reserved(Node(3), 2));
         assert!(reservations.reserve(&nodes(&[1, 2]), &next).is_ok());
         drop(second);
         assert_eq!(reservations.any_reserved(&next), None);

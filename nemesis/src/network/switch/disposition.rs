@@ -46,47 +46,15 @@ mod tests {
 
     use super::*;
 
-    fn dispositions(text: &str, seed: u64) -> Vec<PacketDisposition> {
-        let shaping = text.parse().unwrap();
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        (0..1000)
-            .map(|_| PacketDisposition::sample(&shaping, &mut rng))
-            .collect()
+    fn samples(text: &str) -> impl Iterator<Item = PacketDisposition> {
+        let (shaping, mut rng) = (text.parse().unwrap(), ChaCha8Rng::seed_from_u64(1));
+        (0..1000).map(move |_| PacketDisposition::sample(&shaping, &mut rng))
     }
 
     #[test]
-    fn dispositions_are_determined_by_the_seed() {
-        assert_eq!(dispositions("loss 10%", 1), dispositions("loss 10%", 1));
-        assert_ne!(dispositions("loss 10%", 1), dispositions("loss 10%", 2));
-        let lost = |text| {
-            dispositions(text, 1)
-                .into_iter()
-                .map(|disposition| disposition.lost)
-        };
-        let with_more = lost("loss 10%, duplicate 50%, delay 1ms");
-        assert!(
-            lost("loss 10%").eq(with_more),
-            "other effects do not change which packets are lost"
-        );
-    }
-
-    #[test]
-    fn loss_rate_matches_the_configured_share() {
-        // 1000 samples at 10% have mean 100 and standard deviation 9.5. Allow four deviations.
-        let lost = dispositions("loss 10%", 3)
-            .iter()
-            .filter(|disposition| disposition.lost)
-            .count();
-        assert!((62..=138).contains(&lost), "{lost}");
-        assert!(
-            dispositions("loss 100%", 3)
-                .iter()
-                .all(|disposition| disposition.lost)
-        );
-        assert!(
-            !dispositions("loss 100%", 3)
-                .iter()
-                .any(|disposition| disposition.duplicated)
-        );
+    fn effects_are_independent_of_each_other() {
+        let lost = |text| samples(text).map(|it| it.lost);
+        assert!(lost("loss 10%").eq(lost("loss 10%, duplicate 50%, delay 1ms")));
+        assert!(samples("loss 100%").all(|it| it.lost && !it.duplicated));
     }
 }

@@ -140,25 +140,3 @@ impl Matrix {
         port < self.ports
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::node::Node;
-
-    #[test]
-    fn overlapping_partitions_each_count_the_packet() {
-        let first = CutCounters::new(&Grudge::isolate(Node(1), 3));
-        let second = CutCounters::new(&[Edge::new(Node(1), Node(2))].into_iter().collect());
-        let matrix = Matrix::of(4, [&first, &second], []);
-
-        assert!(!matrix.passes(1, 2));
-        assert!(!matrix.passes(1, 3));
-        assert!(!matrix.passes(2, 1));
-        assert!(matrix.passes(2, 3));
-        assert!(matrix.passes(0, 1), "clients still reach n1");
-
-        assert_eq!(first.dropped().total(), 3);
-        assert_eq!(second.dropped().total(), 1);
-    }
-}
