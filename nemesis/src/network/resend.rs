@@ -15,7 +15,7 @@ use std::{
 };
 
 use super::{Network, NetworkError, endpoint::failed};
-use crate::node::{Edge, Endpoint};
+use crate::node::{Edge, Endpoint, Node};
 
 /// The unit and resolution of `tm->when`.
 const TICK: Duration = Duration::from_millis(10);
@@ -35,7 +35,13 @@ pub(crate) fn last_attempt(
         // Both ends can be backing off: one loses its data, and the other its acknowledgments.
         for (end, peer) in [(from, to), (to, from)] {
             let addresses = network.addresses_of(peer, end);
-            peers.entry(end).or_default().extend(addresses);
+            // Without namespaces, there is one table for all endpoints, and it can be long.
+            let has_table = |node: &Node| network.namespace(*node).mark().is_none();
+            let owner = end
+                .node()
+                .filter(has_table)
+                .map_or(Endpoint::Clients, Endpoint::Node);
+            peers.entry(owner).or_default().extend(addresses);
         }
     }
     let mut last = None;
