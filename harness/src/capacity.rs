@@ -1,13 +1,11 @@
 //! The capacity of a disk, as it is written in flags, plans and target descriptions.
 
-use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 /// The size of a disk in bytes, written as `512MiB` or `8GiB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Capacity(pub(crate) u64);
 
 const UNITS: [(&str, u32); 3] = [("TiB", 40), ("GiB", 30), ("MiB", 20)];
@@ -39,19 +37,7 @@ impl fmt::Display for Capacity {
     }
 }
 
-impl TryFrom<String> for Capacity {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl From<Capacity> for String {
-    fn from(capacity: Capacity) -> String {
-        capacity.to_string()
-    }
-}
+crate::text::stored_as_text!(Capacity);
 
 #[cfg(test)]
 mod tests {
@@ -62,15 +48,7 @@ mod tests {
         for text in ["300MiB", "1025MiB", "8GiB", "1TiB"] {
             assert_eq!(text.parse::<Capacity>().unwrap().to_string(), text);
         }
-        for text in [
-            "",
-            "8",
-            "8GB",
-            "299MiB",
-            "2TiB",
-            "-1GiB",
-            "99999999999999TiB",
-        ] {
+        for text in ",8,8GB,299MiB,2TiB,-1GiB,99999999999999TiB".split(',') {
             assert!(text.parse::<Capacity>().is_err(), "{text}");
         }
     }

@@ -173,26 +173,9 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, F
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
     use std::fs;
-
-    /// Creates in `run` a run with a violation that has `course.json` but no `verdict.json`, as if
-    /// the disk had filled up.
-    pub(crate) fn run_without_verdict(run: &Path) {
-        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
-        let record = Evidence::open(&fixture).unwrap().evidence.record;
-        fs::create_dir_all(run).unwrap();
-        for name in [
-            "plan.toml",
-            "history.jsonl",
-            "faults.jsonl",
-            "cluster.jsonl",
-        ] {
-            fs::copy(fixture.join(name), run.join(name)).unwrap();
-        }
-        fs::write(run.join(RECORD_FILE), record.to_json()).unwrap();
-    }
 
     #[test]
     fn path_resolves_to_the_finished_run() {

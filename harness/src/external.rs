@@ -15,7 +15,7 @@ mod processes;
 mod reservation;
 mod undo;
 
-pub(crate) use commands::Commands;
+pub(crate) use commands::{Commands, concurrently};
 pub(crate) use leases::{Leases, Warn};
 pub(crate) use network::ExternalNetwork;
 pub(crate) use processes::ExternalProcesses;

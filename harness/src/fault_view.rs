@@ -253,116 +253,64 @@ impl FaultView {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::{MS, record};
     use ordeal_nemesis::Grudge;
-    use ordeal_nemesis::internal::{FaultKind, ScheduledFault};
+    use ordeal_nemesis::internal::FaultKind;
     use ordeal_nemesis::proof::{Dropped, PacketCounts, Shaped};
 
-    fn fault(what: &str, nodes: &[&str]) -> FaultView {
-        FaultView {
-            healed: None,
-            ..FaultView::sample(what, nodes, (Time(2), Time(2)))
+    #[test]
+    fn label_names_each_node_once() {
+        for (what, nodes, label) in [
+            ("kill n1", &["n1"][..], "kill n1"),
+            ("kill leader", &["n3"], "kill leader (n3)"),
+            ("isolate leader", &[], "isolate leader"),
+            ("grow n10", &["n1", "n10"], "grow n10 (n1 n10)"),
+            ("kill n1 n10", &["n1", "n10"], "kill n1 n10"),
+        ] {
+            let fault = FaultView::sample(what, nodes, (Time(2), Time(2)));
+            assert_eq!(fault.label(), label);
         }
     }
 
     #[test]
-    fn label_names_each_node_once() {
-        assert_eq!(fault("kill n1", &["n1"]).label(), "kill n1");
-        assert_eq!(fault("kill leader", &["n3"]).label(), "kill leader (n3)");
-        assert_eq!(fault("isolate leader", &[]).label(), "isolate leader");
-    }
-
-    #[test]
-    fn label_distinguishes_n1_from_n10() {
-        let label = |what| fault(what, &["n1", "n10"]).label();
-        assert_eq!(label("grow n10"), "grow n10 (n1 n10)");
-        assert_eq!(label("kill n1 n10"), "kill n1 n10");
-    }
-
-    #[test]
     fn view_reflects_the_fault_record() {
-        let record = FaultReport {
-            planned: ScheduledFault {
-                id: 4,
-                at_ms: 1_500,
-                for_ms: 3_000,
-                fault: "isolate leader".parse().unwrap(),
-            },
-            nodes: vec![Node(1), Node(2), Node(3)],
-            window_ns: Some((2_501_000_000, 5_502_000_000)),
-            effect: FaultEffect::NoEffect("no packets were dropped".into()),
-            healed: true,
-            met_by: Vec::new(),
-        };
-        let view = FaultView::of(&record, Time(1_000_000_000));
+        let mut record = record("isolate leader", (2501, 5502));
+        record.effect = FaultEffect::NoEffect("no packets were dropped".into());
+        (record.planned.at_ms, record.nodes) = (1_500, Node::first(3).collect());
+        let mut view = FaultView::of(&record, Time(1000 * MS));
         assert_eq!(view.label(), "isolate leader");
-        assert_eq!(
-            (view.what.class(), view.status),
-            (FaultKind::Partition, FaultStatus::NoEffect)
-        );
-        assert_eq!(view.planned, Time(2_500_000_000));
-        assert_eq!(
-            view.window(Time(0)),
-            Some((Time(2_501_000_000), Time(5_502_000_000)))
-        );
+        assert_eq!(view.what.class(), FaultKind::Partition);
+        assert_eq!(view.status, FaultStatus::NoEffect);
+        assert_eq!(view.planned, Time(2500 * MS));
         assert_eq!(view.evidence, "no packets were dropped");
+        assert_eq!(view.window(Time(0)), Some((Time(2501), Time(5502))));
+        // An unhealed fault lasts until the end.
+        view.healed = None;
+        assert_eq!(view.window(Time(9000)), Some((Time(2501), Time(9000))));
     }
 
     #[test]
-    fn isolated_leader_is_identified_from_edges() {
+    fn leader_is_identified_from_edges() {
         let grudge = Grudge::isolate(Node(2), 3);
-        let edges = grudge.edges().map(|edge| (edge, 4));
-        let record = FaultReport {
-            planned: ScheduledFault {
-                id: 1,
-                at_ms: 0,
-                for_ms: 1,
-                fault: "isolate leader".parse().unwrap(),
-            },
-            nodes: vec![Node(1), Node(2), Node(3)],
-            window_ns: Some((1, 2)),
-            effect: FaultEffect::Installed(Confirmation::Cut(Dropped {
-                packets: edges.collect(),
-                resumed_after_ms: None,
-            })),
-            healed: true,
-            met_by: Vec::new(),
-        };
-        assert_eq!(
-            FaultView::of(&record, Time(0)).label(),
-            "isolate leader (n2)"
-        );
-    }
-
-    #[test]
-    fn packet_fault_target_is_identified() {
-        let record = |text: &str, edges: &[&str], nodes: &[u16]| FaultReport {
-            planned: ScheduledFault {
-                id: 1,
-                at_ms: 0,
-                for_ms: 1,
-                fault: text.parse().unwrap(),
-            },
-            nodes: nodes.iter().copied().map(Node).collect(),
-            window_ns: Some((1, 2)),
-            effect: FaultEffect::Installed(Confirmation::Shaped(Shaped {
-                edges: edges
-                    .iter()
-                    .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))
-                    .collect(),
-            })),
-            healed: true,
-            met_by: Vec::new(),
-        };
-        let label = |record| FaultView::of(&record, Time(0)).label();
-        let edges = ["n2 -> n1", "n1 -> n2", "n2 -> n3", "n3 -> n2"];
-        assert_eq!(
-            label(record("packets leader: loss 5%", &edges, &[1, 2, 3])),
-            "packets leader: loss 5% (n2)"
-        );
-        assert_eq!(
-            label(record("packets n1: loss 5%", &edges[..2], &[1, 2])),
-            "packets n1: loss 5%"
-        );
+        let cut = Confirmation::Cut(Dropped {
+            packets: grudge.edges().map(|edge| (edge, 4)).collect(),
+            resumed_after_ms: None,
+        });
+        let edges = grudge.edges().map(|edge| (edge, PacketCounts::default()));
+        let shaped = Confirmation::Shaped(Shaped {
+            edges: edges.collect(),
+        });
+        for (text, proof, named) in [
+            ("isolate leader", cut, " (n2)"),
+            ("packets leader: loss 5%", shaped.clone(), " (n2)"),
+            ("packets n1: loss 5%", shaped, ""),
+        ] {
+            let mut record = record(text, (1, 2));
+            (record.nodes, record.effect) =
+                (Node::first(3).collect(), FaultEffect::Installed(proof));
+            let label = FaultView::of(&record, Time(0)).label();
+            assert_eq!(label, format!("{text}{named}"));
+        }
     }
 
     #[test]
@@ -372,13 +320,5 @@ mod tests {
         let faults = [("n1", 1, 5), ("n2", 2, 3), ("n1", 4, 8), ("n1", 9, 10)].map(cut);
         let expected = [("n1", 1, 8), ("n2", 2, 3), ("n1", 9, 10)].map(cut);
         assert_eq!(FaultView::joined(&faults), expected);
-    }
-
-    #[test]
-    fn unhealed_fault_lasts_until_the_end() {
-        assert_eq!(
-            fault("kill n1", &["n1"]).window(Time(9)),
-            Some((Time(2), Time(9)))
-        );
     }
 }

@@ -108,23 +108,16 @@ pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Fai
 
 #[cfg(test)]
 mod tests {
-    use crate::evidence::tests::run_without_verdict;
+    use crate::tests::run_without_verdict;
     use crate::verdict::Exit;
 
     #[test]
-    fn missing_verdict_is_recomputed_from_the_evidence() {
+    fn recomputed_stale_read_names_its_operations_nodes_and_faults() {
         let run = tempfile::tempdir().unwrap();
         run_without_verdict(run.path());
         let (opened, verdict) = super::open_with_verdict(run.path()).unwrap();
         assert!(opened.verdict.is_none() && opened.is_complete);
         assert_eq!(verdict.exit(), Exit::Violated);
-    }
-
-    #[test]
-    fn stale_read_names_its_operations_nodes_and_faults() {
-        let run = tempfile::tempdir().unwrap();
-        run_without_verdict(run.path());
-        let (_, verdict) = super::open_with_verdict(run.path()).unwrap();
         let anomaly = &verdict.consistency.findings[0].anomalies[0];
         let read = &anomaly.operations[0];
         assert_eq!((read.event, read.f.as_str()), (288, "read"));

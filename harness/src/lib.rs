@@ -46,6 +46,9 @@ mod run;
 mod span;
 mod store;
 pub mod target;
+#[cfg(test)]
+mod tests;
+mod text;
 mod verdict;
 
 use std::process::ExitCode;

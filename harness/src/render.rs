@@ -28,13 +28,17 @@ fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     items.join(", ")
 }
 
-/// Lists the first few of `faults` and counts the rest.
-fn fault_list(faults: &[FaultRef]) -> String {
-    let listed = list(faults.iter().take(LISTED_FAULTS_MAX));
-    match faults.len().saturating_sub(LISTED_FAULTS_MAX) {
+/// Lists the first `shown` of `items` and counts the rest.
+fn short_list(items: &[impl Display], shown: usize) -> String {
+    let listed = list(items.iter().take(shown));
+    match items.len().saturating_sub(shown) {
         0 => listed,
         more => format!("{listed} and {more} more"),
     }
+}
+
+fn fault_list(faults: &[FaultRef]) -> String {
+    short_list(faults, LISTED_FAULTS_MAX)
 }
 
 /// Formats a duration that is given in milliseconds: `57 ms`, `1.2 s`, `15 s`.

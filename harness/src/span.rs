@@ -1,6 +1,7 @@
-//! Durations written with units: `30s`, `1m 30s`, `250ms`.
+//! Durations written with units: `30s`, `1m 30s`, `250ms`. Also sets of time intervals.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use crate::text::stored_as_text;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -47,17 +48,28 @@ impl FromStr for Span {
     }
 }
 
-impl Serialize for Span {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
+stored_as_text!(Span);
 
-impl<'de> Deserialize<'de> for Span {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?
-            .parse()
-            .map_err(D::Error::custom)
+/// Disjoint intervals in order. Each includes its start and its end.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Intervals(pub(crate) Vec<(u64, u64)>);
+
+impl Intervals {
+    /// Returns the union of `intervals`.
+    pub(crate) fn merged(intervals: impl IntoIterator<Item = (u64, u64)>) -> Self {
+        let mut merged: Vec<(u64, u64)> = Vec::new();
+        for (start, end) in BTreeSet::from_iter(intervals) {
+            match merged.last_mut() {
+                Some(last) if start <= last.1 => last.1 = last.1.max(end),
+                _ => merged.push((start, end)),
+            }
+        }
+        Intervals(merged)
+    }
+
+    pub(crate) fn contains(&self, time: u64) -> bool {
+        let next = self.0.partition_point(|(_, end)| *end < time);
+        self.0.get(next).is_some_and(|(start, _)| *start <= time)
     }
 }
 
@@ -70,6 +82,14 @@ mod tests {
         for text in ["30s", "1m 30s", "250ms"] {
             assert_eq!(text.parse::<Span>().unwrap().to_string(), text);
         }
+    }
+
+    #[test]
+    fn overlapping_intervals_are_merged() {
+        let merged = Intervals::merged([(45, 55), (0, 8), (15, 45), (20, 30)]);
+        assert_eq!(merged, Intervals(vec![(0, 8), (15, 55)]));
+        let inside = [0, 8, 9, 14, 15, 55, 56].map(|time| merged.contains(time));
+        assert_eq!(inside, [true, true, false, false, true, true, false]);
     }
 
     #[test]

@@ -310,13 +310,16 @@ mod tests {
     }
 
     #[test]
-    fn simultaneous_runs_get_distinct_directories() {
+    fn simultaneous_runs_get_distinct_locked_directories() {
         let results = tempfile::tempdir().unwrap();
         let first = RunDirectory::create(results.path(), "raft-set-1").unwrap();
         let second = RunDirectory::create(results.path(), "raft-set-1").unwrap();
         assert_ne!(first.path(), second.path());
         let latest = results.path().join("runs/latest").canonicalize().unwrap();
         assert_eq!(latest, second.path());
+        assert!(lock_directory(&latest).unwrap().is_none());
+        drop(second);
+        assert!(lock_directory(&latest).unwrap().is_some());
     }
 
     #[test]
@@ -342,16 +345,6 @@ mod tests {
         fs::create_dir_all(nodes.join("n1/data")).unwrap();
         symlink(outside.path().join("n1"), nodes.join("n2")).unwrap();
         assert_eq!(node_data(run.path()), [nodes.join("n1/data")]);
-    }
-
-    #[test]
-    fn directory_is_locked_during_the_run() {
-        let results = tempfile::tempdir().unwrap();
-        let directory = RunDirectory::create(results.path(), "x").unwrap();
-        let path = directory.path().to_owned();
-        assert!(lock_directory(&path).unwrap().is_none());
-        drop(directory);
-        assert!(lock_directory(&path).unwrap().is_some());
     }
 
     #[test]

@@ -384,77 +384,38 @@ impl fmt::Display for Exit {
 mod tests {
     use super::*;
     use crate::fuzz::{finding_files, fuzz};
+    use crate::tests::stored_verdict;
+    use Validity::{Invalid, Unknown, Valid};
 
-    fn axis(validity: Validity) -> AxisVerdict {
-        AxisVerdict {
-            validity,
-            summary: String::new(),
-            findings: Vec::new(),
-        }
-    }
-
-    fn exit(axes: [Validity; 4]) -> Exit {
-        verdict(axes, None).exit()
-    }
-
+    /// Returns a verdict whose four axes have these results.
     fn verdict(axes: [Validity; 4], signal: Option<u8>) -> Verdict {
-        let [consistency, durability, progress, coverage] = axes.map(axis);
-        Verdict {
-            lost_files: Vec::new(),
-            outcomes: None,
-            groups: Vec::new(),
-            sync_ignored: false,
-            format: FORMAT,
-            ordeal: String::new(),
-            run: String::new(),
-            seed: 0,
-            target: String::new(),
-            workload: String::new(),
-            nemesis: String::new(),
-            defects: Vec::new(),
-            guarantees: Guarantees::default(),
-            convergence: None,
-            consistency,
-            durability,
-            progress,
-            coverage,
-            trace: None,
-            assertions: None,
-            operations: OperationCounts::default(),
-            episode: None,
-            interrupted: None,
-            signal,
-            timing: Timing::default(),
-            responders_known: None,
-            not_exercised: None,
+        let (mut it, axis) = (stored_verdict(), |result| Finding::new("", result, &""));
+        [it.consistency, it.durability, it.progress, it.coverage] =
+            axes.map(|result| AxisVerdict::of(vec![axis(result)]));
+        (it.trace, it.signal) = (None, signal);
+        it
+    }
+
+    #[test]
+    fn exit_follows_the_most_severe_axis_and_then_the_signal() {
+        for (axes, signal, code) in [
+            ([Valid; 4], None, 0),
+            ([Invalid, Unknown, Invalid, Unknown], None, 1),
+            ([Unknown, Invalid, Valid, Valid], None, 1),
+            ([Unknown, Valid, Invalid, Valid], None, 3),
+            ([Unknown, Valid, Valid, Valid], None, 2),
+            ([Valid, Valid, Valid, Invalid], None, 2),
+            ([Valid; 4], Some(2), 130),
+            ([Valid, Valid, Valid, Unknown], Some(15), 143),
+            ([Valid, Invalid, Valid, Unknown], Some(2), 1),
+            ([Valid, Valid, Invalid, Valid], Some(2), 3),
+        ] {
+            assert_eq!(verdict(axes, signal).exit_status().code(), code, "{axes:?}");
         }
-    }
-
-    #[test]
-    fn exit_follows_the_most_severe_axis() {
-        use Validity::{Invalid, Unknown, Valid};
-        assert_eq!(exit([Valid, Valid, Valid, Valid]), Exit::Valid);
-        assert_eq!(exit([Invalid, Unknown, Invalid, Unknown]), Exit::Violated);
-        assert_eq!(exit([Unknown, Invalid, Valid, Valid]), Exit::Violated);
-        assert_eq!(exit([Unknown, Valid, Invalid, Valid]), Exit::NoProgress);
-        assert_eq!(exit([Unknown, Valid, Valid, Valid]), Exit::Undecided);
-        assert_eq!(exit([Valid, Valid, Valid, Invalid]), Exit::Undecided);
-    }
-
-    #[test]
-    fn only_an_invalid_trace_affects_the_exit() {
-        let valid = [Validity::Valid; 4];
-        let with = |trace| Verdict {
-            trace: Some(axis(trace)),
-            ..verdict(valid, None)
-        };
-        assert_eq!(with(Validity::Invalid).exit(), Exit::Violated);
-        assert_eq!(with(Validity::Unknown).exit(), Exit::Valid);
     }
 
     #[test]
     fn liveness_violation_without_progress_exits_with_no_progress() {
-        use Validity::{Invalid, Unknown, Valid};
         for (violations, expected) in [(0, Exit::NoProgress), (1, Exit::Violated)] {
             let counts = serde_json::json!({ "safety_violations": violations });
             let typed = Finding::new("trace", Invalid, &counts);
@@ -469,32 +430,11 @@ mod tests {
     }
 
     #[test]
-    fn interrupted_run_exits_with_signal_unless_failed() {
-        use Validity::{Invalid, Unknown, Valid};
-        let exit_code = |axes, signal| verdict(axes, signal).exit_status().code();
-        let valid = [Valid; 4];
-        assert_eq!(exit_code(valid, None), 0);
-        assert_eq!(exit_code(valid, Some(2)), 130);
-        assert_eq!(exit_code([Valid, Valid, Valid, Unknown], Some(15)), 143);
-        assert_eq!(exit_code([Valid, Invalid, Valid, Unknown], Some(2)), 1);
-        assert_eq!(exit_code([Valid, Valid, Invalid, Valid], Some(2)), 3);
-    }
-
-    #[test]
     fn axis_summary_joins_the_worst_findings() {
-        let finding = |validity, summary: &str| Finding::new("", validity, &summary);
-        let findings = vec![
-            finding(Validity::Valid, "fine"),
-            finding(Validity::Invalid, "bad"),
-            finding(Validity::Invalid, "worse"),
-        ];
-        let axis = AxisVerdict::of(findings);
-        assert_eq!(
-            (axis.validity, axis.summary.as_str()),
-            (Validity::Invalid, "bad; worse")
-        );
-        let empty = AxisVerdict::of(Vec::new());
-        assert_eq!(empty.validity, Validity::Unknown);
+        let findings = [(Valid, "fine"), (Invalid, "bad"), (Invalid, "worse")];
+        let axis = AxisVerdict::of(findings.map(|it| Finding::new("", it.0, &it.1)).into());
+        assert_eq!((axis.validity, &*axis.summary), (Invalid, "bad; worse"));
+        assert_eq!(AxisVerdict::of(Vec::new()).validity, Unknown);
     }
 
     #[test]

@@ -156,7 +156,7 @@ pub(crate) fn no_verdict(reason: &str, directory: &Path) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::tests::run_without_verdict;
+    use crate::tests::run_without_verdict;
     use std::os::unix::process::ExitStatusExt as _;
 
     fn ended(code: i32, runs: &Path) -> ChildRun {

@@ -96,9 +96,9 @@ mod tests {
         journal.record(1_u64).unwrap();
         journal.record(2).unwrap();
         drop(journal);
-        let mut text = fs::read_to_string(&path).unwrap();
-        text += "{\"cut";
-        fs::write(&path, text).unwrap();
+        // The last line ends inside a character.
+        let cut = [&fs::read(&path).unwrap()[..], b"\"1 \xe2\x86"].concat();
+        fs::write(&path, cut).unwrap();
         let journal = Journal::open(path.clone()).unwrap();
         assert_eq!(journal.done(), [1, 2]);
         journal.record(3).unwrap();
@@ -111,17 +111,5 @@ mod tests {
         };
         read_only.record(4).unwrap_err();
         assert_eq!(read_only.done(), [1, 2, 3, 4]);
-    }
-
-    #[test]
-    fn truncated_character_affects_no_other_line() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("journal.jsonl");
-        fs::write(&path, b"\"one\"\n\"1 \xe2\x86").unwrap();
-        Journal::open(path.clone())
-            .unwrap()
-            .record("two".to_owned())
-            .unwrap();
-        assert_eq!(lines::<String>(&path).unwrap(), ["one", "two"]);
     }
 }

@@ -332,45 +332,33 @@ impl Case {
 mod tests {
     use super::*;
     use crate::target::system::built_in_files;
+    use crate::tests::plan;
 
-    fn cases(text: &str) -> Result<Vec<String>, String> {
+    fn expand(text: &str) -> Result<Vec<Case>, String> {
         let campaign: Campaign = toml::from_str(text).map_err(|error| error.to_string())?;
         let cases = campaign.cases(&Targets::default());
-        let names = cases.map(|cases| cases.into_iter().map(|case| case.entry.case).collect());
-        names.map_err(|error| error.to_string())
+        cases.map_err(|error| error.to_string())
+    }
+
+    fn cases(text: &str) -> Result<Vec<String>, String> {
+        Ok(expand(text)?.into_iter().map(|it| it.entry.case).collect())
     }
 
     #[test]
     fn expands_all_combinations_seed_by_seed() {
         let text = "seeds = 2\nworkloads = [\"register\", \"set\"]\nnemeses = [\"kill\", \"none\"]";
-        let expected = [
-            "raft-register-kill-1",
-            "raft-register-none-1",
-            "raft-set-kill-1",
-            "raft-set-none-1",
-            "raft-register-kill-2",
-            "raft-register-none-2",
-            "raft-set-kill-2",
-            "raft-set-none-2",
-        ];
-        assert_eq!(cases(text).unwrap(), expected);
-        assert_eq!(
-            cases("seeds = 1\nfirst_seed = 9").unwrap(),
-            ["raft-mixed-mixed-9"]
-        );
+        let each = ["register-kill", "register-none", "set-kill", "set-none"];
+        let expected = [1, 2].map(|seed| each.map(|it| format!("raft-{it}-{seed}")));
+        assert_eq!(cases(text).unwrap(), expected.concat());
+        let names = cases("seeds = 1\nfirst_seed = 9").unwrap();
+        assert_eq!(names, ["raft-mixed-mixed-9"]);
     }
 
     #[test]
     fn case_equals_single_run_with_its_seed() {
         let campaign: Campaign = toml::from_str("seeds = 3\n[run]\ntime = \"9s\"").unwrap();
-        let targets = Targets::default();
-        let cases = campaign.cases(&targets).unwrap();
-        let alone = Draft {
-            time: Some(Span::from_secs(9)),
-            ..Draft::default()
-        };
-        let alone = alone.validate(&targets, || 3).unwrap();
-        assert_eq!(cases[2].plan, alone);
+        let cases = campaign.cases(&Targets::default()).unwrap();
+        assert_eq!(cases[2].plan, plan("seed = 3; time = '9s'").unwrap());
         assert_ne!(cases[0].entry.plan, cases[1].entry.plan);
         let again: Campaign = toml::from_str(&campaign.to_toml()).unwrap();
         assert_eq!(again, campaign);
@@ -378,10 +366,7 @@ mod tests {
 
     #[test]
     fn explicit_faults_are_never_regenerated() {
-        let is_generated = |text: &str| {
-            let campaign: Campaign = toml::from_str(text).unwrap();
-            campaign.cases(&Targets::default()).unwrap()[0].is_generated
-        };
+        let is_generated = |text: &str| expand(text).unwrap()[0].is_generated;
         assert!(is_generated("seeds = 1"));
         let fault = "id = 1\nat_ms = 10\nfor_ms = 500\nfault = \"kill n1\"";
         assert!(!is_generated(&format!("seeds = 1\n[[run.fault]]\n{fault}")));
@@ -389,16 +374,11 @@ mod tests {
 
     #[test]
     fn changed_plan_gets_a_new_directory() {
-        let place = |text: &str| {
-            let campaign: Campaign = toml::from_str(text).unwrap();
-            let cases = campaign.cases(&Targets::default()).unwrap();
-            (cases[0].entry.case.clone(), cases[0].entry.directory())
-        };
-        let (case, first) = place("seeds = 1");
-        let (same, second) = place("seeds = 1\n[run]\ntime = \"9s\"");
-        assert_eq!(case, same);
-        assert_ne!(first, second);
-        assert_eq!(place("seeds = 2").1, first);
+        let entry = |text| expand(text).unwrap().remove(0).entry;
+        let [first, changed] = ["seeds = 1", "seeds = 1\n[run]\ntime = '9s'"].map(entry);
+        assert_eq!(first.case, changed.case);
+        assert_ne!(first.directory(), changed.directory());
+        assert_eq!(entry("seeds = 2").directory(), first.directory());
     }
 
     #[test]

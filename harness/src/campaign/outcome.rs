@@ -323,36 +323,18 @@ fn masked(words: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::internal::{Confirmation, FaultEffect, ScheduledFault};
-    use ordeal_nemesis::proof::Dropped;
+    use crate::tests::{SECOND, evidence, parse, record};
+    use ordeal_workloads::check::DEFAULT_BUDGET;
 
     #[test]
     fn masking_removes_run_specific_numbers() {
-        let panic = |index, length| {
-            format!(
-                "it panicked: index out of bounds: the len is {length} but the index is {index}"
-            )
-        };
-        assert_eq!(masked(&panic(12, 7)), masked(&panic(3, 100)));
+        assert_eq!(masked("index 12, length 7"), masked("index 3, length 100"));
         assert_ne!(masked("n1 is down"), masked("n1 is gone"));
     }
 
     #[test]
     fn cause_is_the_most_recent_fault() {
-        let record = |fault: &str, from| FaultReport {
-            planned: ScheduledFault {
-                id: 1,
-                at_ms: 0,
-                for_ms: 1,
-                fault: fault.parse().unwrap(),
-            },
-            nodes: Vec::new(),
-            window_ns: Some((from, from + 5)),
-            effect: FaultEffect::Installed(Confirmation::Cut(Dropped::default())),
-            healed: true,
-            met_by: Vec::new(),
-        };
-        let faults = [record("kill n1", 10), record("isolate n2", 20)];
+        let faults = [record("kill n1", (10, 15)), record("isolate n2", (20, 25))];
         assert_eq!(cause(&faults, Time(30)), "partition");
         assert_eq!(cause(&faults, Time(19)), "kill");
         assert_eq!(cause(&faults, Time(9)), "");
@@ -360,26 +342,22 @@ mod tests {
 
     #[test]
     fn crash_signature_has_its_message_and_time() {
-        let run = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
-        let mut opened = Evidence::open(&run).unwrap();
+        let mut evidence = evidence();
         let death = serde_json::json!({
-            "time": 3_000_000_000_u64, "node": "n2",
+            "time": 3 * SECOND, "node": "n2",
             "pid": 9, "status": "exit status: 65",
             "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt; giving up"],
         });
-        opened.evidence.record.deaths = vec![serde_json::from_value(death).unwrap()];
-        let (load, effort) = (
-            opened.evidence.plan.load(),
-            ordeal_workloads::check::DEFAULT_BUDGET,
-        );
-        let checked = crate::finished::check_run("earlier", &opened.evidence, &*load, &effort);
+        evidence.record.deaths = vec![parse(death)];
+        let load = evidence.plan.load();
+        let checked = crate::finished::check_run("earlier", &evidence, &*load, &DEFAULT_BUDGET);
         let mut verdict = checked.unwrap().verdict;
         verdict.consistency.validity = Validity::Valid;
         verdict.progress.findings[0].validity = Validity::Invalid;
-        let signature = Signature::of(&verdict, &opened.evidence).unwrap().unwrap();
+        let signature = Signature::of(&verdict, &evidence).unwrap().unwrap();
         assert_eq!(signature.kind, "unplanned_death");
         assert_eq!(signature.cause, "n#/data/#.wal is corrupt; giving up");
-        let at = violated_at(&verdict, &opened.evidence).unwrap();
-        assert_eq!(at, Time(3_000_000_000));
+        let at = violated_at(&verdict, &evidence).unwrap();
+        assert_eq!(at, Time(3 * SECOND));
     }
 }

@@ -213,60 +213,51 @@ mod tests {
     use std::sync::atomic::AtomicU32;
     use std::time::Duration;
 
+    fn done<T>(again: Option<T>, is_last: bool) -> Result<JobResult<T>, &'static str> {
+        Ok(JobResult {
+            load_ratio: None,
+            again,
+            is_last,
+        })
+    }
+
+    fn jobs(count: u16) -> Parallelism {
+        Parallelism::new(Some(count))
+    }
+
     #[test]
     fn every_job_and_requeued_job_runs_once() {
-        let pool = RunPool::new(None);
-        let (done, active, most) = (Mutex::new(Vec::new()), AtomicU32::new(0), AtomicU32::new(0));
+        let (all, active, most) = (Mutex::new(Vec::new()), AtomicU32::new(0), AtomicU32::new(0));
         let work = |one: u32| {
             most.fetch_max(active.fetch_add(1, Relaxed) + 1, Relaxed);
             thread::sleep(Duration::from_millis(2));
             active.fetch_sub(1, Relaxed);
-            done.lock().push(one);
-            let again = (one == 3).then_some(30);
-            Ok::<_, ()>(JobResult {
-                again,
-                ..JobResult::default()
-            })
+            all.lock().push(one);
+            done((one == 3).then_some(30), false)
         };
-        pool.work((0..20).collect(), Parallelism::new(Some(3)), work)
-            .unwrap();
-        let mut done = done.into_inner();
-        done.sort_unstable();
-        let all: Vec<u32> = (0..20).chain([30]).collect();
-        assert_eq!(done, all);
+        let pool = RunPool::new(None);
+        pool.work((0..20).collect(), jobs(3), work).unwrap();
+        all.lock().sort_unstable();
+        assert_eq!(all.into_inner(), Vec::from_iter((0..20).chain([30])));
         assert!(most.into_inner() <= 3);
     }
 
     #[test]
     fn stops_on_error_last_job_or_deadline() {
-        let count = AtomicU32::new(0);
-        let work = |one: u32| {
-            count.fetch_add(1, Relaxed);
-            match one {
-                2 => Err("no"),
-                _ => Ok(JobResult::default()),
-            }
-        };
-        let pool = RunPool::new(None);
-        assert_eq!(
-            pool.work((0..9).collect(), Parallelism::new(Some(1)), work),
-            Err("no")
-        );
-        assert_eq!(count.swap(0, Relaxed), 3);
-        let last = |one: u32| {
-            count.fetch_add(1, Relaxed);
-            Ok::<_, ()>(JobResult {
-                is_last: one == 4,
-                ..JobResult::default()
-            })
-        };
-        pool.work((0..9).collect(), Parallelism::new(Some(1)), last)
-            .unwrap();
-        assert_eq!(count.swap(0, Relaxed), 5);
-        let late = RunPool::new(Some(Instant::now()));
-        late.work((0..9).collect(), Parallelism::new(Some(2)), last)
-            .unwrap();
-        assert_eq!(count.into_inner(), 0);
+        let pools = [None, Some(Instant::now())].map(RunPool::new);
+        for (pool, fails_at, expected) in [
+            (&pools[0], 2, (Err("no"), 3)),
+            (&pools[0], 9, (Ok(()), 5)),
+            (&pools[1], 9, (Ok(()), 0)),
+        ] {
+            let count = AtomicU32::new(0);
+            let result = pool.work((0..9).collect(), jobs(1), |one: u32| {
+                count.fetch_add(1, Relaxed);
+                (one != fails_at).then_some(()).ok_or("no")?;
+                done(None, one == 4)
+            });
+            assert_eq!((result, count.into_inner()), expected);
+        }
     }
 
     #[test]
@@ -274,7 +265,7 @@ mod tests {
         let pool = RunPool::new(None);
         let begins = || pool.run(&mut Command::new("true")).unwrap().is_some();
         assert!(begins());
-        let (done, both) = (Mutex::new(Vec::new()), Barrier::new(2));
+        let (all, both) = (Mutex::new(Vec::new()), Barrier::new(2));
         let work = |one: u32| {
             let is_last = one == 1;
             if one < 3 {
@@ -283,21 +274,16 @@ mod tests {
             while !is_last && !pool.has_ended() {
                 thread::yield_now();
             }
-            done.lock().push((one, begins()));
-            Ok::<_, ()>(JobResult {
-                again: (one == 2).then_some(3),
-                is_last,
-                ..JobResult::default()
-            })
+            all.lock().push((one, begins()));
+            done((one == 2).then_some(3), is_last)
         };
-        pool.work(vec![1, 2], Parallelism::new(Some(2)), work)
-            .unwrap();
-        assert_eq!(done.into_inner(), [(1, true), (2, false)]);
+        pool.work(vec![1, 2], jobs(2), work).unwrap();
+        assert_eq!(all.into_inner(), [(1, true), (2, false)]);
         // A later batch can still run.
         let next = |_| {
             assert!(!pool.has_ended() && begins());
-            Ok::<_, ()>(JobResult::default())
+            done(None, false)
         };
-        pool.work(vec![1], Parallelism::new(Some(1)), next).unwrap();
+        pool.work(vec![1], jobs(1), next).unwrap();
     }
 }

@@ -133,11 +133,7 @@ mod tests {
         let replays = Replays {
             pool: &pool,
             directory: PathBuf::new(),
-            signature: Signature {
-                axis: String::new(),
-                kind: String::new(),
-                cause: String::new(),
-            },
+            signature: crate::tests::parse(serde_json::json!({ "axis": "", "kind": "" })),
             parallelism: Parallelism::new(Some(1)),
         };
         let once = |number| match number {

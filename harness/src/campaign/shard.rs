@@ -141,10 +141,11 @@ impl fmt::Display for Shard {
 mod tests {
     use super::*;
 
-    fn shard_of(variables: &[(&str, &str)]) -> Result<Option<Shard>, ShardError> {
+    /// Reads the shard from `variables`, which are `NAME=VALUE` separated by commas.
+    fn shard_of(variables: &str) -> Result<Option<Shard>, ShardError> {
         Shard::from_environment(|name| {
-            let mut found = variables.iter().filter(|(known, _)| *known == name);
-            found.next().map(|(_, value)| (*value).to_owned())
+            let mut all = variables.split(',').filter_map(|it| it.split_once('='));
+            all.find(|it| it.0 == name).map(|it| it.1.to_owned())
         })
     }
 
@@ -166,64 +167,44 @@ mod tests {
 
     #[test]
     fn shard_is_read_from_ci_variables() {
-        let shard = |text: &str| Ok(Some(text.parse().unwrap()));
-        assert_eq!(shard_of(&[]), Ok(None));
-        assert_eq!(
-            shard_of(&[("ORDEAL_JOB_INDEX", "2"), ("ORDEAL_JOB_TOTAL", "4")]),
-            shard("3/4")
-        );
-        assert_eq!(
-            shard_of(&[("CI_NODE_INDEX", "1"), ("CI_NODE_TOTAL", "8")]),
-            shard("1/8")
-        );
-        let kubernetes = [("JOB_COMPLETION_INDEX", "0"), ("JOB_COMPLETIONS", "8")];
-        assert_eq!(shard_of(&kubernetes), shard("1/8"));
-        let slurm = [
-            ("SLURM_ARRAY_TASK_ID", "12"),
-            ("SLURM_ARRAY_TASK_COUNT", "8"),
-        ];
-        let from = |first| [slurm[0], slurm[1], ("SLURM_ARRAY_TASK_MIN", first)];
-        assert_eq!(shard_of(&from("10")), shard("3/8"));
-        assert!(shard_of(&from("1")).is_err(), "job 12 of 8");
-        // A GitLab job that is not parallel has no index.
-        assert_eq!(shard_of(&[("CI_NODE_TOTAL", "1")]), Ok(None));
-        let half = shard_of(&[("JOB_COMPLETION_INDEX", "0")]).unwrap_err();
-        insta::assert_snapshot!(half);
-        assert!(shard_of(&[("CI_NODE_INDEX", "x"), ("CI_NODE_TOTAL", "8")]).is_err());
+        for (variables, shard) in [
+            ("", ""),
+            ("ORDEAL_JOB_INDEX=2,ORDEAL_JOB_TOTAL=4", "3/4"),
+            ("CI_NODE_INDEX=1,CI_NODE_TOTAL=8", "1/8"),
+            ("JOB_COMPLETION_INDEX=0,JOB_COMPLETIONS=8", "1/8"),
+            // A GitLab job that is not parallel has no index.
+            ("CI_NODE_TOTAL=1", ""),
+        ] {
+            assert_eq!(shard_of(variables), Ok(shard.parse().ok()), "{variables}");
+        }
+        insta::assert_snapshot!(shard_of("JOB_COMPLETION_INDEX=0").unwrap_err());
+        assert!(shard_of("CI_NODE_INDEX=x,CI_NODE_TOTAL=8").is_err());
     }
 
     #[test]
     fn gitlab_matrix_is_not_taken_for_shards() {
-        let job = |name| {
-            shard_of(&[
-                ("CI_NODE_INDEX", "2"),
-                ("CI_NODE_TOTAL", "3"),
-                ("CI_JOB_NAME", name),
-            ])
-        };
+        let variables = "CI_NODE_INDEX=2,CI_NODE_TOTAL=3,CI_JOB_NAME=";
+        let job = |name| shard_of(&format!("{variables}{name}"));
         assert_eq!(job("test 2/3"), Ok(Shard::new(2, 3)));
         assert_eq!(job("test: [slow] 2/3"), Ok(Shard::new(2, 3)));
-        assert_eq!(
-            job("test: [etcd]"),
-            Err(ShardError::Matrix("test: [etcd]".into()))
-        );
+        assert_eq!(job("a: [b]"), Err(ShardError::Matrix("a: [b]".into())));
     }
 
     #[test]
     fn slurm_ranges_work_and_other_arrays_are_rejected() {
-        let task = |[id, count, min, max, step]: [&str; 5]| {
-            shard_of(&[
-                ("SLURM_ARRAY_TASK_ID", id),
-                ("SLURM_ARRAY_TASK_COUNT", count),
-                ("SLURM_ARRAY_TASK_MIN", min),
-                ("SLURM_ARRAY_TASK_MAX", max),
-                ("SLURM_ARRAY_TASK_STEP", step),
-            ])
+        let task = |values: &str| {
+            let names = ["ID", "COUNT", "MIN", "MAX", "STEP"].into_iter();
+            let variable = |(name, value)| format!("SLURM_ARRAY_TASK_{name}={value},");
+            shard_of(&String::from_iter(
+                names.zip(values.split(' ')).map(variable),
+            ))
         };
-        assert_eq!(task(["7", "8", "0", "7", "1"]), Ok(Shard::new(8, 8)));
-        assert_eq!(task(["5", "4", "1", "7", "2"]), Ok(Shard::new(3, 4)));
-        let (single, list) = (["3", "1", "3", "3", "1"], ["3", "3", "3", "9", "1"]);
-        for array in [single, list, ["3", "2", "3", "3", "0"]] {
+        assert_eq!(task("12 8 10"), Ok(Shard::new(3, 8)));
+        assert!(task("12 8 1").is_err(), "job 12 of 8");
+        assert_eq!(task("7 8 0 7 1"), Ok(Shard::new(8, 8)));
+        assert_eq!(task("5 4 1 7 2"), Ok(Shard::new(3, 4)));
+        let (single, list) = ("3 1 3 3 1", "3 3 3 9 1");
+        for array in [single, list, "3 2 3 3 0"] {
             assert_eq!(task(array), Err(ShardError::SlurmArray("3".into())));
         }
     }

@@ -298,9 +298,7 @@ mod tests {
                 "[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = {for_ms}\nfault = \"{fault}\"\n"
             )
         });
-        let text = format!("time = \"60s\"\n{}", text.collect::<String>());
-        let draft: Draft = toml::from_str(&text).unwrap();
-        draft.validate(&Targets::default(), || 7).unwrap()
+        crate::tests::plan(&format!("time = '60s'\n{}", text.collect::<String>())).unwrap()
     }
 
     /// Shrinks `plan` with the oracle `shows`. Returns the result and the number of candidates
@@ -320,20 +318,9 @@ mod tests {
     }
 
     fn many() -> Plan {
-        let all = [
-            "kill n1",
-            "pause n2",
-            "isolate n3",
-            "kill n2",
-            "isolate leader",
-            "pause n1",
-        ];
-        let all: Vec<_> = all
-            .iter()
-            .zip(1..)
-            .map(|(fault, at)| (*fault, at * 8_000, 4_000))
-            .collect();
-        plan(&all)
+        let all = "kill n1,pause n2,isolate n3,kill n2,isolate leader,pause n1".split(',');
+        let timed = all.zip(1..).map(|(fault, at)| (fault, at * 8_000, 4_000));
+        plan(&Vec::from_iter(timed))
     }
 
     #[test]
@@ -354,23 +341,11 @@ mod tests {
         shrink.without_stop();
         let (_, first) = shrink.next(&Targets::default()).unwrap();
         assert_eq!(faults(&first), ["isolate n3"]);
-        let mut shrink = Shrink::of(
-            Draft::default()
-                .validate(&Targets::default(), || 7)
-                .unwrap(),
-            &[],
-        );
+        let mut shrink = Shrink::of(crate::tests::plan("").unwrap(), &[]);
         shrink.suspect(0, Some(2));
         shrink.without_stop();
-        let next = |_| {
-            shrink
-                .next(&Targets::default())
-                .unwrap()
-                .1
-                .episodes
-                .rounds()
-        };
-        assert_eq!([0, 1].map(next), [1, 2]);
+        let plans = [0, 1].map(|_| shrink.next(&Targets::default()).unwrap().1);
+        assert_eq!(plans.map(|it| it.episodes.rounds()), [1, 2]);
     }
 
     #[test]

@@ -202,13 +202,13 @@ pub(crate) mod tests {
             let took = group.runs.iter().map(|run| run.took_ms);
             (group.signature.kind.as_str(), took.collect::<Vec<_>>())
         });
-        let actual: Vec<_> = actual.collect();
+
         let expected = [
             ("nonlinearizable", vec![7, 20]),
             ("lost_write", vec![9]),
             ("faults", vec![30]),
         ];
-        assert_eq!(actual, expected);
+        assert_eq!(Vec::from_iter(actual), expected);
         let rows = summary
             .rows
             .iter()

@@ -5,7 +5,7 @@ use super::*;
 use crate::facts::Link::{self, *};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Event;
-use serde_json::{from_str, from_value, json};
+use serde_json::{from_value, json};
 use std::convert::Infallible;
 
 fn ms(count: u64) -> Time {
@@ -31,8 +31,7 @@ fn causes(
             Ok::<Event, Infallible>(from_value(event).unwrap())
         })
     });
-    let stored = include_str!("../../tests/runs/earlier/verdict.json");
-    let mut verdict: Verdict = from_str(stored).unwrap();
+    let mut verdict = crate::tests::stored_verdict();
     let mut finding = Finding::new("check", Validity::Invalid, &"");
     let anomaly = |(kind, events): &(&str, &[u64])| {
         // Without operations, it is an exit of n1.

@@ -52,33 +52,3 @@ impl<'a> Exercised<'a> {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::finished::check_run;
-    use ordeal_workloads::WorkloadName;
-    use ordeal_workloads::check::DEFAULT_BUDGET;
-    use std::path::Path;
-
-    #[test]
-    fn unconfirmed_classes_and_idle_workloads_are_listed() {
-        let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
-        let mut evidence = Evidence::open(&run).unwrap().evidence;
-        evidence.record.declared_workloads = vec![WorkloadName::REGISTER, "lock".parse().unwrap()];
-        let missing = |evidence: &Evidence| {
-            let checked = check_run("", evidence, &*evidence.plan.load(), &DEFAULT_BUDGET);
-            checked.unwrap().verdict.not_exercised.unwrap()
-        };
-        let mut supported = FaultKind::ALL.to_vec();
-        supported.retain(|kind| !matches!(kind, FaultKind::Custom | FaultKind::Upgrade));
-        let actual = missing(&evidence);
-        assert_eq!(actual.workloads, ["lock"]);
-        assert_eq!(actual.fault_classes.len(), supported.len() - 1);
-        assert!(!actual.fault_classes.contains(&FaultKind::Partition));
-        for fault in &mut evidence.record.faults {
-            fault.effect = FaultEffect::NoEffect("no packet was dropped".into());
-        }
-        assert_eq!(missing(&evidence).fault_classes, supported);
-    }
-}

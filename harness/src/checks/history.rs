@@ -9,6 +9,7 @@ use super::corrupt_reads::CorruptReads;
 use crate::evidence::Evidence;
 use crate::facts::PermittedLosses;
 use crate::failure::Failure;
+use crate::span::Intervals;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Process};
@@ -74,7 +75,7 @@ pub(crate) fn check_history(
     if !plan.capabilities().has_history {
         return Ok(WorkloadResults::default());
     }
-    let run = |checks: &[HistoryCheck], at_risk: &Periods, kept: &BTreeSet<u64>| {
+    let run = |checks: &[HistoryCheck], at_risk: &Intervals, kept: &BTreeSet<u64>| {
         check_all(checks, budget, evidence.history.len(), || {
             let mut view = HistoryView {
                 at_risk,
@@ -86,7 +87,7 @@ pub(crate) fn check_history(
         })
     };
     let checks = evidence.plan.checks(workload);
-    let first = run(&checks, &Periods::default(), &BTreeSet::new())?;
+    let first = run(&checks, &Intervals::default(), &BTreeSet::new())?;
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(first));
     let has_failed =
         |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
@@ -95,7 +96,7 @@ pub(crate) fn check_history(
     };
     let failed = checks.into_iter().zip(&results);
     let failed = Vec::from_iter(failed.filter_map(|(check, one)| has_failed(one).then_some(check)));
-    let at_risk = Periods::around_failures(evidence, crate::clock::nanos(window.0));
+    let at_risk = around_failures(evidence, crate::clock::nanos(window.0));
     if failed.is_empty() || at_risk.0.is_empty() {
         return Ok(WorkloadResults::new(results));
     }
@@ -122,7 +123,7 @@ fn survey(
     name: &str,
     history: History<'_>,
     workload: &dyn Workload,
-    at_risk: &Periods,
+    at_risk: &Intervals,
 ) -> Result<(PermittedLosses, BTreeSet<u64>), Failure> {
     let (mut counts, mut corrupt) = (PermittedLosses::default(), CorruptReads::default());
     for event in history()? {
@@ -141,55 +142,32 @@ fn is_revocable(event: &Event) -> bool {
     event.kind == EventKind::Ok && event.phase.as_deref() != Some("final")
 }
 
-/// Disjoint periods of the run in nanoseconds, in order.
-#[derive(Debug, Default, PartialEq)]
-struct Periods(Vec<(u64, u64)>);
-
-impl Periods {
-    /// Returns the times that are within `window` of a moment at which writes can be lost.
-    fn around_failures(evidence: &Evidence, window: u64) -> Self {
-        let classes = &evidence.plan.guarantees.loss_faults;
-        let mut moments = Vec::new();
-        for report in &evidence.record.faults {
-            let class = report.planned.fault.class();
-            let applies = classes.is_empty() || classes.contains(&class);
-            let applies = applies && !matches!(report.effect, FaultEffect::NoEffect(_));
-            match (report.window_ns.filter(|_| applies), class) {
-                (None, _) => {}
-                // These end processes at any time while they are active.
-                (Some(active), FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory) => {
-                    moments.push(active);
-                }
-                (Some((start, end)), _) => moments.extend([(start, start), (end, end)]),
+/// Returns the times that are within `window` of a moment at which writes can be lost.
+fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
+    let classes = &evidence.plan.guarantees.loss_faults;
+    let mut moments = Vec::new();
+    for report in &evidence.record.faults {
+        let class = report.planned.fault.class();
+        let applies = classes.is_empty() || classes.contains(&class);
+        let applies = applies && !matches!(report.effect, FaultEffect::NoEffect(_));
+        match (report.window_ns.filter(|_| applies), class) {
+            (None, _) => {}
+            // These end processes at any time while they are active.
+            (Some(active), FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory) => {
+                moments.push(active);
             }
+            (Some((start, end)), _) => moments.extend([(start, start), (end, end)]),
         }
-        if classes.is_empty() {
-            let leaders = evidence.cluster.iter().filter(|seen| seen.role == "leader");
-            let changes = leaders.map(|seen| seen.time);
-            let changes = changes.filter(|time| *time >= evidence.record.phases.main);
-            let deaths = evidence.record.deaths.iter().map(|death| death.time);
-            moments.extend(changes.chain(deaths).map(|time| (time.0, time.0)));
-        }
-        Periods::around(moments, window)
     }
-
-    fn around(mut moments: Vec<(u64, u64)>, window: u64) -> Self {
-        moments.sort_unstable();
-        let mut periods: Vec<(u64, u64)> = Vec::new();
-        for (start, end) in moments {
-            let (start, end) = (start.saturating_sub(window), end.saturating_add(window));
-            match periods.last_mut() {
-                Some(last) if start <= last.1 => last.1 = last.1.max(end),
-                _ => periods.push((start, end)),
-            }
-        }
-        Periods(periods)
+    if classes.is_empty() {
+        let leaders = evidence.cluster.iter().filter(|seen| seen.role == "leader");
+        let changes = leaders.map(|seen| seen.time);
+        let changes = changes.filter(|time| *time >= evidence.record.phases.main);
+        let deaths = evidence.record.deaths.iter().map(|death| death.time);
+        moments.extend(changes.chain(deaths).map(|time| (time.0, time.0)));
     }
-
-    fn contains(&self, time: u64) -> bool {
-        let next = self.0.partition_point(|(_, end)| *end < time);
-        self.0.get(next).is_some_and(|(start, _)| *start <= time)
-    }
+    let widen = |(from, to): (u64, u64)| (from.saturating_sub(window), to.saturating_add(window));
+    Intervals::merged(moments.into_iter().map(widen))
 }
 
 /// The distance between the ids of the processes into which one process is split.
@@ -198,7 +176,7 @@ const SPLIT_STRIDE: u64 = 1_000_000_000;
 /// The history as the checks see it.
 struct HistoryView<'a> {
     /// The periods in which a success counts as indeterminate.
-    at_risk: &'a Periods,
+    at_risk: &'a Intervals,
     /// The `Event::index` of each success that stays as it is nevertheless.
     kept: &'a BTreeSet<u64>,
     /// Whether a failure ends a session. It does in a run that kept no sessions, because the worker
@@ -282,7 +260,7 @@ mod tests {
     fn rollback_is_permitted_only_within_the_window() {
         for name in WorkloadName::all().filter(|name| !name.is_mix()) {
             let violations = |seed, period| {
-                let (workload, at_risk) = (name.build(3), &Periods(vec![period]));
+                let (workload, at_risk) = (name.build(3), &Intervals(vec![period]));
                 let mut view = HistoryView {
                     at_risk,
                     kept: &BTreeSet::new(),
@@ -303,13 +281,5 @@ mod tests {
             let is_found = |seed| !violations(seed, (510, 520)).is_empty();
             assert!((1..=3).any(is_found), "{name}");
         }
-    }
-
-    #[test]
-    fn overlapping_windows_are_merged() {
-        let periods = Periods::around(vec![(50, 50), (3, 3), (20, 41), (25, 25)], 5);
-        assert_eq!(periods, Periods(vec![(0, 8), (15, 55)]));
-        let inside = [0, 8, 9, 14, 15, 55, 56].map(|time| periods.contains(time));
-        assert_eq!(inside, [true, true, false, false, true, true, false]);
     }
 }

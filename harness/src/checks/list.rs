@@ -1,6 +1,7 @@
 //! The list of all checks, and the conditions under which each applies. `docs/verdicts.md` explains
 //! their rules.
 
+use super::coverage::{self, closing, failover, triggers};
 use super::survey::{Survey, final_reads};
 use super::{assertions, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
@@ -59,16 +60,16 @@ pub(super) const CHECKS: &[Check] = &[
     (Progress,    "availability",     is_measured,       Maybe(availability)),
     (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
 
-    (Coverage,    "faults",           always,            One(|it| it.coverage.faults())),
+    (Coverage,    "faults",           always,            One(|it| coverage::faults(it.evidence))),
     (Coverage,    "operations",       has_history,       One(|it| it.coverage.service.finding())),
-    (Coverage,    "failover",         must_fail_over,    Maybe(|it| it.coverage.failover())),
+    (Coverage,    "failover",         must_fail_over,    Maybe(|it| failover(it.evidence))),
     (Coverage,    "scenario",         has_scenario,      Maybe(steps::completion)),
-    (Coverage,    "triggers",         has_scenario,      Maybe(|it| it.coverage.triggers())),
+    (Coverage,    "triggers",         has_scenario,      Maybe(|it| triggers(it.evidence))),
     (Coverage,    "episodes",         has_episodes,      One(|it| it.coverage.episodes())),
     (Coverage,    "activity",         has_history,       Maybe(|it| it.coverage.activity())),
     (Coverage,    "events",           always,            Maybe(assertions::reached)),
-    (Coverage,    "crash_points",     always,            Maybe(|it| it.coverage.crash_points())),
-    (Coverage,    "closing",          always,            Maybe(|it| it.coverage.closing())),
+    (Coverage,    "crash_points",     always,            Maybe(crash_points)),
+    (Coverage,    "closing",          always,            Maybe(|it| closing(it.evidence))),
     (Coverage,    "messages",         is_measured,       Maybe(messages)),
     (Coverage,    "stability",        is_measured,       Maybe(stability)),
     (Coverage,    "test_commands",    lacks_history,     One(test_commands::coverage)),
@@ -175,4 +176,8 @@ fn stability(survey: &Survey<'_>) -> Option<Finding> {
 /// Returns the result that the target's auditor recorded during the run.
 fn trace(survey: &Survey<'_>) -> Option<Finding> {
     survey.evidence.record.trace.clone()
+}
+
+fn crash_points(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::crash_points(&survey.evidence.record)
 }

@@ -202,25 +202,14 @@ fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::parse;
     use ordeal_checker::finding::Anomaly;
-    use ordeal_nemesis::internal::{FaultEffect, ScheduledFault};
-    use ordeal_nemesis::process::UnexpectedExit;
     use serde_json::{Value, json};
 
     fn record(id: u32, at: u64, fault: &str) -> FaultReport {
-        FaultReport {
-            planned: ScheduledFault {
-                id,
-                at_ms: 0,
-                for_ms: 1,
-                fault: fault.parse().unwrap(),
-            },
-            nodes: vec![Node(2)],
-            window_ns: Some((at, at + 1)),
-            effect: FaultEffect::NoEffect("unused".into()),
-            healed: true,
-            met_by: vec![(Node(2), 7)],
-        }
+        let mut record = crate::tests::record(fault, (at, at + 1));
+        (record.planned.id, record.met_by) = (id, vec![(Node(2), 7)]);
+        record
     }
 
     /// Returns the hint for a history that writes 1 at time 10 and 2 at time 20, and reads `seen`
@@ -262,21 +251,11 @@ mod tests {
             record(1, 10, "disk n2: fsync-error"),
             record(2, 20, "power-loss n2"),
         ];
-        let lost = [LostFiles {
-            fault: 2,
-            node: Node(2),
-            files: vec!["wal".into()],
-        }];
-        let has_hint = |node, time, lost: &[LostFiles]| {
-            let death = UnexpectedExit {
-                node: Node(node),
-                pid: 8,
-                status: "exit status: 2".into(),
-                panic: None,
-                log_tail: Vec::new(),
-            };
-            let time = Time(time);
-            crash_finding(&[&NodeDeath { time, death }], &faults, lost).is_some()
+        let lost = [parse(json!({ "fault": 2, "node": "n2", "files": ["wal"] }))];
+        let has_hint = |node, time: u64, lost: &[LostFiles]| {
+            let death =
+                json!({ "time": time, "node": Node(node), "pid": 8, "status": "", "log_tail": [] });
+            crash_finding(&[&parse(death)], &faults, lost).is_some()
         };
         assert!(has_hint(2, 25, &lost));
         assert!(!has_hint(2, 25, &[]), "the power loss destroyed nothing");

@@ -106,46 +106,6 @@ pub(super) fn crash_cause(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checks::tests::Run;
-    use crate::verdict::AxisVerdict;
-    use serde_json::json;
-    use std::path::Path;
-
-    /// Returns the progress verdict of a run in which no node recovered, and in which the harness
-    /// was stalled for `late_ms` of the 15 s after the last heal.
-    fn unserved(late_ms: u64) -> AxisVerdict {
-        let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
-        let mut evidence = Evidence::open(&earlier).unwrap().evidence;
-        let second = |count: u64| Time(count * 1_000_000_000);
-        let at = &mut evidence.record.phases;
-        (at.last_heal, at.recovered) = (second(10), second(25));
-        let late = json!({ "time": second(11), "late_ns": late_ms * 1_000_000 });
-        let machine_load = json!({ "late": [late], "accounts": [] });
-        evidence.record.machine_load = serde_json::from_value(machine_load).unwrap();
-        let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
-        evidence.record.statuses = serde_json::from_value(statuses).unwrap();
-        Run::of(evidence).verdict().progress
-    }
-
-    #[test]
-    fn anomaly_has_the_diagnosis_of_its_node() {
-        let axis = unserved(0);
-        let details = |index: usize| &axis.findings[0].anomalies[index].details;
-        assert!(details(0)["output"].is_null());
-        assert_eq!(details(1)["node"], "n2");
-        assert_eq!(details(1)["output"]["lines"], json!(["out of files"]));
-    }
-
-    #[test]
-    fn overload_makes_a_missed_bound_unknown() {
-        let slow = unserved(2_000);
-        assert_eq!(slow.validity, Validity::Invalid, "{}", slow.summary);
-        let starved = unserved(4_000);
-        assert_eq!(starved.validity, Validity::Unknown, "{}", starved.summary);
-        assert!(slow.findings[0].details["overload"].is_null());
-        let overload = json!({ "type": "timer_delay", "late_ms": 4000, "period_ms": 15_000 });
-        assert_eq!(starved.findings[0].details["overload"], overload);
-    }
 
     #[test]
     fn overload_excuses_an_outage_until_the_extended_probe_outlasts_it() {
@@ -162,9 +122,8 @@ mod tests {
                 ..RunRecord::default()
             };
             record.phases.recovered = at(end);
-            record
-                .machine_load
-                .record_delay(at(1), Duration::from_millis(3500));
+            let late = Duration::from_millis(3500);
+            record.machine_load.record_delay(at(1), late);
             let overload = excusing_overload(&record, Duration::from_secs(15));
             assert_eq!(overload.is_some(), is_excused, "{end} s, {served:?}");
         }

@@ -12,9 +12,6 @@
 mod diagnosis;
 mod tracker;
 
-use diagnosis::Diagnosis;
-use tracker::{ProbedKind, RecoveryTracker};
-
 use crate::clock::millis;
 use crate::evidence::Evidence;
 use crate::facts::{
@@ -22,6 +19,7 @@ use crate::facts::{
     Unhealed,
 };
 use crate::verdict::RECOVERY;
+use diagnosis::Diagnosis;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{Confirmation, FaultReport};
@@ -29,6 +27,7 @@ use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
 use serde_json::json;
 use std::time::Duration;
+use tracker::{ProbedKind, RecoveryTracker};
 
 /// The threshold of a quick recovery: a node is quick if it recovers within the recovery bound
 /// divided by this value. One quick node shows that an overloaded machine does not explain why
@@ -84,14 +83,11 @@ impl<'a> RecoveryObserver<'a> {
     /// Starts a pass. `probe` holds the write and the read that a node must serve.
     pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
         let plan = &evidence.plan;
-        let kinds = probe
-            .each_ref()
-            .map(|request| ProbedKind::of(request, plan));
-        let last_heal = evidence.record.phases.last_heal;
+        let kinds = probe.each_ref().map(|it| ProbedKind::of(it, plan));
+        let (last_heal, bound) = (evidence.record.phases.last_heal, plan.recovery_bound.0);
         RecoveryObserver {
             evidence,
-            recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0)
-                .with_operations(plan.kinds()),
+            recovery: RecoveryTracker::after(last_heal, kinds, plan.kinds(), bound),
             diagnosis: Diagnosis::new(&evidence.record),
         }
     }
@@ -287,7 +283,8 @@ mod tests {
             (20, Promptness::Relapsed, "relapsed"),
             (0, Promptness::Never, "never"),
         ] {
-            let finding = recovery(&[(9, Promptness::InTime), (ms, promptness)]).finding(None);
+            let mut recovery = recovery(&[(9, Promptness::InTime), (ms, promptness)]);
+            let finding = recovery.finding(None);
             assert_eq!(finding.validity, Validity::Invalid);
             assert_eq!(finding.details["type"], "not_recovered");
             assert_eq!(finding.details["failed"], json!(["n2"]));
@@ -295,6 +292,8 @@ mod tests {
             assert_eq!(anomaly.nodes, ["n2"]);
             assert_eq!(anomaly.details["type"], tag);
             assert_eq!(anomaly.details["served_after_ms"], ms);
+            recovery.member_doubt = Some(MemberDoubt::Unreadable);
+            assert_eq!(recovery.finding(None).validity, Validity::Unknown);
         }
     }
 
@@ -308,37 +307,17 @@ mod tests {
     }
 
     #[test]
-    fn quick_peer_rules_out_overload() {
-        let validity = |peer| {
-            let recovery = recovery(&[peer, (0, Promptness::Never)]);
-            recovery.finding(OVERLOAD).validity
-        };
-        assert_eq!(validity((3000, Promptness::InTime)), Validity::Invalid);
-        assert_eq!(validity((3001, Promptness::InTime)), Validity::Unknown);
-        assert_eq!(validity((9, Promptness::Relapsed)), Validity::Unknown);
-    }
-
-    #[test]
-    fn overload_excuses_nodes_that_are_only_late() {
-        // Two JVMs were restarted on a busy machine, and the third kept running.
-        let late = recovery(&[
-            (33_191, Promptness::Late),
-            (1753, Promptness::InTime),
-            (29_315, Promptness::Late),
-        ]);
-        assert!(late.has_quick_node());
-        assert_eq!(late.finding(None).validity, Validity::Invalid);
-        assert_eq!(late.finding(OVERLOAD).validity, Validity::Unknown);
-    }
-
-    #[test]
-    fn unhealed_fault_makes_recovery_unknown() {
-        let mut skipped = recovery(&[]);
-        skipped.unhealed = Some(Unhealed::default());
-        let finding = skipped.finding(None);
-        assert_eq!(finding.validity, Validity::Unknown);
-        assert_eq!(finding.details["type"], "skipped");
-        assert_eq!(skipped.all_after(), None);
+    fn quick_peer_rules_out_overload_unless_a_node_is_only_late() {
+        use Promptness::{InTime, Late, Never, Relapsed};
+        for (nodes, expected) in [
+            ([(3000, InTime), (0, Never)], Validity::Invalid),
+            ([(3001, InTime), (0, Never)], Validity::Unknown),
+            ([(9, Relapsed), (0, Never)], Validity::Unknown),
+            // A JVM was restarted on a busy machine, and another kept running.
+            ([(1753, InTime), (33_191, Late)], Validity::Unknown),
+        ] {
+            assert_eq!(recovery(&nodes).finding(OVERLOAD).validity, expected);
+        }
     }
 
     #[test]
@@ -349,13 +328,5 @@ mod tests {
         assert_eq!(finding.validity, Validity::Invalid);
         assert_eq!(finding.details["type"], "process_exited");
         assert_eq!(finding.anomalies[0].details["type"], "exited");
-    }
-
-    #[test]
-    fn membership_in_doubt_makes_a_failed_probe_unknown() {
-        let mut recovery = recovery(&[(10, Promptness::InTime), (10, Promptness::Relapsed)]);
-        assert_eq!(recovery.finding(None).validity, Validity::Invalid);
-        recovery.member_doubt = Some(MemberDoubt::Unreadable);
-        assert_eq!(recovery.finding(None).validity, Validity::Unknown);
     }
 }

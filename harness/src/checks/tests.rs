@@ -1,17 +1,16 @@
 //! Tests the list of checks on constructed evidence. Each test changes a run that passes, and
 //! asserts the exit code and every finding that differs.
 
+mod coverage;
 mod episodes;
 mod preconditions;
 mod rules;
 
-use super::coverage::tests::{evidence, record};
 use super::list::CHECKS;
 use super::{Events, History, Input, WorkloadResults, check_history};
 use crate::evidence::{Evidence, Milestones, Observation, RunRecord};
 use crate::maelstrom::MessageCounts;
-use crate::plan::Draft;
-use crate::target::Targets;
+use crate::tests::{MS, evidence, observation, parse, plan, record};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Time};
@@ -20,24 +19,17 @@ use ordeal_nemesis::internal::{FaultEffect, FaultReport};
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, WorkloadName};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-const MS: u64 = 1_000_000;
-
 /// The inputs of a verdict, all in memory.
-pub(super) struct Run {
+struct Run {
     evidence: Evidence,
-    pub(super) workload: Box<dyn Workload>,
-    pub(super) events: Vec<Event>,
+    workload: Box<dyn Workload>,
+    events: Vec<Event>,
     /// The workload's findings on consistency and durability, or `None` to run its checks.
     own: Option<[Finding; 2]>,
     messages: Vec<MessageCounts>,
-}
-
-fn parse<T: DeserializeOwned>(value: Value) -> T {
-    serde_json::from_value(value).unwrap()
 }
 
 /// Returns a confirmed fault that is active between two times in milliseconds.
@@ -57,17 +49,12 @@ fn unconfirmed(id: u32, text: &str) -> FaultReport {
 }
 
 fn leader(node: &str, ms: u64) -> Observation {
-    Observation {
-        time: Time(ms * MS),
-        node: node.into(),
-        role: "leader".into(),
-        term: None,
-    }
+    observation(ms, node, "leader", None)
 }
 
 impl Run {
     /// Returns a run with an empty history, which the workload finds valid.
-    pub(super) fn of(evidence: Evidence) -> Self {
+    fn of(evidence: Evidence) -> Self {
         Run {
             evidence,
             workload: WorkloadName::REGISTER.build(2),
@@ -80,11 +67,10 @@ impl Run {
     /// Returns a valid run of 10 s on three nodes, where n1 leads and n2 is down from 2 s to 6 s.
     /// Every 100 ms, a client writes the time to a register, and 50 ms later another one reads it.
     fn clean() -> Self {
-        let plan = "workload = 'register'\nnemesis = 'none'\nnodes = 3\nconcurrency = 2\n\
-                    rate = 20\ntime = '10s'\nnode_flags = []";
-        let plan: Draft = toml::from_str(plan).unwrap();
+        let text = "workload = 'register'; nemesis = 'none'; nodes = 3; concurrency = 2; \
+                    rate = 20; time = '10s'; node_flags = []";
         let mut run = Run::of(evidence());
-        run.evidence.plan = plan.validate(&Targets::default(), || 1).unwrap();
+        run.evidence.plan = plan(text).unwrap();
         run.evidence.cluster = vec![leader("n1", 0)];
         run.evidence.record = RunRecord {
             phases: Milestones {
@@ -129,9 +115,17 @@ impl Run {
         &mut self.evidence.record
     }
 
+    fn add_fault(&mut self, fault: FaultReport) {
+        self.record().faults.push(fault);
+    }
+
     fn overload(&mut self) {
         let load = &mut self.record().machine_load;
         load.record_delay(Time(7000 * MS), Duration::from_secs(3));
+    }
+
+    fn interrupt(&mut self) {
+        self.record().interrupted = Some("Ctrl-C".into());
     }
 
     fn leave_unhealed(&mut self) {
@@ -154,11 +148,11 @@ impl Run {
     fn expect(&mut self, status: &str) {
         let scenario = "name = 's'\nsummary = 's'\nstep = [{ expect = 'leader' }]";
         self.evidence.plan.scenario = Some(toml::from_str(scenario).unwrap());
-        let step = json!({ "time_ns": 1, "step": 1, "what": status, "text": "", "message": "" });
+        let step = json!({ "time_ns": 1, "step": 1, "what": status, "text": "x", "message": "" });
         self.evidence.steps = vec![parse(step)];
     }
 
-    pub(super) fn verdict(&self) -> Verdict {
+    fn verdict(&self) -> Verdict {
         let history: History<'_> =
             &|| Ok(Box::new(self.events.clone().into_iter().map(Ok)) as Events);
         let (evidence, workload) = (&self.evidence, &*self.workload);

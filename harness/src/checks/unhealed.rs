@@ -54,72 +54,45 @@ pub(crate) fn member_doubt(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::internal::{FaultEffect, ScheduledFault};
+    use ordeal_nemesis::internal::FaultEffect;
 
-    fn record(id: u32, fault: &str, healed: bool) -> FaultReport {
-        FaultReport {
-            planned: ScheduledFault {
-                id,
-                at_ms: 0,
-                for_ms: 1,
-                fault: fault.parse().unwrap(),
-            },
-            nodes: Vec::new(),
-            window_ns: None,
-            effect: FaultEffect::Indeterminate("healing failed".into()),
-            healed,
-            met_by: Vec::new(),
-        }
+    fn record(fault: &str, healed: bool) -> [FaultReport; 1] {
+        let mut record = crate::tests::record(fault, (0, 0));
+        (record.effect, record.healed) = (FaultEffect::Indeterminate(String::new()), healed);
+        [record]
     }
 
     #[test]
-    fn failed_heal_or_active_fault_counts_as_remaining() {
-        let none = ActiveFaults::default();
-        let partition = ActiveFaults {
-            partitions: 1,
-            ..ActiveFaults::default()
-        };
+    fn fault_remains_if_it_is_active_or_its_backend_failed() {
+        let [none, mut partition, mut down] = [(); 3].map(|()| ActiveFaults::default());
+        (partition.partitions, down.down) = (1, vec![Node(1)]);
         assert!(has_remaining_fault(&[], &partition));
-        assert!(has_remaining_fault(&[record(4, "pause n3", false)], &none));
-        assert!(!has_remaining_fault(
-            &[record(1, "isolate n2", true)],
-            &none
-        ));
-    }
-
-    #[test]
-    fn heal_blocked_by_the_target_does_not_count() {
-        let blocked = [record(1, "damage n1: wipe", false)];
-        assert!(!has_remaining_fault(&blocked, &ActiveFaults::default()));
-        let down = ActiveFaults {
-            down: vec![Node(1)],
-            ..ActiveFaults::default()
-        };
+        assert!(has_remaining_fault(&record("pause n3", false), &none));
+        assert!(!has_remaining_fault(&record("isolate n2", true), &none));
+        let blocked = record("damage n1: wipe", false);
+        assert!(!has_remaining_fault(&blocked, &none), "n1 blocked the heal");
         assert!(has_remaining_fault(&blocked, &down), "n1 was not restarted");
     }
 
     #[test]
     fn indeterminate_removal_puts_the_members_in_doubt() {
-        let status = |leads, voters| NodeStatus {
+        let status = |&(leads, voters): &(bool, u16)| NodeStatus {
             leads,
             voters: Node::first(voters).collect(),
             ..NodeStatus::default()
         };
-        let doubt = |fault, statuses| {
-            member_doubt(&[record(1, fault, true)], &[1, 2, 3].map(Node), || statuses)
-        };
-        let voters = vec![Node(1), Node(2)];
-        let shrunk = vec![status(false, 3), status(true, 2)];
-        assert_eq!(
-            doubt("shrink n3", shrunk),
-            Some(MemberDoubt::Changed { voters })
-        );
-        assert_eq!(
-            doubt("shrink n3", vec![status(false, 3)]),
-            Some(MemberDoubt::Unreadable)
-        );
-        assert_eq!(doubt("shrink n3", vec![status(true, 3)]), None);
-        assert_eq!(doubt("shrink n3", vec![status(false, 3); 3]), None);
-        assert_eq!(doubt("kill n3", Vec::new()), None);
+        let (voters, unreadable) = (vec![Node(1), Node(2)], Some(MemberDoubt::Unreadable));
+        let changed = Some(MemberDoubt::Changed { voters });
+        for (fault, statuses, expected) in [
+            ("shrink n3", &[(false, 3), (true, 2)][..], changed),
+            ("shrink n3", &[(false, 3)], unreadable),
+            ("shrink n3", &[(true, 3)], None),
+            ("shrink n3", &[(false, 3); 3], None),
+            ("kill n3", &[], None),
+        ] {
+            let statuses = || statuses.iter().map(status).collect();
+            let doubt = member_doubt(&record(fault, true), &[1, 2, 3].map(Node), statuses);
+            assert_eq!(doubt, expected);
+        }
     }
 }

@@ -268,7 +268,7 @@ pub(super) fn approve_stored(directory: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::target::Targets;
+    use crate::tests::{draft, plan};
     use crate::verdict::Exit;
     use std::fs;
 
@@ -277,8 +277,7 @@ mod tests {
                         texts = { 'start.sh' = 'exec kv' }\n";
 
     fn commands(text: &str) -> Commands {
-        let draft: Draft = toml::from_str(text).unwrap();
-        Commands::of(&draft.validate(&Targets::default(), || 7).unwrap()).unwrap()
+        Commands::of(&plan(text).unwrap()).unwrap()
     }
 
     fn record_in(directory: &Path) -> Approvals {
@@ -327,12 +326,11 @@ mod tests {
     fn node_flags_of_a_plan_need_approval() {
         for target in ["raft", "postgres"] {
             let text = format!("target = '{target}'\nnode_flags = ['--trace=/etc/motd']");
-            let file: Draft = toml::from_str(&text).unwrap();
+            let file = draft(&text);
             assert_eq!(Origin::of(&Draft::default(), &file), Origin::Plan);
             assert_eq!(commands(&text).node_flags.len(), 1);
         }
-        let default = Draft::default().validate(&Targets::default(), || 7);
-        assert_eq!(Commands::of(&default.unwrap()), None);
+        assert_eq!(Commands::of(&plan("").unwrap()), None);
     }
 
     #[test]

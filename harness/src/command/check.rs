@@ -8,7 +8,7 @@ mod run;
 mod text;
 
 use super::source::{
-    foreign_format, history_in, incomplete_run_warning, text_history, unknown_format,
+    foreign_format, history_in, incomplete_run_warning, open_history, text_history, unknown_format,
 };
 use crate::args::{CheckArgs, Limit};
 use crate::checks::attach_operations;
@@ -29,8 +29,7 @@ use ordeal_workloads::internal::checks_at;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, WorkloadName};
 use serde::Serialize;
-use std::fs::{File, Metadata};
-use std::io::BufReader;
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
 /// The result of checking one file or run directory, as `--json` prints it.
@@ -227,16 +226,13 @@ fn is_run_history(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
         return Ok(false);
     }
     // The checker reports a malformed first line later.
-    let first = open_history(path)?.next();
+    let first = open_jsonl(path)?.next();
     Ok(first.is_some_and(|line| line.is_ok_and(|(_, event)| event.phase.is_some())))
 }
 
 /// Opens a run's history as a stream of events with their line numbers.
-fn open_history(path: &Path) -> Result<EventReader, Failure> {
-    let io = |source| Failure::in_file(path, source);
-    let file = BufReader::new(File::open(path).map_err(io)?);
-    let open_history = EventReader::open(file, Some(Format::Jsonl)).map_err(io)?;
-    Ok(open_history.expect("the format was specified"))
+fn open_jsonl(path: &Path) -> Result<EventReader, Failure> {
+    open_history(path, Some(Format::Jsonl))
 }
 
 /// The number of events at the start of a history from which its workload is inferred. That is
@@ -308,7 +304,7 @@ impl RunWorkload {
 
 /// Infers the workload from the first operations of `history`.
 fn infer_workload(history: &Path) -> Result<Option<WorkloadName>, Failure> {
-    let mut events = open_history(history)?;
+    let mut events = open_jsonl(history)?;
     let Some(first) = events.next() else {
         return Ok(None);
     };
@@ -356,7 +352,7 @@ fn check_in_one_pass(
 ) -> Result<(Vec<CheckResult>, usize, Option<usize>), Failure> {
     let mut checkers: Vec<_> = checks.iter().map(HistoryCheck::start).collect();
     let mut count = 0;
-    let mut lines = open_history(path)?;
+    let mut lines = open_jsonl(path)?;
     for event in lines.by_ref() {
         let (line, event) = event.map_err(|source| Failure::in_file(path, source))?;
         for checker in &mut checkers {
@@ -404,7 +400,7 @@ fn check_run_history(
     let findings = results.into_iter().map(|result| result.finding);
     let mut findings: Vec<Finding> = findings.collect();
     if path.is_file() {
-        let reopen = || open_history(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
+        let reopen = || open_jsonl(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
         attach_operations(&mut findings, reopen)?;
     }
     Ok(CheckedFile {

@@ -2,16 +2,15 @@
 //!
 //! After a short lookahead the conversion streams, so it handles files of any size.
 
-use super::source::{history_in, incomplete_run_warning, unknown_format};
+use super::source::{history_in, incomplete_run_warning, open_history};
 use crate::args::ExportArgs;
 use crate::console::print_error_line;
 use crate::failure::Failure;
 use crate::printable;
 use crate::verdict::Exit;
-use ordeal_checker::format::{EdnLines, EventReader, FormatError};
+use ordeal_checker::format::{EdnLines, FormatError};
 use ordeal_checker::history::Event;
-use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 
 /// The number of events read before any is written. They determine the model of the history.
 const LOOKAHEAD: usize = 10_000;
@@ -19,10 +18,7 @@ const LOOKAHEAD: usize = 10_000;
 /// Writes the history to stdout as EDN, and warnings to stderr.
 pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     let path = &history_in(&args.file)?;
-    let io = |error| Failure::in_file(path, error);
-    let input = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
-    let reading = EventReader::open(input, args.format).map_err(io)?;
-    let mut reading = reading.ok_or_else(|| unknown_format(path))?;
+    let mut reading = open_history(path, args.format)?;
     let event = |line: Result<(usize, Event), FormatError>| {
         line.map(|(_, event)| event)
             .map_err(|error| Failure::in_file(path, error))

@@ -107,15 +107,17 @@ mod tests {
 
     #[test]
     fn relative_path_ascends_and_descends() {
-        let relative = |from: &str, to: &str| {
-            relative_path(Path::new(from), Path::new(to))
-                .display()
-                .to_string()
-        };
-        assert_eq!(relative("/a/merged", "/a/shard-1"), "../shard-1");
-        assert_eq!(relative("/a", "/a/b/c"), "b/c");
-        assert_eq!(relative("/a/b", "/a/b"), "");
-        assert_eq!(relative("/x/y", "/z"), "../../z");
+        for (from, to, expected) in [
+            ("/a/merged", "/a/shard-1", "../shard-1"),
+            ("/a", "/a/b/c", "b/c"),
+            ("/a/b", "/a/b", ""),
+            ("/x/y", "/z", "../../z"),
+        ] {
+            assert_eq!(
+                relative_path(from.as_ref(), to.as_ref()),
+                Path::new(expected)
+            );
+        }
     }
 
     #[test]

@@ -92,6 +92,14 @@ const PREVIEW_BYTES: u64 = 400;
 /// The number of characters that the preview shows.
 const PREVIEW_CHARS: usize = 40;
 
+/// Opens the history at `path`, which has the given `format` or else a recognizable one.
+pub(super) fn open_history(path: &Path, format: Option<Format>) -> Result<EventReader, Failure> {
+    let io = |error| Failure::in_file(path, error);
+    let file = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
+    let events = EventReader::open(file, format).map_err(io)?;
+    events.ok_or_else(|| unknown_format(path))
+}
+
 /// Returns the error for a file in an unknown format, with a preview of its contents.
 pub(super) fn unknown_format(path: &Path) -> Failure {
     let mut bytes = Vec::new();

@@ -282,15 +282,8 @@ mod tests {
             last: String::new(),
             logs: String::new(),
         };
-        assert_eq!(
-            relevant_logs(&silent, 2),
-            [
-                "clients.log",
-                "commands.log",
-                "nodes/n1/log.txt",
-                "nodes/n2/log.txt"
-            ]
-        );
+        let all = "clients.log commands.log nodes/n1/log.txt nodes/n2/log.txt";
+        assert_eq!(relevant_logs(&silent, 2).join(" "), all);
         assert!(relevant_logs(&RunError::InterruptedEarly, 2).is_empty());
     }
 

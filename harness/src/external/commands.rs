@@ -65,7 +65,7 @@ impl Commands {
 }
 
 /// Applies `work` to each of `items` on a thread of its own, and returns the results in order.
-pub(super) fn concurrently<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
+pub(crate) fn concurrently<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
     thread::scope(|scope| {
         let threads = Vec::from_iter(items.iter().map(|item| scope.spawn(|| work(item))));
         let results = threads.into_iter().map(thread::ScopedJoinHandle::join);

@@ -135,7 +135,7 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::timing::tests::plan;
+    use crate::tests::plan;
 
     /// Lists the capabilities in which the stored form of `plan` differs from the bundled node.
     fn differences(plan: &Plan) -> String {
@@ -161,6 +161,12 @@ mod tests {
         assert_eq!(of("node_flags = ['--replication=raft']"), "");
         let described = "[system]; name = 'kv'; workloads = ['register']; port = 1; \
                          command = ['kv']; client = { command = ['c'], unsupported = ['cas'] }";
+        assert!(
+            plan(&described.replace("'cas'", ""))
+                .unwrap()
+                .capabilities()
+                .has_cas
+        );
         assert_eq!(
             of(described),
             "!has_cas has_client_programs has_node_events !reports_leader needs_polls_for_admin \

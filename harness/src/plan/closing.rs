@@ -73,7 +73,7 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::timing::tests::plan;
+    use crate::tests::plan;
     use ordeal_nemesis::internal::FaultSpec;
 
     #[test]
@@ -92,11 +92,8 @@ mod tests {
             ("target = 'postgres'", (false, true)),
         ] {
             let steps = plan(&format!("seed = 2; {text}")).unwrap().closing;
-            assert_eq!(
-                (steps.rotate_leaders, steps.final_restart),
-                expected,
-                "{text}"
-            );
+            let actual = (steps.rotate_leaders, steps.final_restart);
+            assert_eq!(actual, expected, "{text}");
         }
     }
 

@@ -120,11 +120,7 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn plan(text: &str) -> Result<Plan, PlanError> {
-        let draft: Draft = toml::from_str(text).unwrap();
-        draft.validate(&crate::target::Targets::default(), || 1)
-    }
+    use crate::tests::plan;
 
     #[test]
     fn unsupported_faults_are_omitted_unless_requested() {

@@ -344,17 +344,14 @@ fn first_crash() -> Episode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::timing::tests::plan;
+    use crate::tests::plan;
 
     #[test]
     fn every_theme_applies_to_the_bundled_node() {
         for text in ["nodes = 3", "nodes = 5"] {
             let episodes = plan(&format!("{text}; node_flags = []")).unwrap().episodes;
             assert_eq!(episodes.omitted_themes, BTreeMap::new(), "{text}");
-            assert_eq!(
-                episodes.names(),
-                Vec::from_iter(THEMES.iter().map(|it| it.0))
-            );
+            assert!(THEMES.iter().map(|it| it.0).eq(episodes.names()), "{text}");
         }
     }
 
@@ -364,13 +361,8 @@ mod tests {
         assert!(!plan(own).unwrap().episodes.omitted_themes.contains_key("a"));
         let limited = plan(&format!("network = 'iptables'; {own}")).unwrap();
         assert!(limited.episodes.omitted_themes["a"].contains("--network switch"));
-        assert!(
-            !limited
-                .faults()
-                .faults
-                .iter()
-                .any(|it| it.fault.needs_switch())
-        );
+        let faults = limited.faults().into_owned().faults;
+        assert!(!faults.iter().any(|it| it.fault.needs_switch()));
         let error = plan(&format!("network = 'iptables'; nemesis = 'a'; {own}")).unwrap_err();
         assert!(error.to_string().contains("--network switch"), "{error}");
     }

@@ -197,11 +197,7 @@ mod tests {
 
     fn plan(target: &str, seed: u64, nemesis: &str) -> Plan {
         let target = target.replace("./", concat!(env!("CARGO_MANIFEST_DIR"), "/"));
-        let mut draft = Draft {
-            target: Some(target.clone()),
-            nemesis: Some(nemesis.to_owned()),
-            ..Draft::default()
-        };
+        let mut draft = crate::tests::draft(&format!("target = '{target}'; nemesis = '{nemesis}'"));
         draft.read_files().unwrap();
         let plan = draft.validate(&Targets::default(), || seed);
         plan.unwrap_or_else(|error| panic!("{target}, {nemesis}, seed {seed}: {error}"))
@@ -210,23 +206,19 @@ mod tests {
     /// Returns the names of the fault classes and partition shapes in `plan`.
     fn varieties(plan: &Plan) -> BTreeSet<String> {
         let faults = plan.faults();
-        let shapes = faults
-            .faults
-            .iter()
-            .filter_map(|it| match &it.fault.action {
-                FaultAction::Partition(shape) => Some(shape.name().to_owned()),
-                _ => None,
-            });
+        let actions = faults.faults.iter().map(|it| &it.fault.action);
+        let shapes = actions.filter_map(|action| match action {
+            FaultAction::Partition(shape) => Some(shape.name().to_owned()),
+            _ => None,
+        });
         let classes = plan.classes().into_keys().map(|it| it.to_string());
         classes.chain(shapes).collect()
     }
 
     /// Returns the names of the fault classes and partition shapes that the target supports.
     fn supported(plan: &Plan) -> BTreeSet<String> {
-        let (model, target) = (
-            plan.model(),
-            plan.resolve_target(&Targets::default()).target,
-        );
+        let model = plan.model();
+        let target = plan.resolve_target(&Targets::default()).target;
         let (groups, commands) = (model.topology.groups(), target.orders(&plan.node_flags));
         let has_members = commands.contains(&AdminCommandKind::Membership);
         let is_excluded = |class: FaultClass| {

@@ -79,16 +79,9 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{draft::parse, over};
-    use super::*;
-    use crate::target::Targets;
+    use crate::plan::layer::tests::apply as plan;
 
     const RUN: &str = "target = 'postgres'\nworkload = 'append'\nnemesis = 'none'\n";
-
-    fn plan(flags: &str, file: &str) -> Result<Plan, PlanError> {
-        let [flags, file] = [flags, file].map(|text| parse(text, "plan.toml".as_ref()).unwrap());
-        over(flags, file, &Targets::default(), || 1).map(|(plan, _)| plan)
-    }
 
     fn level(flags: &str, file: &str) -> Option<String> {
         let levels = plan(flags, file).unwrap().guarantees.levels;
@@ -108,11 +101,8 @@ mod tests {
     fn stored_plan_keeps_its_levels_until_a_flag_changes_the_system() {
         let stored = plan("", RUN).unwrap().to_toml();
         assert_eq!(plan("", &stored).unwrap().to_toml(), stored);
-        let edited = stored.replacen(
-            "\n[guarantees]\nappend = \"serializable\"",
-            "\n[guarantees]\nappend = \"read-atomic\"",
-            1,
-        );
+        let table = |level| format!("\n[guarantees]\nappend = \"{level}\"");
+        let edited = stored.replacen(&table("serializable"), &table("read-atomic"), 1);
         assert_eq!(level("", &edited).unwrap(), "read-atomic");
         let option = "options = { isolation = 'read-committed' }";
         assert_eq!(level(option, &edited).unwrap(), "read-committed");

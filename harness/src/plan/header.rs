@@ -212,9 +212,6 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::Draft;
-    use crate::target::Targets;
-
     #[test]
     fn header_has_one_line_per_fact() {
         let system = "[system]\nname = 'kv'\nworkloads = ['register']\nport = 80\n\
@@ -230,8 +227,7 @@ mod tests {
             &format!("nemesis = 'swarm'\n{system}"),
         ];
         let headers = plans.map(|text| {
-            let draft: Draft = toml::from_str(text).unwrap();
-            let plan = draft.validate(&Targets::default(), || 7).unwrap();
+            let plan = crate::tests::plan(text).unwrap();
             let backends = crate::plan::BackendChoices::default();
             super::super::ResolvedPlan { plan, backends }.to_string()
         });

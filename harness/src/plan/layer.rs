@@ -215,13 +215,13 @@ impl Draft {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::plan::draft::parse;
     use std::path::Path;
 
     /// Validates the plan `file` under `flags`, which are given as TOML.
-    fn apply(flags: &str, file: &str) -> Result<Plan, PlanError> {
+    pub(in crate::plan) fn apply(flags: &str, file: &str) -> Result<Plan, PlanError> {
         let [flags, file] = [flags, file].map(|text| parse(text, Path::new("plan.toml")).unwrap());
         over(flags, file, &Targets::default(), || 7).map(|(plan, _)| plan)
     }
@@ -245,18 +245,9 @@ mod tests {
     fn flags_never_change_the_faults_of_a_file() {
         let schedule = apply("", WITH_FAULT).unwrap().schedule;
         assert_eq!(schedule.faults.len(), 1);
-        for flags in [
-            "time = '20s'",
-            "seed = 2",
-            "nodes = 7",
-            "nemesis = 'mixed'",
-            "rate = 50",
-        ] {
-            assert_eq!(
-                apply(flags, WITH_FAULT).unwrap().schedule,
-                schedule,
-                "{flags}"
-            );
+        for flags in "time = '20s'; seed = 2; nodes = 7; nemesis = 'mixed'; rate = 50".split("; ") {
+            let kept = apply(flags, WITH_FAULT).unwrap().schedule;
+            assert_eq!(kept, schedule, "{flags}");
         }
         assert_eq!(apply("seed = 2", WITH_FAULT).unwrap().seed, 2);
         let cases = [

@@ -9,14 +9,12 @@ use crate::target::system::{Description, built_in};
 use ordeal_nemesis::internal::{ClusterModel, Topology};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::internal::declared_names;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 
 /// One or more distinct nemeses. `none` and the combined nemeses occur only alone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Nemeses {
     /// The built-in nemeses. If there are only declared ones, this is `none`.
     members: Vec<Nemesis>,
@@ -172,25 +170,21 @@ impl fmt::Display for Nemeses {
     }
 }
 
-impl TryFrom<String> for Nemeses {
-    type Error = PlanError;
+impl std::str::FromStr for Nemeses {
+    type Err = PlanError;
 
-    fn try_from(text: String) -> Result<Self, PlanError> {
-        Nemeses::parse_any(&text)
+    fn from_str(text: &str) -> Result<Self, PlanError> {
+        Nemeses::parse_any(text)
     }
 }
 
-impl From<Nemeses> for String {
-    fn from(nemeses: Nemeses) -> Self {
-        nemeses.to_string()
-    }
-}
+crate::text::stored_as_text!(Nemeses);
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::timing::tests::plan;
-    use ordeal_nemesis::internal::FaultKind;
+    use crate::tests::plan;
+    use ordeal_nemesis::internal::FaultKind::{Clock, Kill, Partition};
 
     #[test]
     fn every_member_of_a_list_occurs_first() {
@@ -200,10 +194,7 @@ mod tests {
             let first = plan.schedule.faults[..3].iter();
             let mut classes: Vec<_> = first.map(|planned| planned.fault.class()).collect();
             classes.sort();
-            assert_eq!(
-                classes,
-                [FaultKind::Kill, FaultKind::Partition, FaultKind::Clock]
-            );
+            assert_eq!(classes, [Kill, Partition, Clock]);
         }
     }
 

@@ -96,6 +96,7 @@ pub(super) fn apply(mut draft: Draft, defects: &[String]) -> Result<Draft, PlanE
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::draft;
     use target_node::defect::Defect;
 
     #[test]
@@ -112,15 +113,9 @@ mod tests {
     #[test]
     fn scenario_recipe_yields_to_nemesis_but_not_nodes() {
         let defect = ["commit_prior_term".to_owned()];
-        let with_nemesis = Draft {
-            nemesis: Some("kill".into()),
-            ..Draft::default()
-        };
+        let with_nemesis = draft("nemesis = 'kill'");
         assert_eq!(apply(with_nemesis.clone(), &defect).unwrap(), with_nemesis);
-        let five_nodes = Draft {
-            nodes: Some(5),
-            ..Draft::default()
-        };
-        insta::assert_snapshot!(apply(five_nodes, &defect).unwrap_err());
+
+        insta::assert_snapshot!(apply(draft("nodes = 5"), &defect).unwrap_err());
     }
 }

@@ -128,9 +128,10 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::scenario;
     use crate::plan::{BackendChoices, ResolvedPlan};
-    use crate::plan::{Draft, scenario};
     use crate::target::Targets;
+    use crate::tests::{draft, plan};
     use ordeal_workloads::mix::KeyLifetimes;
 
     fn read(text: &str) -> Result<Plan, PlanError> {
@@ -142,45 +143,21 @@ mod tests {
 
     #[test]
     fn stored_plan_round_trips() {
-        let targets = Targets::default();
-        let drafts = [
-            Draft::default(),
-            scenario(Path::new("stale-read")).unwrap(),
-            Draft {
-                target: Some("etcd".into()),
-                ..Draft::default()
-            },
-        ];
-        for draft in drafts {
-            let plan = draft.validate(&targets, || 7).unwrap();
-            let network = Some("iptables, because it is here".into());
-            let backends = BackendChoices {
-                network,
-                disk: None,
-            };
-            let text = ResolvedPlan {
-                plan: plan.clone(),
-                backends: backends.clone(),
-            }
-            .to_toml();
-            assert_eq!(toml::from_str::<BackendChoices>(&text).unwrap(), backends);
-            let reread = read(&text).unwrap();
-            assert_eq!(reread, plan);
-            assert_eq!(
-                ResolvedPlan {
-                    plan: reread,
-                    backends
-                }
-                .to_toml(),
-                text
-            );
+        let stale_read = scenario(Path::new("stale-read")).unwrap();
+        for draft in [draft(""), stale_read, draft("target = 'etcd'")] {
+            let plan = draft.validate(&Targets::default(), || 7).unwrap();
+            let backends: BackendChoices = toml::from_str("network_used = 'iptables'").unwrap();
+            let resolved = ResolvedPlan { plan, backends };
+            let text = resolved.to_toml();
+            let (plan, backends) = (read(&text).unwrap(), toml::from_str(&text).unwrap());
+            assert_eq!((&plan, &backends), (&resolved.plan, &resolved.backends));
+            assert_eq!(ResolvedPlan { plan, backends }.to_toml(), text);
         }
     }
 
     #[test]
     fn keys_missing_from_older_plans_get_defaults() {
-        let plan = Draft::default().validate(&Targets::default(), || 7);
-        let text = plan.unwrap().to_toml();
+        let text = plan("").unwrap().to_toml();
         let absent = ["whole_read_timeout", "patient", "readers"];
         let is_kept = |line: &&str| !absent.iter().any(|key| line.starts_with(key));
         let lines: Vec<&str> = text.lines().filter(is_kept).collect();
@@ -191,9 +168,8 @@ mod tests {
 
     #[test]
     fn only_new_plans_get_zipf_key_lifetimes() {
-        let validate = |draft: Draft| draft.validate(&Targets::default(), || 7).unwrap();
-        let rerun = |text: &str| validate(toml::from_str(text).unwrap()).key_lifetimes;
-        let text = validate(Draft::default()).to_toml();
+        let rerun = |text: &str| plan(text).unwrap().key_lifetimes;
+        let text = plan("").unwrap().to_toml();
         assert_eq!(rerun(&text), KeyLifetimes::Zipf);
         let released = text.replace("key_lifetimes = \"zipf\"\n", "");
         assert_eq!(rerun(&released), KeyLifetimes::Fixed);
@@ -202,8 +178,7 @@ mod tests {
 
     #[test]
     fn invalid_stored_plans_are_rejected() {
-        let plan = Draft::default().validate(&Targets::default(), || 7);
-        let plan = plan.unwrap();
+        let plan = plan("").unwrap();
         let text = plan.to_toml();
         let no_nodes = read(&text.replace(&format!("nodes = {}", plan.nodes), "nodes = 0"));
         let Err(PlanError::Malformed { source, .. }) = no_nodes else {

@@ -74,8 +74,7 @@ impl Plan {
 }
 
 /// A duration such as `5s`, or an inclusive range such as `2s..8s`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpanRange {
     min: Span,
     max: Span,
@@ -117,48 +116,27 @@ impl fmt::Display for SpanRange {
     }
 }
 
-impl TryFrom<String> for SpanRange {
-    type Error = ParseRangeError;
-
-    fn try_from(text: String) -> Result<Self, ParseRangeError> {
-        text.parse()
-    }
-}
-
-impl From<SpanRange> for String {
-    fn from(range: SpanRange) -> Self {
-        range.to_string()
-    }
-}
+crate::text::stored_as_text!(SpanRange);
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
     use crate::plan::{PlanError, over};
     use crate::target::Targets;
+    use crate::tests::draft;
+    pub(in crate::plan) use crate::tests::plan;
     use ordeal_workloads::WorkloadName;
-
-    fn draft(text: &str) -> Draft {
-        toml::from_str(&text.replace("; ", "\n")).unwrap()
-    }
-
-    /// Validates a plan whose lines are separated by semicolons.
-    pub(in crate::plan) fn plan(text: &str) -> Result<Plan, PlanError> {
-        draft(text).validate(&Targets::default(), || 7)
-    }
 
     const LISTED: &str = "fault = [{ id = 1, at_ms = 0, for_ms = 900, fault = 'kill leader' }]";
 
     #[test]
     fn only_generated_schedules_wait_by_default() {
+        let promoted = "node_binary = '/bin/sh'; node_flags = ['--replication=async']";
         for (text, expected) in [
             ("", (true, true)),
             ("time = '10s'", (true, true)),
             ("node_binary = '/bin/sh'", (true, true)),
-            (
-                "node_binary = '/bin/sh'; node_flags = ['--replication=async']",
-                (false, true),
-            ),
+            (promoted, (false, true)),
             ("target = 'etcd'", (true, true)),
             ("target = 'etcd'; nodes = 1", (false, true)),
             ("target = 'postgres'", (false, true)),
@@ -169,12 +147,8 @@ pub(super) mod tests {
             (&format!("await_elections = true; {LISTED}"), (true, false)),
         ] {
             let plan = plan(&format!("nemesis = 'swarm'; {text}")).unwrap();
-            let timing = plan.timing;
-            assert_eq!(
-                (timing.await_elections, timing.await_recovery),
-                expected,
-                "{text}"
-            );
+            let awaits = (plan.timing.await_elections, plan.timing.await_recovery);
+            assert_eq!(awaits, expected, "{text}");
             let stored: Draft = toml::from_str(&plan.to_toml()).unwrap();
             assert_eq!(stored.validate(&Targets::default(), || 0).unwrap(), plan);
             assert_eq!(toml::from_str::<Plan>(&plan.to_toml()).unwrap(), plan);
@@ -209,25 +183,21 @@ pub(super) mod tests {
         for key in ["fault_duration", "fault_interval"] {
             let flags = draft(&format!("{key} = '2s'"));
             let result = over(flags, draft(LISTED), &Targets::default(), || 7);
-            assert!(
-                matches!(result, Err(PlanError::FlagConflict { .. })),
-                "{key}"
-            );
+            assert!(matches!(result, Err(PlanError::FlagConflict { .. })));
         }
-        assert!(matches!(
-            plan("fault_duration = '1m'"),
-            Err(PlanError::Planner(_))
-        ));
+        let too_long = plan("fault_duration = '1m'");
+        assert!(matches!(too_long, Err(PlanError::Planner(_))));
         assert!(plan("nemesis = 'flip-flop'; fault_interval = '2s'").is_err());
     }
 
     #[test]
     fn node_binary_defaults_to_the_register_workload() {
-        let workload = |text| plan(text).unwrap().workload;
-        assert_eq!(workload("node_binary = '/bin/sh'"), WorkloadName::REGISTER);
-        assert_eq!(
-            workload("node_binary = '/bin/sh'; workload = 'mixed'"),
-            WorkloadName::MIXED
-        );
+        let workload = |more| {
+            plan(&format!("node_binary = '/bin/sh'; {more}"))
+                .unwrap()
+                .workload
+        };
+        assert_eq!(workload(""), WorkloadName::REGISTER);
+        assert_eq!(workload("workload = 'mixed'"), WorkloadName::MIXED);
     }
 }

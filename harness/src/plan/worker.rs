@@ -326,24 +326,15 @@ impl Draft {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::target::Targets;
+    use crate::tests::plan;
 
     #[test]
     fn every_workload_has_short_timeout_workers_and_schedules_bursty_ones() {
-        let plan = |workload: &str, nemesis: &str, concurrency| {
-            let draft = Draft {
-                workload: Some(workload.to_owned()),
-                nemesis: Some(nemesis.to_owned()),
-                concurrency,
-                ..Draft::default()
-            };
-            draft.validate(&Targets::default(), || 7).unwrap()
-        };
         // The bundled node does not serve `log`.
         let workloads = WorkloadName::all().filter(|name| name.as_str() != "log");
         let cases = workloads.flat_map(|it| [(it, "swarm", 2), (it, "mixed", 0)]);
         for (workload, nemesis, pausing) in cases {
-            let plan = plan(workload.as_str(), nemesis, None);
+            let plan = plan(&format!("workload = '{workload}'; nemesis = '{nemesis}'")).unwrap();
             let short = plan.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
             let short_timeout = plan.each_worker().filter(|worker| worker.deadline == short);
             let short_timeout: Vec<u64> =
@@ -355,7 +346,7 @@ mod tests {
             let bursty = plan.each_worker().filter(Worker::pauses_between_bursts);
             assert_eq!(bursty.count(), pausing, "{workload}");
         }
-        let explicit = plan("set", "mixed", Some(10));
+        let explicit = plan("workload = 'set'; nemesis = 'mixed'; concurrency = 10").unwrap();
         let is_standard = |worker: Worker| worker.role == Role::Standard;
         assert!(explicit.each_worker().all(is_standard));
     }

@@ -1,6 +1,6 @@
 //! The wording of the findings on evidence from inside the nodes.
 
-use super::{list, timestamp};
+use super::{list, short_list, timestamp};
 use crate::facts::{AssertionSummary, CommandCoverage, ReachedEvents, WithoutHistory};
 use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use ordeal_checker::render::{counted, grouped};
@@ -105,16 +105,8 @@ impl Display for ReachedEvents {
             ("", reached.collect::<Vec<_>>()),
             ("not reached: ", missed.collect()),
         ];
-        let parts = parts
-            .iter()
-            .filter(|(_, names)| !names.is_empty())
-            .map(|(label, names)| {
-                let listed = list(names.iter().take(LISTED_MAX));
-                match names.len().saturating_sub(LISTED_MAX) {
-                    0 => format!("{label}{listed}"),
-                    more => format!("{label}{listed} and {more} more"),
-                }
-            });
+        let parts = parts.iter().filter(|(_, names)| !names.is_empty());
+        let parts = parts.map(|(label, names)| format!("{label}{}", short_list(names, LISTED_MAX)));
         f.write_str(&parts.collect::<Vec<_>>().join("; "))
     }
 }

@@ -144,21 +144,10 @@ mod tests {
     fn every_format_links_the_shortest_run_first() {
         insta::assert_snapshot!("text", render(text));
         insta::assert_snapshot!("markdown", render(markdown));
-        for form in [render(page), render(markdown), render(text)] {
-            assert!(
-                form.contains("1h") && form.contains("nonlinearizable"),
-                "{form}"
-            );
-            let position = |case: &str| form.find(&format!("cases/{case}/runs/latest/report.html"));
-            let (short, long) = (
-                position("raft-register-mixed-3"),
-                position("raft-register-mixed-2"),
-            );
-            assert!(
-                short.is_some() && (long.is_none() || short < long),
-                "{form}"
-            );
-        }
+        let form = render(page);
+        assert!(form.contains("1h") && form.contains("nonlinearizable"));
+        let position = |seed| form.find(&format!("register-mixed-{seed}/runs/latest/report.html"));
+        assert!(position(3).is_some_and(|short| position(2).is_none_or(|long| short < long)));
         assert!(render(page).contains("<a href=\"./cases/raft-register-mixed-3/"));
         assert!(!render(page).contains("<1>"));
     }
@@ -167,10 +156,7 @@ mod tests {
     fn every_run_is_a_test_case() {
         let xml = render(junit);
         assert_well_formed(&xml);
-        assert!(
-            xml.contains("tests=\"5\" failures=\"3\" errors=\"1\""),
-            "{xml}"
-        );
+        assert!(xml.contains(r#"tests="5" failures="3" errors="1""#));
         assert_eq!(xml.matches("<testcase ").count(), 5);
         assert!(xml.contains("name=\"raft-set-mixed-2\""), "{xml}");
     }
@@ -189,16 +175,7 @@ mod tests {
             summary: &Summary::of(&cases, &outcomes),
             left: None,
         });
-        for active in [
-            "![",
-            "s://",
-            "www.c.invalid ",
-            "**",
-            " $",
-            "<",
-            "\u{1b}",
-            "\n# ",
-        ] {
+        for active in "![|s://|www.c.invalid |**| $|<|\u{1b}|\n# ".split('|') {
             assert!(!text.contains(active), "{active:?} in {text}");
         }
     }

@@ -68,18 +68,10 @@ mod tests {
 
     #[test]
     fn axis_steps_are_one_two_or_five() {
-        for (least, step) in [
-            (0.7, 1.0),
-            (1.0, 1.0),
-            (1.1, 2.0),
-            (30.0, 50.0),
-            (501.0, 1000.0),
-        ] {
-            assert!(
-                (nice(least) - step).abs() < 1e-9,
-                "{least}: {}",
-                nice(least)
-            );
-        }
+        let steps = [0.7, 1.0, 1.1, 30.0, 501.0].map(|least| format!("{:.9}", nice(least)));
+        assert_eq!(
+            steps,
+            [1.0, 1.0, 2.0, 50.0, 1000.0].map(|it| format!("{it:.9}"))
+        );
     }
 }

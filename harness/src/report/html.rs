@@ -210,25 +210,19 @@ mod tests {
     use crate::report::anomaly::EXPLAINED_MAX;
     use crate::report::sample::{Sample, assert_well_formed};
 
-    /// Asserts that `page` references no external resource.
-    fn assert_self_contained(page: &str) {
-        for word in [
-            "http:", "https:", "src=", "@import", "url(", "<link", "fetch(",
-        ] {
-            assert!(!page.contains(word), "the page contains {word:?}");
-        }
-        let links = page.split("href=\"").skip(1);
-        for link in links {
-            assert!(link.starts_with('#'), "a link leaves the page: {link:.30}");
-        }
-    }
-
     #[test]
-    fn page_is_well_formed_and_self_contained() {
-        for sample in [Sample::small(), Sample::violated(), Sample::large(500)] {
+    fn page_is_well_formed_self_contained_and_bounded() {
+        let large = [500, 20_000, 200_000].map(Sample::large);
+        for sample in [Sample::small(), Sample::violated()].iter().chain(&large) {
             let page = sample.render(html);
             assert_well_formed(&page);
-            assert_self_contained(&page);
+            assert!(page.len() < 3_000_000, "{} bytes", page.len());
+            for word in "http: https: src= @import url( <link fetch(".split(' ') {
+                assert!(!page.contains(word), "the page contains {word:?}");
+            }
+            for link in page.split("href=\"").skip(1) {
+                assert!(link.starts_with('#'), "a link leaves the page: {link:.30}");
+            }
         }
     }
 
@@ -278,10 +272,7 @@ mod tests {
         sample.verdict.interrupted = Some("stop-reason".into());
         let page = sample.render(html);
         let header = &page[..page.find("</header>").unwrap()];
-        assert!(
-            header.contains("read_leader_local") && header.contains("stop-reason"),
-            "{header}"
-        );
+        assert!(header.contains("read_leader_local") && header.contains("stop-reason"));
         assert_eq!(page.matches("stop-reason").count(), 1);
     }
 
@@ -313,23 +304,7 @@ mod tests {
         assert_well_formed(&page);
         assert!(!page.contains("<script>alert"), "markup was not escaped");
         assert!(!page.contains("<img"), "markup was not escaped");
-        assert_eq!(
-            page.matches("</script>").count(),
-            2,
-            "only the data and code elements of the page itself"
-        );
-    }
-
-    #[test]
-    fn twenty_thousand_operations_stay_under_three_megabytes() {
-        let page = Sample::large(20_000).render(html);
-        assert_well_formed(&page);
-        assert!(page.len() < 3_000_000, "{} bytes", page.len());
-    }
-
-    #[test]
-    fn page_size_is_bounded_for_long_runs() {
-        let page = Sample::large(200_000).render(html);
-        assert!(page.len() < 3_000_000, "{} bytes", page.len());
+        // The page itself has one element for its data, and one for its code.
+        assert_eq!(page.matches("</script>").count(), 2);
     }
 }

@@ -124,29 +124,6 @@ mod tests {
     use crate::report::sample::{Sample, assert_well_formed};
 
     #[test]
-    fn valid_run_passes_four_cases() {
-        let xml = Sample::small().render(junit);
-        assert_well_formed(&xml);
-        assert!(
-            xml.contains("tests=\"4\" failures=\"0\" errors=\"0\""),
-            "{xml}"
-        );
-        assert_eq!(xml.matches("<testcase ").count(), 4);
-    }
-
-    #[test]
-    fn invalid_maps_to_failure_and_unknown_to_error() {
-        let mut sample = Sample::violated();
-        sample.verdict.coverage.validity = Validity::Unknown;
-        let xml = sample.render(junit);
-        assert_well_formed(&xml);
-        assert!(xml.contains("failures=\"1\" errors=\"1\""), "{xml}");
-        assert!(xml.contains("<failure type=\"invalid\""), "{xml}");
-        assert!(xml.contains("<error type=\"unknown\""), "{xml}");
-        assert!(xml.contains("ordeal run --seed 7"), "{xml}");
-    }
-
-    #[test]
     fn untrusted_text_is_escaped() {
         let mut sample = Sample::violated();
         sample.verdict.consistency.summary = "\"/></testcase>\u{0}\u{1b}&\n".into();

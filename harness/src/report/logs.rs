@@ -4,6 +4,7 @@ use super::Report;
 use super::figure::{at, length};
 use super::story::{Entry, Source, merged};
 use crate::printable;
+use crate::span::Intervals;
 use crate::store::{LogLine, NodeLogs, size};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
@@ -20,17 +21,11 @@ const LINE_CHARS_MAX: usize = 600;
 /// The smallest distance from an anomaly within which lines are read, in nanoseconds.
 const RADIUS_MIN: u64 = 5_000_000;
 
-/// Returns the disjoint intervals that are within `radius` nanoseconds of the sorted `moments`.
+/// Returns the disjoint intervals that are within `radius` nanoseconds of `moments`.
 fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
-    let mut intervals: Vec<Range<Time>> = Vec::new();
-    for Time(moment) in moments {
-        let (start, end) = (moment.saturating_sub(radius), moment.saturating_add(radius));
-        match intervals.last_mut().filter(|last| last.end.0 >= start) {
-            Some(last) => last.end = Time(end),
-            None => intervals.push(Time(start)..Time(end)),
-        }
-    }
-    intervals
+    let around = |it: &Time| (it.0.saturating_sub(radius), it.0.saturating_add(radius));
+    let merged = Intervals::merged(moments.iter().map(around)).0.into_iter();
+    merged.map(|(start, end)| Time(start)..Time(end)).collect()
 }
 
 /// Returns the lines of `node` nearest to `moments`, within a `share`-th of the limits, and the

@@ -231,21 +231,12 @@ mod tests {
         let times = [5, 6, 1_000, 1_001, 30_000_000_000].map(Time);
         let moments = CompressedAxis::of(times);
         let positions: Vec<f64> = times.iter().map(|time| moments.position(*time)).collect();
-        assert!(
-            positions.is_sorted() && positions[0] >= 0.0 && positions[4] <= 100.0,
-            "{positions:?}"
-        );
-        assert!(
-            positions.windows(2).all(|pair| pair[1] - pair[0] > 1.0),
-            "{positions:?}"
-        );
+        let is_spread = positions.windows(2).all(|pair| pair[1] - pair[0] > 1.0);
+        assert!(is_spread && positions[0] >= 0.0 && positions[4] <= 100.0);
         assert_eq!(moments.position(Time(0)), 0.0);
         assert_eq!(moments.position(Time(u64::MAX)), 100.0);
         let between = moments.position(Time(15_000_000_000));
-        assert!(
-            between > positions[3] && between < positions[4],
-            "{between}"
-        );
+        assert!(between > positions[3] && between < positions[4]);
     }
 
     #[test]

@@ -216,14 +216,8 @@ mod tests {
         let total =
             |status: OperationStatus| counts.iter().map(|step| step[status as usize]).sum::<u64>();
         let kinds = &sample.verdict.operations;
-        assert_eq!(
-            [
-                total(OperationStatus::Ok),
-                total(OperationStatus::Fail),
-                total(OperationStatus::Info)
-            ],
-            [kinds.ok, kinds.fail, kinds.info]
-        );
+        let totals = OperationStatus::ALL.map(total);
+        assert_eq!(totals, [kinds.ok, kinds.fail, kinds.info]);
     }
 
     #[test]

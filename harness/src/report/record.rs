@@ -228,11 +228,8 @@ mod tests {
         let count = |all: u64, succeeded: u64| {
             let mut selection = Selection::of(all, succeeded);
             for at in 0..all {
-                let status = if at < succeeded {
-                    OperationStatus::Ok
-                } else {
-                    OperationStatus::Fail
-                };
+                let status =
+                    [OperationStatus::Fail, OperationStatus::Ok][usize::from(at < succeeded)];
                 selection.select(status, false);
             }
             (selection.taken, selection.every)

@@ -264,18 +264,15 @@ fn title(run: &ListedRun) -> Markup {
     html! { a href={ "/results/" (encode_path(&run.id)) "/" (file) } { (run.name()) } }
 }
 
-/// Percent-encodes `path` for use in a URL.
-fn encode_path(path: &str) -> String {
-    let mut out = String::new();
-    for byte in path.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'/' | b'-' | b'_' | b'.' | b'~' => {
-                out.push(byte.into());
-            }
-            _ => out.push_str(&format!("%{byte:02X}")),
+/// Percent-encodes `path`, which may contain any character, for a URL or a Markdown link.
+pub(super) fn encode_path(path: &str) -> String {
+    let encode = |byte: u8| match byte {
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'/' | b'-' | b'_' | b'.' | b'~' => {
+            char::from(byte).to_string()
         }
-    }
-    out
+        _ => format!("%{byte:02X}"),
+    };
+    path.bytes().map(encode).collect()
 }
 
 #[cfg(test)]
@@ -296,29 +293,16 @@ mod tests {
     #[test]
     fn filter_requires_all_fields_to_match() {
         let runs = [run(1, "kv 1.0 (a1b2c3)"), run(2, "kv 1.1 (d4e5f6)")];
-        let matching = |filter: Filter| -> Vec<&str> {
-            runs.iter()
-                .filter(|run| filter.matches(run))
-                .map(ListedRun::name)
-                .collect()
+        let matching = |change: fn(&mut Filter)| {
+            let mut filter = Filter::default();
+            change(&mut filter);
+            let found = runs.iter().filter(|run| filter.matches(run));
+            Vec::from_iter(found.map(ListedRun::name)).join(" ")
         };
-        let all = Filter::default;
-        assert_eq!(matching(all()), ["2026-1", "2026-2"]);
-        let seed = Filter {
-            seed: "2".into(),
-            ..all()
-        };
-        assert_eq!(matching(seed), ["2026-2"]);
-        let text = Filter {
-            text: "A1B2".into(),
-            ..all()
-        };
-        assert_eq!(matching(text), ["2026-1"]);
-        let none = Filter {
-            verdict: "none".into(),
-            ..all()
-        };
-        assert_eq!(matching(none), [""; 0]);
+        assert_eq!(matching(|_| {}), "2026-1 2026-2");
+        assert_eq!(matching(|it| it.seed = "2".into()), "2026-2");
+        assert_eq!(matching(|it| it.text = "A1B2".into()), "2026-1");
+        assert_eq!(matching(|it| it.verdict = "none".into()), "");
     }
 
     #[test]

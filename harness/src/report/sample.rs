@@ -10,40 +10,29 @@ use crate::evidence::{ClockReading, Observation};
 use crate::fault_view::FaultView;
 use crate::node_names::NodeNames;
 use crate::store::NodeLogs;
-use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
+use crate::tests::{MS, error, event, observation, stored_verdict};
+use crate::verdict::{AxisVerdict, OperationCounts, Timing, Verdict};
 use ordeal_checker::finding::{Anomaly, Details, Finding};
-use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
+use ordeal_checker::history::{Event, EventKind, Process, Time};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::scenario::StepEvent;
 use ordeal_workloads::pairing::Operation;
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::convert::Infallible;
-
-const MS: u64 = 1_000_000;
 
 pub(super) fn invocation(index: u64, process: u64, f: &str, time: u64) -> Event {
     Event {
         index,
         process: Process(process),
-        kind: EventKind::Invoke,
-        f: f.into(),
         key: Some(json!(3)),
-        value: Value::Null,
-        time: Time(time),
         node: Some(format!("n{}", process % 3 + 1)),
-        term: None,
-        log_index: None,
-        error: None,
-        phase: None,
+        ..event(EventKind::Invoke, f, time)
     }
 }
 
 pub(super) fn completion(index: u64, process: u64, kind: EventKind, time: u64) -> Event {
-    let code = |code: &str| EventError {
-        code: code.into(),
-        message: "no response within 1 s".into(),
-    };
+    let code = |code| error(code, "no response within 1 s");
     Event {
         kind,
         key: None,
@@ -191,13 +180,7 @@ impl Sample {
     /// Returns a 30-second run with five nodes, ten workers and `operations` operations.
     pub(super) fn large(operations: u64) -> Self {
         let mut sample = Sample::of(operations, 30_000, 10);
-        let kinds = |kind| {
-            sample
-                .history
-                .iter()
-                .filter(|event| event.kind == kind)
-                .count() as u64
-        };
+        let kinds = |kind| sample.history.iter().filter(|it| it.kind == kind).count() as u64;
         sample.verdict.operations = OperationCounts {
             ok: kinds(EventKind::Ok),
             fail: kinds(EventKind::Fail),
@@ -216,38 +199,26 @@ impl Sample {
         coverage.statistics = ["kill", "partition", "pause"].map(class).into();
         Sample {
             verdict: Verdict {
-                format: FORMAT,
-                ordeal: "0.1.0".into(),
                 run: "20260101T000000Z-raft-register-7".into(),
                 seed: 7,
-                target: "raft".into(),
-                workload: "register".into(),
+
                 nemesis: "mixed".into(),
                 defects: Vec::new(),
-                guarantees: crate::guarantees::Guarantees::default(),
-                convergence: None,
+
                 consistency: axis(consistency("register", "linearizability", operations)),
                 durability: axis(durability),
                 progress: axis(valid("recovery", "all 3 nodes recovered within 800 ms")),
                 trace: None,
-                assertions: None,
+
                 coverage: axis(coverage),
-                operations: OperationCounts::default(),
-                outcomes: None,
-                groups: Vec::new(),
-                episode: None,
-                interrupted: None,
-                signal: None,
                 responders_known: Some(true),
-                not_exercised: None,
-                lost_files: Vec::new(),
-                sync_ignored: false,
                 timing: Timing {
                     first_write_ms: 400,
                     main_ms: ms,
                     recovery_ms: Some(800),
                     checking_ms: 12,
                 },
+                ..stored_verdict()
             },
             history: history(operations, ms, workers),
             faults: faults(ms),
@@ -319,17 +290,9 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
         };
         let current = &mut process[usize::try_from(worker).unwrap()];
         let index = operation * 2;
-        let mut request = invocation(
-            index,
-            *current,
-            ["read", "write"][usize::from(troubled)],
-            at,
-        );
-        request.value = if troubled {
-            json!(operation)
-        } else {
-            Value::Null
-        };
+        let f = ["read", "write"][usize::from(troubled)];
+        let mut request = invocation(index, *current, f, at);
+        request.value = json!(troubled.then_some(operation));
         history.extend([request, completion(index + 1, *current, kind, at + took)]);
         if kind == EventKind::Info {
             *current += workers;
@@ -340,42 +303,25 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
 
 fn faults(ms: u64) -> Vec<FaultView> {
     let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| {
-        let window = (
-            Time(ms * MS * from / 100 + 2 * MS),
-            Time(ms * MS * to / 100),
-        );
+        let at = |percent: u64| ms * MS * percent / 100;
+        let window = (Time(at(from) + 2 * MS), Time(at(to)));
         FaultView {
             evidence: evidence.into(),
             ..FaultView::sample(what, nodes, window)
         }
     };
     let gone = "n1 pid 41 gone, pid 77 serving";
+    let dropped = "812 packets dropped on 8 of 8 edges";
+    let stopped = "n2 pid 42 in state T (4 threads)";
     vec![
         fault("kill leader", &["n1"], 15, 25, gone),
-        fault(
-            "isolate n3",
-            &["n3"],
-            35,
-            55,
-            "812 packets dropped on 8 of 8 edges",
-        ),
-        fault(
-            "pause n2",
-            &["n2"],
-            45,
-            65,
-            "n2 pid 42 in state T (4 threads)",
-        ),
+        fault("isolate n3", &["n3"], 35, 55, dropped),
+        fault("pause n2", &["n2"], 45, 65, stopped),
     ]
 }
 
 fn observations(ms: u64) -> Vec<Observation> {
-    let saw = |percent: u64, node: &str, role: &str, term: Option<u64>| Observation {
-        time: Time(ms * MS * percent / 100),
-        node: node.into(),
-        role: role.into(),
-        term,
-    };
+    let saw = |percent, node, role, term| observation(ms * percent / 100, node, role, term);
     vec![
         saw(1, "n1", "leader", Some(1)),
         saw(1, "n2", "follower", Some(1)),

@@ -228,14 +228,6 @@ mod tests {
     }
 
     #[test]
-    fn anomalies_of_valid_findings_are_omitted() {
-        let mut sample = Sample::violated();
-        assert_eq!(anomalies(&sample.verdict).len(), 1);
-        sample.verdict.consistency.findings[0].validity = Validity::Valid;
-        assert_eq!(anomalies(&sample.verdict).len(), 0);
-    }
-
-    #[test]
     fn first_anomaly_of_each_kind_precedes_repetitions() {
         let mut sample = Sample::violated();
         let anomaly = |kind: &str, key: &str| Anomaly::new(kind, &"").with_key(key.to_owned());
@@ -245,9 +237,10 @@ mod tests {
             anomaly("lost_write", "k3"),
         ];
         let all = anomalies(&sample.verdict);
-        let keys = all
-            .iter()
-            .filter_map(|(.., anomaly)| anomaly.key.as_deref());
+        let keys = all.iter().filter_map(|it| it.2.key.as_deref());
         assert_eq!(keys.collect::<Vec<_>>(), ["k1", "k3", "k2"]);
+        // The anomalies of a valid finding are omitted.
+        sample.verdict.consistency.findings[0].validity = Validity::Valid;
+        assert_eq!(anomalies(&sample.verdict).len(), 0);
     }
 }

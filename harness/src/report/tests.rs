@@ -6,9 +6,10 @@ use super::sample::{Sample, assert_well_formed, completion, consistency, invocat
 use super::{html, junit, markdown, text};
 use crate::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
 use crate::fault_view::FaultView;
+use crate::tests::stored_verdict;
 use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
 use ordeal_checker::finding::{Anomaly, Finding};
-use ordeal_checker::history::{Event, EventKind, Time};
+use ordeal_checker::history::{EventKind, Time};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::FaultKind;
@@ -80,8 +81,7 @@ fn stuck() -> Sample {
 /// Returns the run that an older version stored, whose findings have no typed fields.
 fn stored() -> Sample {
     let mut sample = Sample::small();
-    let verdict = include_str!("../../tests/runs/earlier/verdict.json");
-    sample.verdict = serde_json::from_str(verdict).unwrap();
+    sample.verdict = stored_verdict();
     let history = include_str!("../../tests/runs/earlier/history.jsonl").lines();
     sample.history = history
         .map(|line| serde_json::from_str(line).unwrap())
@@ -139,11 +139,8 @@ fn worst_verdict_fits_in_thirty_lines() {
 #[test]
 fn dominant_errors_and_lost_files_are_named() {
     let mut sample = routed();
-    sample.faults[2] = FaultView::sample(
-        "power-loss all",
-        &["n2"],
-        (Time(4_500_000_000), Time(4_600_000_000)),
-    );
+    let window = (Time(4_500_000_000), Time(4_600_000_000));
+    sample.faults[2] = FaultView::sample("power-loss all", &["n2"], window);
     let lost = |node| LostFiles {
         fault: 4_500,
         node: Node(node),
@@ -152,14 +149,9 @@ fn dominant_errors_and_lost_files_are_named() {
     (sample.verdict.lost_files, sample.faults[1].installed) = (vec![lost(1), lost(2)], None);
     for index in [6, 8, 10] {
         let request = invocation(index, index, "add", 1);
-        let failure = completion(index + 1, index, EventKind::Fail, 2);
-        sample.history.extend([
-            request,
-            Event {
-                f: "add".into(),
-                ..failure
-            },
-        ]);
+        let mut failure = completion(index + 1, index, EventKind::Fail, 2);
+        failure.f = "add".into();
+        sample.history.extend([request, failure]);
     }
     insta::assert_snapshot!(sample.render(text));
 }
@@ -182,20 +174,15 @@ fn message_diagram_shows_arrivals_and_losses() {
         let time = 7 + ms * 1_000_000;
         json!({ "time": time, "sent": sent, "src": "n1", "dest": "n2", "type": kind, "text": kind })
     };
-    let sent = format!(
-        "{}\n{}\n",
-        record(4_001, true, "<a>"),
-        record(4_002, true, "b")
-    );
+    let sent = [(4_001, "<a>"), (4_002, "b")].map(|(ms, kind)| record(ms, true, kind));
+    let sent = format!("{}\n{}\n", sent[0], sent[1]);
+    let received = record(7_000, false, "b").to_string();
     let (sample, _run) = Sample::violated().with_files(&[
         ("log-times.jsonl", json!({ "origin_ns": 7 }).to_string()),
         ("nodes/n1/log.txt", String::new()),
         ("nodes/n2/log.txt", String::new()),
         ("nodes/n1/trace/messages.jsonl", sent),
-        (
-            "nodes/n2/trace/messages.jsonl",
-            record(7_000, false, "b").to_string(),
-        ),
+        ("nodes/n2/trace/messages.jsonl", received),
     ]);
     let page = sample.render(html);
     assert_well_formed(&page);
@@ -210,7 +197,9 @@ fn markdown_summaries() {
 
 #[test]
 fn junit_reports() {
-    insta::assert_snapshot!(render_all(|sample| sample.render(junit)));
+    let all = render_all(|sample| sample.render(junit));
+    assert_well_formed(&all);
+    insta::assert_snapshot!(all);
 }
 
 /// Returns the text of the body of `page` without its scripts, with one block element per line.
@@ -226,11 +215,8 @@ fn visible_text(page: &str) -> String {
         }
     }
     let lines = text.lines().map(|line| {
-        let cells = line
-            .split(" | ")
-            .map(str::trim)
-            .filter(|cell| !cell.is_empty());
-        cells.collect::<Vec<_>>().join(" | ")
+        let cells = line.split(" | ").map(str::trim);
+        Vec::from_iter(cells.filter(|cell| !cell.is_empty())).join(" | ")
     });
     lines.collect::<Vec<_>>().join("\n")
 }

@@ -5,6 +5,7 @@
 //! connection after 254 s. If faults last longer, the nodes get a larger bound.
 
 use crate::plan::{Plan, Scenario};
+use crate::span::Intervals;
 use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
 use ordeal_nemesis::process::Prepare;
@@ -18,20 +19,9 @@ pub(super) fn bound_for(plan: &Plan) -> Duration {
 
 /// Returns the longest continuous period with an active fault, in milliseconds.
 fn longest_overlap_ms(faults: &[ScheduledFault]) -> u64 {
-    let mut times: Vec<_> = faults
-        .iter()
-        .map(|one| (one.at_ms, one.heal_ms()))
-        .collect();
-    times.sort_unstable();
-    let (mut since, mut until, mut longest) = (0, 0, 0);
-    for (at, heal) in times {
-        if at > until {
-            since = at;
-        }
-        until = heal.max(until);
-        longest = longest.max(until - since);
-    }
-    longest
+    let periods = Intervals::merged(faults.iter().map(|one| (one.at_ms, one.heal_ms())));
+    let lengths = periods.0.iter().map(|(start, end)| end - start);
+    lengths.max().unwrap_or(0)
 }
 
 /// Returns the longest continuous period with an active fault. For a scenario, this is the sum of
@@ -65,20 +55,15 @@ pub(super) fn with_backoff_hook(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::internal::FaultPlan;
 
     #[test]
     fn overlapping_faults_form_one_period() {
         let longest = |times: &[(u64, u64)]| {
-            let fault = |(id, (at_ms, for_ms)): (u32, &(u64, u64))| {
-                serde_json::json!({
-                    "id": id, "at_ms": at_ms, "for_ms": for_ms,
-                    "fault": "pause n1",
-                })
-            };
-            let faults: Vec<_> = (1..).zip(times).map(fault).collect();
-            let schedule: FaultPlan = serde_json::from_value(faults.into()).unwrap();
-            longest_overlap_ms(&schedule.faults)
+            let mut faults = vec![crate::tests::record("pause n1", (0, 0)).planned; times.len()];
+            for (fault, time) in faults.iter_mut().zip(times) {
+                (fault.at_ms, fault.for_ms) = *time;
+            }
+            longest_overlap_ms(&faults)
         };
         assert_eq!(longest(&[]), 0);
         assert_eq!(longest(&[(5, 10), (20, 12)]), 12);

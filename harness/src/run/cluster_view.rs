@@ -323,19 +323,25 @@ fn node_at(index: usize) -> Node {
 mod tests {
     use super::*;
 
+    fn status(leads: bool, term: u64) -> Status {
+        let mut status = Status::default();
+        (status.report.leads, status.report.term) = (leads, term);
+        status
+    }
+
+    /// Returns a view in which each node has just reported its status.
+    fn cluster_of(statuses: [Option<Status>; 3]) -> ClusterView {
+        let cluster = ClusterView::new(3);
+        for (index, status) in statuses.into_iter().enumerate() {
+            cluster.update(index, Instant::now(), status);
+        }
+        cluster
+    }
+
     #[test]
     fn leader_with_the_highest_term_wins() {
-        let cluster = ClusterView::new(3);
-        assert_eq!(cluster.leader(), None);
-        let view = |leads, term| {
-            Some(Status::from(NodeReport {
-                role: "x".into(),
-                leads,
-                term,
-                ..NodeReport::default()
-            }))
-        };
-        *cluster.views.lock() = vec![view(true, 3), view(false, 9), view(true, 4)];
+        assert_eq!(ClusterView::new(3).leader(), None);
+        let cluster = cluster_of([status(true, 3), status(false, 9), status(true, 4)].map(Some));
         assert_eq!(cluster.leader(), Some((2, 4)));
         assert_eq!(Observer::leaders(&cluster), [Node(3), Node(1)]);
     }
@@ -360,13 +366,9 @@ mod tests {
         let moment = Duration::from_millis(50);
         let [before, since] = [killed - moment, killed + moment];
         let view = |pid| {
-            Some(Status::from(NodeReport {
-                role: "x".into(),
-                leads: false,
-                term: 1,
-                pid,
-                ..NodeReport::default()
-            }))
+            let mut status = status(false, 1);
+            status.report.pid = pid;
+            Some(status)
         };
         let serves = || cluster.serves_since(Node(1), 7, killed);
         assert!(!serves(), "the node has not been polled");
@@ -382,23 +384,19 @@ mod tests {
 
     #[test]
     fn orphaned_majority_promotes_the_longest_log() {
-        let cluster = ClusterView::new(3);
         let view = |silent_ms: Option<u64>, last| {
-            Some(Status::from(NodeReport {
-                role: "x".into(),
-                leads: silent_ms.is_none(),
-                term: 1,
-                silent_ms,
-                last,
-                ..NodeReport::default()
-            }))
+            let mut status = status(silent_ms.is_none(), 1);
+            (status.report.silent_ms, status.report.last) = (silent_ms, last);
+            Some(status)
         };
-        let is_successor = |index| cluster.is_successor(index, Duration::from_millis(500));
-        *cluster.views.lock() = vec![view(None, 9), view(Some(600), 7), view(Some(700), 8)];
-        assert_eq!([0, 1, 2].map(is_successor), [false, false, true]);
-        *cluster.views.lock() = vec![None, view(Some(600), 8), view(Some(700), 8)];
-        assert_eq!([0, 1, 2].map(is_successor), [false, true, false]);
-        *cluster.views.lock() = vec![view(None, 9), view(Some(20), 7), view(Some(700), 8)];
-        assert_eq!([0, 1, 2].map(is_successor), [false; 3]);
+        for (first, second, expected) in [
+            (view(None, 9), view(Some(600), 7), [false, false, true]),
+            (None, view(Some(600), 8), [false, true, false]),
+            (view(None, 9), view(Some(20), 7), [false; 3]),
+        ] {
+            let cluster = cluster_of([first, second, view(Some(700), 8)]);
+            let is_successor = |index| cluster.is_successor(index, Duration::from_millis(500));
+            assert_eq!([0, 1, 2].map(is_successor), expected);
+        }
     }
 }

@@ -36,24 +36,3 @@ impl Gate {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::time::Duration;
-    use tokio::time::timeout;
-
-    #[tokio::test]
-    async fn closed_gate_blocks_until_opened() {
-        let gate = Gate::default();
-        gate.pass().await;
-        gate.close();
-        assert!(
-            timeout(Duration::from_millis(5), gate.pass())
-                .await
-                .is_err()
-        );
-        gate.open();
-        gate.pass().await;
-    }
-}

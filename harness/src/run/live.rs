@@ -326,6 +326,8 @@ fn death_line(death: &UnexpectedExit, is_crash: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::parse;
+    use serde_json::json;
 
     #[test]
     fn event_lines() {
@@ -339,31 +341,16 @@ mod tests {
             (FaultKind::Admin, "campaign n3", FaultPhase::NoEffect),
             (FaultKind::Kill, "kill n1", FaultPhase::Indeterminate),
         ] {
-            let event = FaultUpdate {
-                time_ns: 0,
-                fault: 1,
-                class,
-                what,
-                nodes: Vec::new(),
-                edges: Vec::new(),
-                proof: None,
-                message: "EVIDENCE".into(),
-            };
+            let event = parse(json!({
+                "time_ns": 0, "fault": 1, "class": class, "what": what, "message": "EVIDENCE",
+            }));
             lines.extend(fault_line(&event, fault, true));
         }
-        for what in [
-            StepStatus::Begun,
-            StepStatus::Met,
-            StepStatus::Missed,
-            StepStatus::Failed,
-        ] {
-            lines.extend(step_line(&StepEvent {
-                time_ns: 0,
-                step: 3,
-                what,
-                text: "expect leader".into(),
-                message: "OBSERVATION".into(),
-            }));
+        for what in ["begun", "met", "missed", "failed"] {
+            lines.extend(step_line(&parse(json!({
+                "time_ns": 0, "step": 3, "what": what, "text": "expect leader",
+                "message": "OBSERVATION",
+            }))));
         }
         let death = UnexpectedExit {
             node: Node(2),

@@ -250,24 +250,9 @@ impl HistoryRecorder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_checker::history::{Process, Time};
-    use serde_json::Value;
 
     fn event(kind: EventKind) -> Event {
-        Event {
-            index: 0,
-            process: Process(1),
-            kind,
-            f: "read".into(),
-            key: None,
-            value: Value::Null,
-            time: Time(5),
-            node: Some("n1".into()),
-            term: None,
-            log_index: None,
-            error: None,
-            phase: None,
-        }
+        crate::tests::event(kind, "read", 5)
     }
 
     #[test]
@@ -300,10 +285,7 @@ mod tests {
         recorder.record(event(EventKind::Invoke));
         let start = Instant::now();
         while !directory.alarm().is_raised() {
-            assert!(
-                start.elapsed() < Duration::from_secs(10),
-                "no alarm was raised"
-            );
+            assert!(start.elapsed() < Duration::from_secs(10), "no alarm");
             std::thread::yield_now();
         }
         recorder.record(event(EventKind::Ok));

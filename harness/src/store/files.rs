@@ -61,10 +61,7 @@ mod tests {
     #[test]
     fn links_are_neither_followed_nor_counted_twice() {
         let directory = tempfile::tempdir().unwrap();
-        let (inside, outside) = (
-            directory.path().join("in/deep"),
-            directory.path().join("out"),
-        );
+        let [inside, outside] = ["in/deep", "out"].map(|name| directory.path().join(name));
         fs::create_dir_all(&inside).unwrap();
         fs::create_dir(&outside).unwrap();
         fs::write(outside.join("large"), vec![1; 100_000]).unwrap();

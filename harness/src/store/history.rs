@@ -94,45 +94,27 @@ mod tests {
 
     const LINE: &str = r#"{"index":0,"process":1,"type":"invoke","f":"read","time":5}"#;
 
-    fn read(content: &str, len: u64) -> Result<usize, HistoryError> {
-        let results = tempfile::tempdir().unwrap();
-        let directory = RunDirectory::create(results.path(), "x").unwrap();
-        std::fs::write(directory.file("history.jsonl"), content).unwrap();
-        let events = HistoryFile::of(&directory, len).events().unwrap();
-        let all: Result<Vec<Event>, HistoryError> = events.collect();
-        all.map(|all| all.len())
+    fn read(content: Option<&str>, len: u64) -> Result<usize, HistoryError> {
+        let run = tempfile::tempdir().unwrap();
+        let directory = RunDirectory::existing(run.path().to_owned());
+        if let Some(content) = content {
+            std::fs::write(directory.file("history.jsonl"), content).unwrap();
+        }
+        let mut events = HistoryFile::of(&directory, len).events()?;
+        events.try_fold(0, |count, event| event.map(|_| count + 1))
     }
 
     #[test]
-    fn modified_history_is_rejected() {
+    fn modified_or_missing_history_is_rejected() {
+        use HistoryError::{Line, Open, Short};
         let two = format!("{LINE}\n{LINE}\n");
-        assert_eq!(read(&two, 2).unwrap(), 2);
-        assert_eq!(read("", 0).unwrap(), 0);
-        let short = read(&two, 3).unwrap_err();
-        assert!(
-            matches!(
-                short,
-                HistoryError::Short {
-                    found: 2,
-                    written: 3,
-                    ..
-                }
-            ),
-            "{short}"
-        );
-        let malformed = read(&format!("{LINE}\n{{}}\n"), 2).unwrap_err();
-        assert!(
-            matches!(malformed, HistoryError::Line { .. }),
-            "{malformed}"
-        );
-    }
-
-    #[test]
-    fn missing_history_is_an_error() {
-        let results = tempfile::tempdir().unwrap();
-        let directory = RunDirectory::create(results.path(), "x").unwrap();
-        let error = HistoryFile::of(&directory, 1).events().err().unwrap();
-        assert!(matches!(error, HistoryError::Open { .. }), "{error}");
-        assert!(error.to_string().contains("history.jsonl"), "{error}");
+        assert_eq!(read(Some(&two), 2).unwrap(), 2);
+        assert_eq!(read(Some(""), 0).unwrap(), 0);
+        let short = read(Some(&two), 3).unwrap_err();
+        assert!(matches!(short, Short { found, written, .. } if (found, written) == (2, 3)));
+        let malformed = read(Some(&format!("{LINE}\n{{}}\n")), 2).unwrap_err();
+        assert!(matches!(malformed, Line { .. }), "{malformed}");
+        let missing = read(None, 1).unwrap_err();
+        assert!(matches!(missing, Open { .. }) && missing.to_string().contains("history.jsonl"));
     }
 }

@@ -235,12 +235,7 @@ impl Target for Raft {
 fn supported_workloads(offered: Capability) -> Vec<WorkloadName> {
     let is_served = |workload: &WorkloadName| {
         let requests = workload.build(1).examples().into_iter();
-        // The size of a value is irrelevant here, and generating large ones is slow.
-        let requests = requests.map(|(request, _)| Request {
-            longest: 0,
-            ..request
-        });
-        let mut needed = requests.map(|request| Capability::for_request(&request));
+        let mut needed = requests.map(|(request, _)| Capability::for_request(&request));
         needed.all(|needed| needed.is_some_and(|needed| needed <= offered))
     };
     WorkloadName::all()
@@ -409,8 +404,8 @@ fn get(key: impl Into<String>) -> GetRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Draft, PlanError};
-    use crate::target::Targets;
+    use crate::plan::PlanError;
+    use crate::tests::plan;
     use std::path::Path;
 
     #[test]
@@ -431,25 +426,15 @@ mod tests {
         assert_eq!(program.program, Path::new("/proc/self/exe"));
         let args = program.args.join(" ");
         assert!(args.contains("--listen-client=10.77.0.2:8000"), "{args}");
-        assert!(
-            args.contains("--peer=1=10.77.0.1:7000 --peer=2=10.77.0.2:7000"),
-            "{args}"
-        );
-        assert!(
-            args.ends_with("--defect=ack_on_append --pre-vote=off"),
-            "{args}"
-        );
+        let end = "--peer=1=10.77.0.1:7000 --peer=2=10.77.0.2:7000 --defect=ack_on_append \
+                   --pre-vote=off";
+        assert!(args.ends_with(end), "{args}");
     }
 
     #[test]
     fn replication_mode_limits_the_supported_workloads() {
         let validate = |flags: &[&str], workload: &str| {
-            let draft = Draft {
-                node_flags: Some(flags.iter().map(ToString::to_string).collect()),
-                workload: Some(workload.to_owned()),
-                ..Draft::default()
-            };
-            draft.validate(&Targets::default(), || 7)
+            plan(&format!("node_flags = {flags:?}; workload = '{workload}'"))
         };
         let quorum = ["--replication=quorum"];
         let error = validate(&quorum, "mixed").unwrap_err();

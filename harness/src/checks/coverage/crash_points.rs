@@ -7,7 +7,7 @@ use ordeal_checker::finding::{Finding, Validity};
 
 /// Returns the finding, if the run watched crash points. It is always valid, because no run can
 /// know which points it has not seen.
-pub(super) fn finding(record: &RunRecord) -> Option<Finding> {
+pub(in crate::checks) fn finding(record: &RunRecord) -> Option<Finding> {
     let points = record.crash_points.iter().map(|(point, passes)| {
         let faults = record.faults.iter().filter(|one| one.effect.reached(point));
         TestedPoint {

@@ -99,40 +99,23 @@ fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::record;
     use super::*;
+    use crate::tests::record;
     use ordeal_nemesis::internal::FaultEffect;
 
     #[test]
     fn overlapping_faults_are_evaluated_together() {
-        let kill = record("kill n1", (10, 30));
-        let cut = record("isolate n2", (20, 40));
-        let both = [kill, cut];
-        assert_eq!(windows(&both, &Topology::uniform(3)), [(10, 20), (30, 40)]);
-        assert_eq!(windows(&both, &Topology::uniform(5)), [(10, 40)]);
-        assert_eq!(
-            windows(&[record("kill all", (10, 30))], &Topology::uniform(5)),
-            []
-        );
-    }
+        let windows = |faults: &[_], count| windows(faults, &Topology::uniform(count));
+        let both = [record("kill n1", (10, 30)), record("isolate n2", (20, 40))];
+        assert_eq!(windows(&both, 3), [(10, 20), (30, 40)]);
+        assert_eq!(windows(&both, 5), [(10, 40)]);
 
-    #[test]
-    fn unconfirmed_fault_can_remove_the_majority() {
+        // An unconfirmed fault can remove the majority, but makes no window.
         let cut = record("halves n2 n3 | n1 n4 n5", (10, 40));
         let mut disk = record("disk n1: write-error", (20, 30));
         disk.effect = FaultEffect::Indeterminate("n1 did not serve within 10 s".to_owned());
-        assert_eq!(
-            windows(&[disk.clone(), cut], &Topology::uniform(5)),
-            [(10, 20), (30, 40)]
-        );
-        assert_eq!(windows(&[disk], &Topology::uniform(5)), []);
-    }
-
-    #[test]
-    fn chase_is_an_outage() {
-        let mut chase = record("isolate n1", (1, 2));
-        chase.planned.fault = "chase 4".parse().unwrap();
-        assert_eq!(windows(&[chase], &Topology::uniform(5)), []);
+        assert_eq!(windows(&[disk.clone(), cut], 5), [(10, 20), (30, 40)]);
+        assert_eq!(windows(&[disk], 5), []);
     }
 
     #[test]
@@ -142,6 +125,8 @@ mod tests {
             ("bridge n1 n2 | n3 | n4 n5", 5, true),
             ("ring n3 n1 n5 n2 n4", 5, true),
             ("isolate n1", 2, false),
+            ("kill all", 5, false),
+            ("chase 4", 5, false),
             ("clients n1 n2", 3, true),
             ("clients n1 n2 n3", 3, false),
             ("pause n1 n2", 3, false),
@@ -156,7 +141,8 @@ mod tests {
     }
     #[test]
     fn fixed_primary_must_be_in_the_majority() {
-        let primary = Some(Node(1));
+        let mut topology = Topology::uniform(5);
+        topology.primary = Some(Node(1));
         for (fault, leaves) in [
             ("kill n1", false),
             ("kill n2 n3", true),
@@ -167,13 +153,7 @@ mod tests {
             ("clients n1", false),
             ("clients n2 n3 n4 n5", true),
         ] {
-            let windows = windows(
-                &[record(fault, (1, 2))],
-                &Topology {
-                    primary,
-                    ..Topology::uniform(5)
-                },
-            );
+            let windows = windows(&[record(fault, (1, 2))], &topology);
             assert_eq!(!windows.is_empty(), leaves, "{fault}");
         }
     }

@@ -10,6 +10,7 @@ use crate::clock::nanos;
 use crate::evidence::Evidence;
 use crate::facts::{Period, Service, ServiceOutcome, Shortfall};
 use crate::plan::Plan;
+use crate::span::Intervals;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::scenario::{Condition, Step};
 use ordeal_workloads::Kind;
@@ -27,8 +28,8 @@ pub(in crate::checks) struct ServiceCoverage<'a> {
     pub(super) periods: Periods,
     /// The time of the first heal, if the faults were outages and so the only period follows it.
     outage_end: Option<u64>,
-    /// The times at which a confirmed fault was active, merged and in order.
-    faults: Vec<IntervalNs>,
+    /// The times at which a confirmed fault was active.
+    faults: Intervals,
     ok: u64,
     ok_during_faults: u64,
 }
@@ -65,17 +66,7 @@ impl<'a> ServiceCoverage<'a> {
         } else {
             (rounds.map(|it| (it.start_ns, it.end_ns)).collect(), None)
         };
-        let mut faults = Vec::from_iter(confirmed(&evidence.record.faults).map(|it| it.1));
-        faults.sort_unstable();
-        faults.dedup_by(|later, earlier| {
-            let overlaps = later.0 <= earlier.1;
-            earlier.1 = if overlaps {
-                earlier.1.max(later.1)
-            } else {
-                earlier.1
-            };
-            overlaps
-        });
+        let faults = Intervals::merged(confirmed(&evidence.record.faults).map(|it| it.1));
         ServiceCoverage {
             evidence,
             kinds,
@@ -99,10 +90,7 @@ impl<'a> ServiceCoverage<'a> {
         }
         self.main.add(request, part);
         self.periods.add(request, part);
-        let earlier = self.faults.partition_point(|(from, _)| *from <= request.to);
-        let is_during = self.faults[..earlier]
-            .last()
-            .is_some_and(|(_, to)| request.to <= *to);
+        let is_during = self.faults.contains(request.to);
         self.ok += u64::from(request.is_ok);
         self.ok_during_faults += u64::from(request.is_ok && is_during);
     }

@@ -20,7 +20,6 @@ const CERTAIN: [FaultKind; 8] = {
 };
 
 /// The part of a schedule that a run need not confirm.
-#[derive(Debug, Default)]
 pub(super) struct Unreached {
     /// The ids of the faults that did not start.
     pub(super) unstarted: BTreeSet<u32>,
@@ -85,7 +84,7 @@ fn is_cut_short(evidence: &Evidence, fault: &FaultReport) -> bool {
 
 /// Returns an unknown finding if faults took out the leader of a cluster with failover, but no
 /// other node led during any of them or within the election timeout after it.
-pub(super) fn check_failover(evidence: &Evidence) -> Option<Finding> {
+pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> {
     let (plan, record) = (&evidence.plan, &evidence.record);
     let leaders = leaderships(&evidence.cluster, Time(u64::MAX));
     if leaders.is_empty() {
@@ -128,76 +127,4 @@ pub(super) fn check_failover(evidence: &Evidence) -> Option<Finding> {
         remedy,
     };
     Some(Finding::new("failover", Validity::Unknown, &facts))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::check_faults;
-    use super::super::tests::{evidence, record};
-    use super::*;
-    use crate::evidence::Observation;
-    use crate::span::Span;
-    use ordeal_nemesis::internal::FaultEffect;
-    use ordeal_nemesis::planner::Nemesis;
-
-    const SECOND: u64 = 1_000_000_000;
-
-    fn leader(node: &str, second: u64) -> Observation {
-        Observation {
-            time: Time(second * SECOND),
-            node: node.into(),
-            role: "leader".into(),
-            term: None,
-        }
-    }
-
-    #[test]
-    fn leader_faults_must_change_the_leader() {
-        let mut evidence = evidence();
-        evidence.cluster = vec![leader("n1", 0), leader("n2", 60)];
-        let remedy = |evidence: &mut Evidence, fault, seconds: u64| {
-            evidence.record.faults = vec![record(fault, (SECOND, (1 + seconds) * SECOND))];
-            check_failover(evidence).map(|finding| finding.details["type"].clone())
-        };
-        assert_eq!(
-            remedy(&mut evidence, "pause leader", 2).unwrap(),
-            "fault_duration"
-        );
-        assert_eq!(remedy(&mut evidence, "pause n1", 2), None);
-        assert_eq!(remedy(&mut evidence, "restart leader", 2), None);
-        evidence.plan.timing.await_elections = true;
-        assert_eq!(remedy(&mut evidence, "kill leader", 2).unwrap(), "time");
-        assert_eq!(
-            remedy(&mut evidence, "kill leader", 4).unwrap(),
-            "election_timeout"
-        );
-        assert_eq!(remedy(&mut evidence, "kill leader", 60), None);
-        evidence.plan.nodes = 2;
-        assert_eq!(remedy(&mut evidence, "kill leader", 2), None);
-    }
-
-    #[test]
-    fn unreached_class_is_excused_unless_named() {
-        let mut evidence = evidence();
-        let mut late = record("pause n2", (0, 0));
-        (late.planned.id, late.planned.at_ms) = (2, 10_000);
-        (late.effect, late.window_ns) = (FaultEffect::Skipped(String::new()), None);
-        evidence.record.faults = vec![record("kill n1", (1, 9)), late];
-        evidence.record.unstarted = vec![2];
-        evidence.plan.timing.await_recovery = true;
-        evidence.plan.time = Span::from_secs(30);
-        for (nemesis, skipped, validity) in [
-            (Nemesis::Mixed, 0, Validity::Valid),
-            (Nemesis::Mixed, 1, Validity::Invalid),
-            (Nemesis::Pause, 0, Validity::Invalid),
-        ] {
-            evidence.plan.nemesis = nemesis.into();
-            let (faults, unreached) =
-                (&evidence.record.faults[skipped..], Unreached::of(&evidence));
-            let finding = check_faults(faults, false, None, &unreached);
-            assert_eq!(finding.validity, validity, "{nemesis}");
-            let short_time = serde_json::json!({ "unstarted": 1, "suggested_s": 90 });
-            assert_eq!(finding.details["short_time"], short_time);
-        }
-    }
 }

@@ -111,17 +111,16 @@ fn report(status: &NodeStatus, all: &[NodeStatus]) -> NodeReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::parse;
     use ordeal_checker::history::Time;
     use serde_json::json;
 
     fn operation(node: &str, time: u64, end: &str, phase: &str) -> Operation {
         let event = |kind: &str| -> Event {
-            let event = json!({
-                "index": 0, "process": 0, "type": kind, "f": "write", "key": time, "value": null,
-                "time": time, "node": node, "phase": phase,
-                "error": { "code": "NO_LEADER", "message": "there is no leader" },
-            });
-            serde_json::from_str(&event.to_string()).unwrap()
+            parse(json!({
+                "index": 0, "process": 0, "type": kind, "f": "write", "key": time, "time": time,
+                "node": node, "phase": phase, "error": { "code": "NO_LEADER", "message": "" },
+            }))
         };
         Operation {
             invocation: event("invoke"),

@@ -1,5 +1,6 @@
 //! Determines from the history when each node served requests again after the last heal.
 
+use super::{NodeRecovery, Recovery};
 use crate::clock::nanos;
 use crate::custom::OperationKinds;
 use crate::facts::Promptness;
@@ -10,8 +11,6 @@ use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::{Kind, Request};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-use super::{NodeRecovery, Recovery};
 
 /// The latency allowed for a request that is sent within the bound but completes after it.
 const IN_FLIGHT_GRACE: Duration = Duration::from_secs(1);
@@ -99,20 +98,20 @@ pub(crate) struct RecoveryTracker<'a> {
 
 impl<'a> RecoveryTracker<'a> {
     /// Creates a tracker for a run whose last heal was at `healed`.
-    pub(crate) fn after(healed: Time, kinds: [ProbedKind<'a>; 2], bound: Duration) -> Self {
+    pub(crate) fn after(
+        healed: Time,
+        kinds: [ProbedKind<'a>; 2],
+        operations: OperationKinds,
+        bound: Duration,
+    ) -> Self {
         RecoveryTracker {
             healed,
             kinds,
-            operations: OperationKinds::default(),
+            operations,
             bound,
             service_times: BTreeMap::new(),
             marks_declined: false,
         }
-    }
-
-    /// Sets the meaning of operation names, if it is not that of the built-in workloads.
-    pub(crate) fn with_operations(self, operations: OperationKinds) -> Self {
-        RecoveryTracker { operations, ..self }
     }
 
     fn until(&self) -> Time {
@@ -211,183 +210,88 @@ fn node_recovery(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_checker::history::{Event, EventError, EventKind, Process};
-    use ordeal_workloads::pairing::Pairing;
-    use serde_json::json;
+    use crate::tests::{SECOND, error, event};
+    use Promptness::{InTime, Late, Never, Relapsed, Untested};
+    use ordeal_checker::history::EventKind;
 
-    const BOUND: Duration = Duration::from_nanos(1000);
-    const GRACE_NS: u64 = 1_000_000_000;
-    const KINDS: [ProbedKind<'_>; 2] = [
-        probed_kind("write", Kind::Write, IN_FLIGHT_GRACE),
-        probed_kind("read", Kind::Read, IN_FLIGHT_GRACE),
-    ];
-
-    const fn probed_kind(f: &str, kind: Kind, grace: Duration) -> ProbedKind<'_> {
-        ProbedKind { f, kind, grace }
-    }
-
-    /// Returns the invocation and the completion of a request to n1.
-    fn request(process: u64, f: &str, from: u64, to: u64, ok: bool) -> [Event; 2] {
-        let event = |kind, time| Event {
-            index: 0,
-            process: Process(process),
-            kind,
-            f: f.into(),
-            key: None,
-            value: json!(null),
-            time: Time(time),
-            node: Some("n1".into()),
-            term: None,
-            log_index: None,
-            error: None,
-            phase: None,
-        };
-        let end = if ok { EventKind::Ok } else { EventKind::Info };
-        [event(EventKind::Invoke, from), event(end, to)]
-    }
-
-    /// Returns the recovery of n1 after a heal at time 100.
-    fn recovery_of_n1(probed: Option<u64>, events: &[[Event; 2]]) -> NodeRecovery {
-        let mut events = events.concat();
-        events.sort_by_key(|event| event.time);
-        recovery(&[probed.map(Time)], &events, KINDS).nodes[0]
-    }
-
-    /// Returns the recovery of all nodes after a heal at time 100.
-    fn recovery(probed: &[Option<Time>], events: &[Event], kinds: [ProbedKind<'_>; 2]) -> Recovery {
-        let mut tracker = RecoveryTracker::after(Time(100), kinds, BOUND);
-        let mut pairing = Pairing::default();
-        for event in events {
-            let completed = pairing.observe(event.clone());
-            completed
-                .iter()
-                .for_each(|operation| tracker.record(operation));
+    /// Returns the recovery of n1 after a heal at time 100, with a bound of 1000. Each request is
+    /// `F FROM TO END`, where the end is `ok`, `info`, `lost` or the code of a failure. The probe
+    /// has the operations `write` and `read`, and the read has `graces` times the usual grace.
+    fn recovery(probed: Option<u64>, requests: &str, write: &str, graces: u32) -> NodeRecovery {
+        let kinds = [(write, Kind::Write, 1), ("read", Kind::Read, graces)];
+        let kinds = kinds.map(|(f, kind, count)| (f, kind, count * IN_FLIGHT_GRACE));
+        let kinds = kinds.map(|(f, kind, grace)| ProbedKind { f, kind, grace });
+        let (operations, bound) = (OperationKinds::default(), Duration::from_nanos(1000));
+        let mut tracker = RecoveryTracker::after(Time(100), kinds, operations, bound);
+        for request in requests.split("; ") {
+            let words = Vec::from_iter(request.split(' '));
+            let event = |kind, at: usize| event(kind, words[0], words[at].parse().unwrap());
+            let (invocation, mut completion) =
+                (event(EventKind::Invoke, 1), event(EventKind::Ok, 2));
+            match words[3] {
+                "ok" | "lost" => {}
+                "info" => completion.kind = EventKind::Info,
+                code => {
+                    (completion.kind, completion.error) = (EventKind::Fail, Some(error(code, "")));
+                }
+            }
+            let completion = (words[3] != "lost").then_some(completion);
+            tracker.record(&Operation {
+                invocation,
+                completion,
+            });
         }
-        pairing
-            .into_pending()
-            .for_each(|operation| tracker.record(&operation));
-        tracker.finish(probed)
+        tracker.finish(&[probed.map(Time)]).nodes[0]
     }
 
     #[test]
-    fn worker_operations_establish_recovery() {
-        let before_the_heal = request(1, "read", 90, 101, true);
-        let write = request(2, "write", 105, 107, true);
-        let other = request(3, "cas", 105, 108, true);
-        let read = request(2, "read", 110, 130, true);
-        let all = [before_the_heal, write.clone(), other, read];
-        let n1 = recovery_of_n1(Some(5000), &all);
-        assert_eq!(n1.promptness, Promptness::InTime);
-        assert_eq!(n1.requested_after, Some(Duration::from_nanos(5)));
-        assert_eq!(n1.served_after, Some(Duration::from_nanos(30)));
-        // A write alone is not enough, and no read was sent within the bound.
-        let n1 = recovery_of_n1(Some(5000), &[write, request(9, "read", 4900, 5000, true)]);
-        assert_eq!(n1.promptness, Promptness::Untested);
-        assert_eq!(n1.served_after, Some(Duration::from_nanos(4900)));
-    }
-
-    #[test]
-    fn node_is_late_only_after_an_unserved_request() {
-        let probe = || {
-            [
-                request(8, "write", 2000, 2001, true),
-                request(9, "read", 2002, 2003, true),
-            ]
+    fn operations_and_the_probe_determine_the_recovery() {
+        let n1 = |probed, requests: &str| recovery(probed, requests, "write", 1);
+        let check = |probed, requests: &str, promptness, served_after: Option<u64>| {
+            let n1 = n1(probed, requests);
+            let expected = (promptness, served_after.map(Duration::from_nanos));
+            assert_eq!((n1.promptness, n1.served_after), expected, "{requests}");
         };
-        let [write, read] = probe();
+        let worked = "read 90 101 ok; write 105 107 ok; cas 105 108 ok; read 110 130 ok";
+        check(Some(5000), worked, InTime, Some(30));
         assert_eq!(
-            recovery_of_n1(Some(2003), &probe()).promptness,
-            Promptness::Untested
+            n1(Some(5000), worked).requested_after.unwrap().as_nanos(),
+            5
         );
-        let failed = request(1, "read", 300, 310, false);
-        let late = recovery_of_n1(Some(2003), &[failed.clone(), write.clone(), read.clone()]);
-        assert_eq!(late.promptness, Promptness::Late);
-        assert_eq!(late.served_after, Some(Duration::from_nanos(1903)));
-        // The read is sent within the bound, but completes after it and takes a full second.
-        let slow = request(1, "read", 300, 300 + GRACE_NS, true);
-        let n1 = recovery_of_n1(Some(GRACE_NS + 900), &[slow, write.clone(), read.clone()]);
-        assert_eq!(n1.promptness, Promptness::Late);
-        // A read of the entire data set is allowed more time.
-        let slow = request(1, "read", 300, 300 + GRACE_NS, true);
-        let events = [request(1, "write", 200, 290, true), slow].concat();
-        let kinds = [
-            KINDS[0],
-            probed_kind("read", Kind::Read, 2 * IN_FLIGHT_GRACE),
-        ];
-        let probed = [Some(Time(GRACE_NS + 900))];
-        let actual = recovery(&probed, &events, kinds);
-        assert_eq!(actual.nodes[0].promptness, Promptness::InTime);
-        // The read never completes.
-        let [lost, _] = request(1, "read", 300, 0, false);
-        let events: Vec<Event> = [vec![lost], probe().concat()].concat();
-        let actual = recovery(&[Some(Time(2003))], &events, KINDS);
-        assert_eq!(actual.nodes[0].promptness, Promptness::Late);
+        check(None, worked, Relapsed, Some(30));
+        check(None, "write 105 107 ok; read 110 130 info", Never, None);
+        // A write alone is not enough, and no read was sent within the bound.
+        let no_read = "write 105 107 ok; read 4900 5000 ok";
+        check(Some(5000), no_read, Untested, Some(4900));
+        // The probe succeeds during TCP's backoff.
+        check(Some(70), "write 50 60 ok; read 61 70 ok", InTime, Some(0));
         // A request that is in flight when the bound expires still counts.
-        let last = [
-            request(1, "write", 1090, 1095, true),
-            request(1, "read", 1096, 1110, true),
-        ];
-        assert_eq!(
-            recovery_of_n1(Some(2003), &last).promptness,
-            Promptness::InTime
-        );
+        let last = "write 1090 1095 ok; read 1096 1110 ok";
+        check(Some(2003), last, InTime, Some(1010));
+
+        // A node is late only after an unserved request.
+        let probe = "write 2000 2001 ok; read 2002 2003 ok";
+        check(Some(2003), probe, Untested, Some(1903));
+        for end in ["info", "lost"] {
+            let requests = format!("read 300 310 {end}; {probe}");
+            check(Some(2003), &requests, Late, Some(1903));
+        }
+        // A read within the bound may not take a full second, unless it reads all data.
+        let slow = format!("write 200 290 ok; read 300 {} ok", 300 + SECOND);
+        let promptness = |graces| recovery(Some(SECOND + 900), &slow, "write", graces).promptness;
+        assert_eq!([1, 2].map(promptness), [Late, InTime]);
     }
 
     #[test]
     fn only_a_declined_failure_excuses_a_node() {
-        let failed = |process, at, code: &str| {
-            let [invocation, mut completion] = request(process, "acquire", at, at + 1, false);
-            completion.kind = EventKind::Fail;
-            completion.error = Some(EventError {
-                code: code.into(),
-                message: String::new(),
-            });
-            [invocation, completion]
-        };
-        let kinds = [
-            probed_kind("acquire", Kind::Write, IN_FLIGHT_GRACE),
-            KINDS[1],
-        ];
-        let promptness = |events: &[[Event; 2]]| {
-            recovery(&[Some(Time(2003))], &events.concat(), kinds).nodes[0].promptness
-        };
-        let (before_the_heal, refused) = (failed(1, 10, "DECLINED"), failed(2, 300, "FAIL"));
-        assert_eq!(
-            promptness(&[before_the_heal, refused.clone()]),
-            Promptness::Late
-        );
-        let held = failed(3, 400, "DECLINED");
-        assert_eq!(promptness(&[refused.clone(), held]), Promptness::Untested);
-        // This client never marks a failure, so the lock may have been held.
-        assert_eq!(promptness(&[refused]), Promptness::Untested);
-    }
-
-    #[test]
-    fn node_that_fails_the_probe_has_not_recovered() {
-        let worked = [
-            request(1, "write", 105, 107, true),
-            request(1, "read", 110, 130, true),
-        ];
-        assert_eq!(
-            recovery_of_n1(None, &worked).promptness,
-            Promptness::Relapsed
-        );
-        let never = [
-            request(1, "write", 105, 107, true),
-            request(1, "read", 110, 130, false),
-        ];
-        assert_eq!(recovery_of_n1(None, &never).promptness, Promptness::Never);
-        assert_eq!(recovery_of_n1(None, &never).served_after, None);
-    }
-
-    #[test]
-    fn probe_success_during_tcp_backoff_counts() {
-        let early = [
-            request(1, "write", 50, 60, true),
-            request(1, "read", 61, 70, true),
-        ];
-        let n1 = recovery_of_n1(Some(70), &early);
-        assert_eq!(n1.promptness, Promptness::InTime);
-        assert_eq!(n1.served_after, Some(Duration::ZERO));
+        for (requests, expected) in [
+            ("acquire 10 11 DECLINED; acquire 300 301 FAIL", Late),
+            ("acquire 300 301 FAIL; acquire 400 401 DECLINED", Untested),
+            // This client never marks a failure, so the lock may have been held.
+            ("acquire 300 301 FAIL", Untested),
+        ] {
+            let n1 = recovery(Some(2003), requests, "acquire", 1);
+            assert_eq!(n1.promptness, expected, "{requests}");
+        }
     }
 }

@@ -18,11 +18,8 @@ fn play(outcome: &str, [keys, second]: [&str; 2], change: impl FnOnce(&mut Run))
         run.record().faults.clear();
         for (id, theme, from) in [(1, "a", 2000), (2, "b", 4000)] {
             let (start_ns, end_ns, faults) = (from * MS, (from + 2000) * MS, vec![id]);
-            let record = run.record();
-            record
-                .faults
-                .push(fault(id, "kill n2", (from, from + 2000)));
-            record.episodes.push(EpisodeRecord {
+            run.add_fault(fault(id, "kill n2", (from, from + 2000)));
+            run.record().episodes.push(EpisodeRecord {
                 number: id as usize,
                 theme: theme.into(),
                 start_ns,
@@ -55,12 +52,9 @@ fn round_needs_a_confirmed_fault() {
 fn confirmed_delay_counts_only_in_a_round_without_another_fault() {
     for (outcome, ids) in [(UNCOVERED, vec![2, 3]), (COVERED, vec![3])] {
         play(outcome, ["", "required = true"], |run| {
-            let record = run.record();
-            record.faults[1] = unconfirmed(2, "pause n2");
-            record
-                .faults
-                .push(fault(3, "disk n1: slow-fsync 20ms", (4000, 6000)));
-            record.episodes[1].rounds[0].faults = ids;
+            run.record().faults[1] = unconfirmed(2, "pause n2");
+            run.add_fault(fault(3, "disk n1: slow-fsync 20ms", (4000, 6000)));
+            run.record().episodes[1].rounds[0].faults = ids;
         });
     }
 }

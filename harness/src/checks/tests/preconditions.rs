@@ -111,7 +111,9 @@ fn liveness_violation_fails_a_run_that_makes_progress() {
 #[test]
 fn remaining_fault_leaves_recovery_and_final_reads_open() {
     let open = "2 durability.final_reads progress.recovery? coverage.faults!";
-    assert_eq!(expect(open, Run::leave_unhealed).timing.recovery_ms, None);
+    let verdict = expect(open, Run::leave_unhealed);
+    assert_eq!(verdict.timing.recovery_ms, None);
+    assert_eq!(verdict.progress.findings[0].details["type"], "skipped");
     let unread = "2 durability.final_reads? progress.recovery? coverage.faults!";
     expect(unread, |run| {
         run.leave_unhealed();
@@ -121,23 +123,31 @@ fn remaining_fault_leaves_recovery_and_final_reads_open() {
 
 #[test]
 fn scenario_checks_apply_only_to_a_scenario() {
-    expect("0 progress.expectations coverage.scenario", |run| {
-        run.expect("met");
-    });
-    expect("3 progress.expectations! coverage.scenario", |run| {
-        run.expect("failed");
-    });
-    expect("2 progress.expectations coverage.scenario!", |run| {
-        run.expect("missed");
-    });
-    expect("2 progress.expectations? coverage.scenario", |run| {
-        run.expect("failed");
-        run.overload();
-    });
-    let untriggered = || unconfirmed(2, "kill n2 on new-leader");
-    expect("0", |run| run.record().faults.push(untriggered()));
-    let unknown = "2 progress.expectations coverage.scenario coverage.triggers?";
+    let ended = |outcome, status, change: fn(&mut Run)| {
+        expect(outcome, |run| {
+            run.expect(status);
+            change(run);
+        })
+    };
     let known = "0 progress.expectations coverage.scenario";
+    let open = "2 progress.expectations coverage.scenario?";
+    let excused = "2 progress.expectations? coverage.scenario";
+    ended(known, "met", |_| {});
+    ended(known, "met", Run::overload);
+    ended(open, "begun", |_| {});
+    ended(excused, "failed", Run::overload);
+    ended(
+        "2 progress.expectations coverage.scenario!",
+        "missed",
+        |_| {},
+    );
+    ended(open, "missed", Run::interrupt);
+    let failed = "3 progress.expectations! coverage.scenario";
+    let details = &ended(failed, "failed", |_| {}).progress.findings[1].details;
+    assert_eq!(details["first"]["text"], "x");
+    let untriggered = || unconfirmed(2, "kill n2 on new-leader");
+    expect("0", |run| run.add_fault(untriggered()));
+    let unknown = "2 progress.expectations coverage.scenario coverage.triggers?";
     for (outcome, fault) in [
         (unknown, untriggered()),
         (known, unconfirmed(2, "kill n2")),
@@ -145,7 +155,7 @@ fn scenario_checks_apply_only_to_a_scenario() {
     ] {
         expect(outcome, |run| {
             run.expect("met");
-            run.record().faults.push(fault);
+            run.add_fault(fault);
         });
     }
 }
@@ -164,7 +174,7 @@ fn failover_is_required_only_where_it_can_be_seen() {
         run.evidence.cluster.push(leader("n3", 9001));
     });
     killed("0 -coverage.activity", |run| run.evidence.cluster.clear());
-    killed("0", |run| run.record().interrupted = Some("Ctrl-C".into()));
+    killed("0", Run::interrupt);
     killed("0 progress.expectations coverage.scenario", |run| {
         run.expect("met");
     });

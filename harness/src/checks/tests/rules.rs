@@ -1,11 +1,9 @@
 //! Tests the thresholds and exemptions of single rules.
 
-use super::{MS, Run, expect, fault, parse, record, unconfirmed};
+use super::*;
 use crate::facts::MemberDoubt;
 use ordeal_checker::history::Process;
-use ordeal_nemesis::Node;
 use ordeal_nemesis::planner::Nemesis;
-use serde_json::{Value, json};
 
 pub(super) fn stall(run: &mut Run) {
     let groups = json!([{ "group": "db", "silent": ["n2"], "lacks_leader": false }]);
@@ -34,7 +32,19 @@ fn missed_recovery_is_excused_only_by_a_stated_cause() {
         })
     };
     down("3 progress.recovery!", |_| {});
-    down("2 progress.recovery?", Run::overload);
+    let starved = down("2 progress.recovery?", Run::overload);
+    let overload = json!({ "type": "timer_delay", "late_ms": 3000, "period_ms": 5000 });
+    assert_eq!(starved.progress.findings[0].details["overload"], overload);
+    let slow = down("3 progress.recovery!", |run| {
+        let load = &mut run.record().machine_load;
+        load.record_delay(Time(7000 * MS), Duration::from_millis(700));
+        run.record().statuses = parse(json!([{ "node": "n2", "log_tail": "full" }]));
+    });
+    // Each anomaly has the diagnosis of its own node.
+    let finding = &slow.progress.findings[0];
+    let [n1, n2] = [0, 1].map(|index| &finding.anomalies[index].details);
+    assert!(finding.details["overload"].is_null() && n1["output"].is_null());
+    assert!(n2["node"] == "n2" && n2["output"]["lines"] == json!(["full"]));
     down("2 progress.recovery?", |run| {
         run.record().member_doubt = Some(MemberDoubt::Unreadable);
     });
@@ -74,21 +84,17 @@ fn exit_is_excused_only_near_a_fault_that_the_process_hit() {
         run.record().faults[0].healed = false;
         crash(run, 60_000, 7);
     });
-    expect(
-        "3 progress.unplanned_deaths! progress.failed_fsyncs",
-        |run| {
-            hit(run, "disk n2: fsync-error");
-            run.record()
-                .faults
-                .push(fault(2, "power-loss n2", (6000, 6100)));
-            run.record().lost_files =
-                parse(json!([{ "fault": 2, "node": "n2", "files": ["wal"] }]));
-            crash(run, 7000, 8);
-        },
-    );
+    let explained = "3 progress.unplanned_deaths! progress.failed_fsyncs";
+    expect(explained, |run| {
+        hit(run, "disk n2: fsync-error");
+        run.add_fault(fault(2, "power-loss n2", (6000, 6100)));
+        run.record().lost_files = parse(json!([{ "fault": 2, "node": "n2", "files": ["wal"] }]));
+        crash(run, 7000, 8);
+    });
 }
 
-fn assertion(kind: &str, hit: bool, condition: bool, must_hit: bool) -> Value {
+fn assertion(kind: &str, hit: bool, condition: bool) -> Value {
+    let must_hit = kind != "reachability";
     json!({
         "type": "assertion", "assert_type": kind, "message": "m", "hit": hit,
         "condition": condition, "must_hit": must_hit,
@@ -101,26 +107,17 @@ fn events_from_inside_a_node_can_only_fail_a_run() {
     let divergence = json!({
         "type": "divergence", "index": 1, "digest": "a", "other": "n1", "other_digest": "b",
     });
+    let log_event = json!({ "type": "log_event", "name": "e", "line": "" });
+    let held = "0 coverage.events assertions.assertions";
+    let broken = "1 coverage.events assertions.assertions!";
     for (outcome, event) in [
-        (
-            "0 coverage.events assertions.assertions",
-            assertion("always", true, true, true),
-        ),
-        (
-            "1 coverage.events assertions.assertions!",
-            assertion("always", true, false, true),
-        ),
-        (
-            "0 coverage.events",
-            assertion("sometimes", true, false, true),
-        ),
-        (passed, assertion("reachability", false, false, false)),
-        (failed, assertion("reachability", true, false, false)),
+        (held, assertion("always", true, true)),
+        (broken, assertion("always", true, false)),
+        ("0 coverage.events", assertion("sometimes", true, false)),
+        (passed, assertion("reachability", false, false)),
+        (failed, assertion("reachability", true, false)),
         (failed, divergence),
-        (
-            "0 coverage.events",
-            json!({ "type": "log_event", "name": "e", "line": "" }),
-        ),
+        ("0 coverage.events", log_event),
     ] {
         expect(outcome, |run| run.emit(1, event));
     }
@@ -134,6 +131,7 @@ fn events_from_inside_a_node_can_only_fail_a_run() {
 #[test]
 fn error_in_a_log_is_excused_only_by_a_fault_that_makes_nodes_give_up() {
     let failed = "1 assertions.assertions!";
+    let line = |it: bool| json!({ "type": "log_failure", "line": "", "is_sanitizer": it });
     for (outcome, text, ms, is_sanitizer) in [
         ("0", "disk n2: write-error", 3000, false),
         ("0", "damage n2: wipe", 3000, false),
@@ -144,19 +142,15 @@ fn error_in_a_log_is_excused_only_by_a_fault_that_makes_nodes_give_up() {
         (failed, "disk n2: write-error", 1000, false),
         (failed, "disk n2: write-error", 3000, true),
     ] {
-        let line = json!({ "type": "log_failure", "line": "", "is_sanitizer": is_sanitizer });
         expect(outcome, |run| {
             hit(run, text);
-            run.emit(ms, line);
+            run.emit(ms, line(is_sanitizer));
         });
     }
     expect(failed, |run| {
         hit(run, "disk n2: write-error");
         run.record().faults[0].met_by = vec![(Node(3), 7)];
-        run.emit(
-            3000,
-            json!({ "type": "log_failure", "line": "", "is_sanitizer": false }),
-        );
+        run.emit(3000, line(false));
     });
 }
 
@@ -209,7 +203,7 @@ fn only_combined_nemeses_have_optional_classes() {
                 let (fault, plan) = (unconfirmed(2, text), &mut run.evidence.plan);
                 (plan.nemesis, plan.schedule.faults) =
                     (nemesis.into(), vec![fault.planned.clone()]);
-                run.record().faults.push(fault);
+                run.add_fault(fault);
             });
         }
     }
@@ -219,22 +213,20 @@ fn only_combined_nemeses_have_optional_classes() {
 fn faults_are_exempt_for_the_reasons_that_the_plan_records() {
     let with = |outcome, text, change: fn(&mut Run)| {
         expect(outcome, |run| {
-            run.record().faults.push(unconfirmed(2, text));
+            run.add_fault(unconfirmed(2, text));
             change(run);
         })
     };
     with("0", "campaign n2", |run| {
         run.evidence.plan.nemesis = parse(json!("crash-points"));
     });
-    with("2 coverage.faults?", "pause n2", |run| {
-        run.record().interrupted = Some("Ctrl-C".into());
-    });
+    with("2 coverage.faults?", "pause n2", Run::interrupt);
     for (outcome, end_ms) in [("0", 10_000), ("2 coverage.faults!", 9999)] {
         expect(outcome, |run| {
             let mut late = unconfirmed(2, "pause n2");
             run.evidence.plan.nemesis = Nemesis::Swarm.into();
             late.window_ns = Some((9000 * MS, end_ms * MS));
-            run.record().faults.push(late);
+            run.add_fault(late);
         });
     }
 }
@@ -278,9 +270,7 @@ fn each_long_window_needs_its_own_answers() {
     for (outcome, from) in [("2 coverage.operations?", 6000), ("0", 7500)] {
         expect(outcome, |run| {
             run.record().faults[0].window_ns = Some((2000 * MS, 4000 * MS));
-            run.record()
-                .faults
-                .push(fault(2, "kill n2", (from, 10_000)));
+            run.add_fault(fault(2, "kill n2", (from, 10_000)));
             run.fail(|f, ms| f == "write" && (from..10_000).contains(&ms));
         });
     }
@@ -320,7 +310,7 @@ fn disk_faults_are_optional_among_several_roles() {
         run.describe("roles.a.count = 2\nroles.b.count = 1");
         run.evidence.plan.nemesis = Nemesis::Mixed.into();
         let disk = unconfirmed(2, "disk n2: write-error");
-        run.record().faults.push(disk);
+        run.add_fault(disk);
     });
 }
 

@@ -1,7 +1,7 @@
 //! Checks a history file with the programs of a custom workload.
 
 use super::super::approval;
-use super::super::source::{incomplete_run_warning, unknown_format};
+use super::super::source::{incomplete_run_warning, open_history};
 use super::{CheckedFile, budget, is_run_history};
 use crate::args::CheckArgs;
 use crate::checks::attach_operations;
@@ -9,9 +9,6 @@ use crate::custom::{Checks, CustomError, Definition};
 use crate::failure::Failure;
 use crate::plan::{Plan, read_workload};
 use ordeal_checker::check::{CheckError, FileError};
-use ordeal_checker::format::EventReader;
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 
 /// Returns the custom workload of `history`: the one that `--workload` names, or else the one in
@@ -38,12 +35,7 @@ pub(super) fn check(
     workload
         .refuse_level(args.level.is_some())
         .map_err(Failure::usage)?;
-    let open = || {
-        let io = |error| Failure::in_file(path, error);
-        let file = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
-        let events = EventReader::open(file, args.format).map_err(io)?;
-        events.ok_or_else(|| unknown_format(path))
-    };
+    let open = || open_history(path, args.format);
     let (mut lines, mut events) = (open()?, 0);
     let mut checks = Checks::start(workload)?;
     for line in lines.by_ref() {

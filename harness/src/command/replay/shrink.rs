@@ -272,8 +272,7 @@ mod tests {
         let Command::Shrink(args) = Cli::try_parse_from(argv).unwrap().command else {
             unreachable!("the command is `shrink`");
         };
-        let targets = Targets::default();
-        let plan = Draft::default().validate(&targets, || 7).unwrap();
+        let (targets, plan) = (Targets::default(), crate::tests::plan("").unwrap());
         let (directory, count) = (tempfile::tempdir().unwrap(), Cell::new(0));
         let mut search = Search {
             args: &args,
@@ -290,12 +289,8 @@ mod tests {
         };
         let ended = search.run(&targets);
         let kept = fs::read_to_string(&search.path).unwrap_or_default();
-        (
-            ended,
-            search.shrink.best().to_toml(),
-            search.shrink.rate(),
-            kept,
-        )
+        let shrink = search.shrink;
+        (ended, shrink.best().to_toml(), shrink.rate(), kept)
     }
 
     #[test]

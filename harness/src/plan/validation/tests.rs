@@ -2,26 +2,14 @@
 
 use super::*;
 use crate::fuzz::{finding_files, fuzz};
+use crate::plan::SCENARIOS;
 use crate::plan::draft::{HIDDEN_KEYS, parse};
-use crate::plan::{SCENARIOS, layer};
+use crate::plan::layer::tests::apply as over;
 use crate::target::NodeSpec;
 use crate::target::system::Protocol;
+use crate::tests::{draft, plan};
 use ordeal_workloads::WorkloadName;
 use std::net::Ipv4Addr;
-
-fn draft(toml: &str) -> Draft {
-    toml::from_str(toml).unwrap()
-}
-
-fn plan(toml: &str) -> Result<Plan, PlanError> {
-    draft(toml).validate(&Targets::default(), || 7)
-}
-
-/// Validates the plan `file` under `flags`, which are given as TOML.
-fn over(flags: &str, file: &str) -> Result<Plan, PlanError> {
-    let result = layer::over(draft(flags), draft(file), &Targets::default(), || 7);
-    result.map(|(plan, _)| plan)
-}
 
 /// Returns the key and the minimum of an out-of-range error.
 fn out_of_range(result: Result<Plan, PlanError>) -> (&'static str, String) {
@@ -32,17 +20,12 @@ fn out_of_range(result: Result<Plan, PlanError>) -> (&'static str, String) {
 }
 
 #[test]
-fn stored_plan_validates_to_itself() {
-    let stored = plan("seed = 42").unwrap();
-    assert!(!stored.episodes.is_empty());
-    assert_eq!(plan(&stored.to_toml()).unwrap(), stored);
-}
-
-#[test]
 fn same_seed_gives_identical_plan_text() {
     let text = |seed: u64| plan(&format!("seed = {seed}")).unwrap().to_toml();
     assert_eq!(text(42), text(42));
     assert_ne!(text(42), text(43));
+    let stored = plan(&text(42)).unwrap();
+    assert!(!stored.episodes.is_empty() && stored == plan("seed = 42").unwrap());
 }
 
 #[test]
@@ -70,10 +53,7 @@ fn invalid_settings_are_rejected() {
         "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'kill n2' }, \
          { id = 2, at_ms = 20, for_ms = 9, fault = 'damage n1: wipe' }]",
     ];
-    let errors = plans.map(|toml| {
-        let error = plan(&toml.replace("; ", "\n")).expect_err(toml);
-        format!("{toml} => {error}")
-    });
+    let errors = plans.map(|toml| format!("{toml} => {}", plan(toml).expect_err(toml)));
     insta::assert_snapshot!(errors.join("\n"));
 }
 
@@ -89,12 +69,9 @@ fn unknown_names_are_rejected() {
         assert!(matches!(error, PlanError::Name(_)), "{error}");
         assert!(error.to_string().contains(name), "{error}");
     }
-    let network = plan("network = 'token-ring'");
+    let [network, disk] = ["network = 'token-ring'", "disk = 'floppy'"].map(plan);
     assert!(matches!(network, Err(PlanError::Network(_))));
-    assert!(matches!(
-        plan("disk = 'floppy'"),
-        Err(PlanError::Invalid(_))
-    ));
+    assert!(matches!(disk, Err(PlanError::Invalid(_))));
 }
 
 #[test]
@@ -127,10 +104,8 @@ fn defect_recipe_fills_only_unset_settings() {
     let plan_of = |more: &str| plan(&format!("defects = ['ack_on_append']\n{more}")).unwrap();
     assert_eq!(plan_of("").workload, WorkloadName::SET);
     assert_eq!(plan_of("").nemesis, Nemesis::IsolateLeader);
-    assert_eq!(
-        plan_of("workload = 'register'").workload,
-        WorkloadName::REGISTER
-    );
+    let named = plan_of("workload = 'register'");
+    assert_eq!(named.workload, WorkloadName::REGISTER);
     let masked = plan("defects = ['no_log_check_in_vote']").unwrap();
     assert_eq!(masked.node_flags, ["--pre-vote=off", "--check-quorum=off"]);
     assert_eq!(plan(&masked.to_toml()).unwrap(), masked);
@@ -149,37 +124,18 @@ fn recovery_bound_covers_the_restart_timeout() {
 }
 
 #[test]
-fn target_sets_the_minimum_cluster_size() {
-    let mut system = system::built_in("etcd").unwrap();
-    system.nodes = 2;
-    let draft = Draft {
-        system: Some(system),
-        nodes: Some(1),
-        ..Draft::default()
-    };
-    let result = draft.validate(&Targets::default(), || 1);
-    assert_eq!(out_of_range(result), ("nodes", "2".to_owned()));
-}
-
-#[test]
-fn replica_option_raises_the_cluster_size() {
-    let redis = |wait: u32, nodes: &str| {
+fn target_and_its_options_set_the_minimum_cluster_size() {
+    let redis = |wait, more| {
         plan(&format!(
-            "target = 'redis'\noptions.wait = '{wait}'\n{nodes}"
+            "target = 'redis'; options.wait = '{wait}'; {more}"
         ))
     };
-    for (wait, nodes, expected) in [
-        (0, "nodes = 1", 1),
-        (2, "nodes = 3", 3),
-        (1, "", 5),
-        (6, "", 7),
-    ] {
-        assert_eq!(redis(wait, nodes).unwrap().nodes, expected);
-    }
-    assert_eq!(
-        out_of_range(redis(2, "nodes = 2")),
-        ("nodes", "3".to_owned())
-    );
+    let sizes = [(0, "nodes = 1"), (2, "nodes = 3"), (1, ""), (6, "")];
+    let sizes = sizes.map(|(wait, more)| redis(wait, more).unwrap().nodes);
+    assert_eq!(sizes, [1, 3, 5, 7]);
+    assert_eq!(out_of_range(redis(2, "nodes = 2")), ("nodes", "3".into()));
+    let too_few = over("nodes = 1", &with_system("nodes = 2"));
+    assert_eq!(out_of_range(too_few), ("nodes", "2".into()));
 }
 
 /// Returns a plan with an embedded description that has the extra `keys`.
@@ -188,13 +144,6 @@ fn with_system(keys: &str) -> String {
         "[system]\nname = 'kv'\nworkloads = ['register']\nport = 80\ncommand = ['kv', '{{id}}']\n\
          client.command = ['client']\n{keys}\n"
     )
-}
-
-#[test]
-fn description_can_disable_compare_and_set() {
-    assert!(plan(&with_system("")).unwrap().capabilities().has_cas);
-    let unsupported = with_system("client.unsupported = ['cas']");
-    assert!(!plan(&unsupported).unwrap().capabilities().has_cas);
 }
 
 /// The description in a plan may have been edited by hand.
@@ -251,10 +200,8 @@ fn renamed_keys_accept_either_spelling_but_not_both() {
         assert_eq!(stored(&new), stored(&old), "{new}");
         assert!(stored(&new).contains(alias.old) && !stored(&new).contains(alias.new));
         let edited = stored(&new).replace(alias.old, alias.new);
-        assert_eq!(
-            toml::from_str::<Plan>(&edited).unwrap().to_toml(),
-            stored(&old)
-        );
+        let reread: Plan = toml::from_str(&edited).unwrap();
+        assert_eq!(reread.to_toml(), stored(&old));
         assert!(toml::to_string(&draft(&new)).unwrap().contains(alias.old));
         let error = toml::from_str::<Draft>(&format!("{old}{new}")).unwrap_err();
         assert!(error.message().contains(alias.old) && error.message().contains(alias.new));
@@ -266,19 +213,14 @@ fn renamed_keys_accept_either_spelling_but_not_both() {
 
 #[test]
 fn range_errors_name_the_key_as_spelled() {
-    for (flags, file, key) in [
-        ("", "patient = 5000", "patient"),
-        ("", "long_timeout_clients = 5000", "long_timeout_clients"),
-        (
-            "long_timeout_clients = 5000",
-            "patient = 1",
-            "long_timeout_clients",
-        ),
-        ("patient = 5000", "long_timeout_clients = 1", "patient"),
-        ("", "whole_read_timeout = '0s'", "whole_read_timeout"),
-        ("", "full_read_timeout = '0s'", "full_read_timeout"),
-    ] {
-        assert_eq!(out_of_range(over(flags, file)).0, key);
+    let (old, new) = ("patient", "long_timeout_clients");
+    for (key, other) in [(old, new), (new, old)] {
+        let (wrong, right) = (format!("{key} = 5000"), format!("{other} = 1"));
+        assert_eq!(out_of_range(over("", &wrong)).0, key);
+        assert_eq!(out_of_range(over(&wrong, &right)).0, key);
+    }
+    for key in ["whole_read_timeout", "full_read_timeout"] {
+        assert_eq!(out_of_range(over("", &format!("{key} = '0s'"))).0, key);
     }
 }
 
@@ -349,9 +291,7 @@ fn merging_drafts_keeps_every_setting() {
     }
     let file = draft("seed = 1\nreaders = 2\nnode_flags = ['--a']");
     let merged = draft("concurrency = 3\nnode_flags = []").or(file);
-    assert_eq!(
-        (merged.seed, merged.concurrency, merged.readers),
-        (Some(1), Some(3), None)
-    );
+    let numbers = (merged.seed, merged.concurrency, merged.readers);
+    assert_eq!(numbers, (Some(1), Some(3), None));
     assert_eq!(merged.node_flags, Some(Vec::new()));
 }

@@ -3,23 +3,12 @@
 use super::{CampaignView, heading, report_of, tally, word};
 use crate::report::figure::length_ms;
 use crate::report::markdown::escaped;
+use crate::report::run_list::encode_path;
 use ordeal_checker::render::counted;
 use std::fmt::Write as _;
 
 /// The maximum number of runs listed per group.
 const RUNS_MAX: usize = 5;
-
-/// Encodes `path` for the destination of a link. A merged journal may contain any path.
-fn percent_encoded(path: &str) -> String {
-    let encoded = path.bytes().map(|byte| {
-        if byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    });
-    encoded.collect()
-}
 
 /// Renders the campaign's `summary.md`.
 pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
@@ -39,7 +28,7 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
             let took = length_ms(run.took_ms);
             let summary = escaped(&run.summary);
             let link = match (escaped(&run.case), report_of(run)) {
-                (case, Some(report)) => format!("[{case}](./{})", percent_encoded(&report)),
+                (case, Some(report)) => format!("[{case}](./{})", encode_path(&report)),
                 (case, None) => case,
             };
             let _ = writeln!(out, "- {link}, {took}: {summary}");

@@ -130,14 +130,8 @@ mod tests {
     #[test]
     fn plan_flattens_to_keys_and_faults() {
         let plan = "seed = 7\n[options]\nreads = 'local'\n[[fault]]\nid = 1\nfault = 'kill n1'\n";
-        let entries = settings(plan);
-        let entries: Vec<String> = entries
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        assert_eq!(
-            entries,
-            ["fault.01=kill n1", "options.reads=local", "seed=7"]
-        );
+        let expected =
+            serde_json::json!({ "fault.01": "kill n1", "options.reads": "local", "seed": "7" });
+        assert_eq!(serde_json::json!(settings(plan)), expected);
     }
 }

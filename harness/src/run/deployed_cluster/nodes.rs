@@ -1,6 +1,7 @@
 //! Starts nodes with the command that their situation requires: as founders after an outage, as new
 //! members, or in another version.
 
+use crate::external::concurrently;
 use crate::run::deployment::{Deployment, StepResult, UndoRecorder};
 use crate::run::tasks::Tasks;
 use crate::target::parts::{NodePrograms, RoleLifecycle, Start, Task};
@@ -114,14 +115,7 @@ impl Nodes {
                 }
             })
         };
-        let positions: Vec<Result<i128, String>> = std::thread::scope(|scope| {
-            let threads =
-                Vec::from_iter(members.iter().map(|node| scope.spawn(|| position(*node))));
-            let results = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
-            results
-                .map(|result| result.expect("a task does not panic"))
-                .collect()
-        });
+        let positions = concurrently(members, |node| position(*node));
         let positions: Vec<i128> = positions.into_iter().collect::<Result<_, _>>()?;
         let highest = members
             .iter()

@@ -91,16 +91,14 @@ mod tests {
     }
 
     fn find(
-        operation: &str,
+        f: &str,
         reply: &Reply,
         took_effect: bool,
-        [has_responded, is_retried]: [bool; 2],
+        traffic: [bool; 2],
     ) -> Option<Contradiction> {
-        let connection = BrokenConnection {
-            has_responded,
-            is_retried,
-        };
-        Contradiction::find(&write(operation), reply, took_effect, connection)
+        let mut connection = BrokenConnection::default();
+        [connection.has_responded, connection.is_retried] = traffic;
+        Contradiction::find(&write(f), reply, took_effect, connection)
     }
 
     #[test]
@@ -112,14 +110,9 @@ mod tests {
             let silent = [false; 2];
             assert!(matches!(find(&fail, true, silent), Some(FalseFail { .. })));
             assert!(matches!(find(&ok, false, silent), Some(FalseOk { .. })));
-            assert!(matches!(
-                find(&ok, true, [false, true]),
-                Some(Retried { .. })
-            ));
-            assert!(matches!(
-                find(&ok, true, silent),
-                Some(Unacknowledged { .. })
-            ));
+            let [retried, unanswered] = [[false, true], silent].map(|it| find(&ok, true, it));
+            assert!(matches!(retried, Some(Retried { .. })));
+            assert!(matches!(unanswered, Some(Unacknowledged { .. })));
             for (reply, took_effect, traffic) in [
                 (&fail, false, silent),
                 (&info, true, silent),

@@ -270,13 +270,8 @@ mod tests {
             disruption: Disruption::Cut(Direction::Response, 1),
             ..RelayState::default()
         };
-        let parts = [
-            Direction::Request,
-            Direction::Response,
-            Direction::Request,
-            Direction::Response,
-        ];
-        let actions = parts.map(|direction| state.action_for(direction));
+        let parts = [[Direction::Request, Direction::Response]; 2].concat();
+        let actions = Vec::from_iter(parts.iter().map(|it| state.action_for(*it)));
         assert_eq!(actions[..3], [RelayAction::Forward; 3]);
         assert_eq!(actions[3], RelayAction::Cut);
         assert!(state.connection.has_responded && state.is_paused && !state.connection.is_retried);

@@ -109,16 +109,11 @@ mod tests {
 
     #[test]
     fn only_raft_mode_supports_admin_commands() {
-        let supported_commands = |flags: &[&str]| {
-            let flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
-            supported_commands(&flags)
-        };
-        assert_eq!(supported_commands(&[]), AdminCommandKind::ALL.into());
-        assert_eq!(
-            supported_commands(&["--replication", "raft"]),
-            AdminCommandKind::ALL.into()
-        );
-        assert!(supported_commands(&["--replication=quorum"]).is_empty());
-        assert!(supported_commands(&["--pre-vote", "off", "--replication", "sync"]).is_empty());
+        let supported = |flags: &str| supported_commands(&shlex::split(flags).unwrap());
+        for flags in ["", "--replication raft"] {
+            assert_eq!(supported(flags), AdminCommandKind::ALL.into());
+        }
+        assert!(supported("--replication=quorum").is_empty());
+        assert!(supported("--pre-vote off --replication sync").is_empty());
     }
 }

@@ -38,61 +38,6 @@ fn account(number: u64) -> String {
     format!("account/{number}")
 }
 
-/// A workload request that the bundled node supports.
-enum NodeRequest<'a> {
-    Read(Key),
-    Write(Key, Value),
-    Cas(Key, Value),
-    AddToSet(&'a Value),
-    ReadSet,
-    Transaction(&'a Value),
-    Add(Key, i64),
-    Generate,
-    Changes(Key),
-    Transfer(&'a Value),
-    Balances,
-    Enqueue(Value),
-    Take(usize),
-    AddOnce(&'a Value),
-    Acquire(Key, &'a Value),
-    Release(Key, &'a Value),
-}
-
-impl<'a> NodeRequest<'a> {
-    /// Returns `None` if the bundled node does not support `request`.
-    fn parse(request: &'a Request) -> Option<Self> {
-        let value = &request.value;
-        Some(match (request.f, request.key) {
-            ("read", Some(key)) => Self::Read(key),
-            ("write", Some(key)) => Self::Write(key, request.stored()),
-            ("cas", Some(key)) => Self::Cas(key, request.stored()),
-            ("add", None) => Self::AddToSet(value),
-            ("read-set", None) => Self::ReadSet,
-            ("txn", _) => Self::Transaction(value),
-            ("add", Some(key)) => Self::Add(key, value.as_i64().unwrap_or(0)),
-            ("generate", _) => Self::Generate,
-            ("watch", Some(key)) => Self::Changes(key),
-            ("transfer", _) => Self::Transfer(value),
-            ("read", None) => Self::Balances,
-            ("enqueue", _) => Self::Enqueue(request.stored()),
-            ("dequeue", _) => Self::Take(1),
-            ("drain", _) => Self::Take(usize::MAX),
-            ("add-once", _) => Self::AddOnce(value),
-            ("acquire", Some(key)) => Self::Acquire(key, value),
-            ("release", Some(key)) => Self::Release(key, value),
-            _ => return None,
-        })
-    }
-
-    /// Returns true for operations on a register or the set, which are one HTTP request each.
-    fn is_basic(&self) -> bool {
-        matches!(
-            self,
-            Self::Read(_) | Self::Write(..) | Self::Cas(..) | Self::AddToSet(_) | Self::ReadSet
-        )
-    }
-}
-
 /// The capability that a replication mode needs to serve a request. Each includes the previous
 /// ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,12 +53,14 @@ pub(super) enum Capability {
 impl Capability {
     /// Returns the capability that `request` needs, or `None` if no mode supports it.
     pub(super) fn for_request(request: &Request) -> Option<Self> {
-        use NodeRequest as R;
-        Some(match NodeRequest::parse(request)? {
+        Some(match (request.f, request.key.is_some()) {
             // The register workload is still useful if every compare-and-set is rejected.
-            R::Read(_) | R::Write(..) | R::Cas(..) => Self::Registers,
-            R::AddToSet(_) | R::ReadSet | R::Add(..) | R::Generate => Self::Conditions,
-            _ => Self::TotalOrder,
+            ("read" | "write" | "cas", true) => Self::Registers,
+            ("add" | "generate", _) | ("read-set", false) => Self::Conditions,
+            ("txn" | "transfer" | "enqueue" | "dequeue" | "drain" | "add-once", _)
+            | ("watch" | "acquire" | "release", true)
+            | ("read", false) => Self::TotalOrder,
+            _ => return None,
         })
     }
 }
@@ -121,34 +68,44 @@ impl Capability {
 impl RaftClient {
     /// Performs `request`. `Err` is a `fail` or `info` reply.
     pub(super) async fn execute(&mut self, request: &Request) -> Result<Reply, Reply> {
-        let Some(request) = NodeRequest::parse(request) else {
-            let reason = format!("the bundled node does not support `{}`", request.f);
-            return Err(Reply::fail("UNSERVED", reason));
-        };
-        self.until = (!request.is_basic()).then(|| Instant::now() + self.deadline * 9 / 10);
-        match request {
-            NodeRequest::Read(key) => self.read_register(key).await,
-            NodeRequest::Write(key, value) => self.write_register(key, value).await,
-            NodeRequest::Cas(key, pair) => self.cas(key, &pair[0], pair[1].clone()).await,
-            NodeRequest::AddToSet(element) => self.append(SET, element.clone()).await,
-            NodeRequest::ReadSet => self.read_set().await,
-            NodeRequest::Transaction(steps) => self.transaction(steps).await,
-            NodeRequest::Add(key, delta) => {
-                let sum = self.add(register::name(key), delta).await;
-                sum.map(|sum| ok(Value::Null, &sum.meta))
+        let (operation, value) = ((request.f, request.key), &request.value);
+        // An operation on a register or the set is a single HTTP request.
+        let is_basic = matches!(
+            operation,
+            ("read" | "write" | "cas", Some(_)) | ("add" | "read-set", None)
+        );
+        self.until = (!is_basic).then(|| Instant::now() + self.deadline * 9 / 10);
+        match operation {
+            ("read", Some(key)) => self.read_register(key).await,
+            ("write", Some(key)) => self.write_register(key, request.stored()).await,
+            ("cas", Some(key)) => {
+                let pair = request.stored();
+                self.cas(key, &pair[0], pair[1].clone()).await
             }
-            NodeRequest::Generate => {
+            ("add", None) => self.append(SET, value.clone()).await,
+            ("read-set", None) => self.read_set().await,
+            ("txn", _) => self.transaction(value).await,
+            ("add", Some(key)) => {
+                let sum = self.add(register::name(key), value.as_i64().unwrap_or(0));
+                sum.await.map(|sum| ok(Value::Null, &sum.meta))
+            }
+            ("generate", _) => {
                 let sum = self.add(IDS.to_owned(), 1).await;
                 sum.map(|sum| ok(sum.value, &sum.meta))
             }
-            NodeRequest::Changes(key) => self.changes(key).await,
-            NodeRequest::Transfer(transfer) => self.transfer(transfer).await,
-            NodeRequest::Balances => self.balances().await,
-            NodeRequest::Enqueue(element) => self.enqueue(element).await,
-            NodeRequest::Take(limit) => Ok(self.take(limit).await),
-            NodeRequest::AddOnce(element) => self.add_once(element).await,
-            NodeRequest::Acquire(key, holder) => self.acquire(key, holder).await,
-            NodeRequest::Release(key, holder) => self.release(key, holder).await,
+            ("watch", Some(key)) => self.changes(key).await,
+            ("transfer", _) => self.transfer(value).await,
+            ("read", None) => self.balances().await,
+            ("enqueue", _) => self.enqueue(request.stored()).await,
+            ("dequeue", _) => Ok(self.take(1).await),
+            ("drain", _) => Ok(self.take(usize::MAX).await),
+            ("add-once", _) => self.add_once(value).await,
+            ("acquire", Some(key)) => self.acquire(key, value).await,
+            ("release", Some(key)) => self.release(key, value).await,
+            (f, _) => {
+                let reason = format!("the bundled node does not support `{f}`");
+                Err(Reply::fail("UNSERVED", reason))
+            }
         }
     }
 
@@ -351,14 +308,8 @@ mod tests {
     fn response_must_echo_the_transaction() {
         let ops = |ops| serde_json::from_value::<Vec<MicroOp>>(ops).unwrap();
         let requested = ops(json!([["append", "x", 1], ["r", "x", null]]));
-        assert!(echoes(
-            &requested,
-            &ops(json!([["append", "x", 1], ["r", "x", [1]]]))
-        ));
-        assert!(!echoes(
-            &requested,
-            &ops(json!([["r", "x", [1]], ["r", "x", [1]]]))
-        ));
+        let is_echo = |first| echoes(&requested, &ops(json!([first, ["r", "x", [1]]])));
+        assert!(is_echo(json!(["append", "x", 1])) && !is_echo(json!(["r", "x", [1]])));
         assert!(!echoes(&requested, &requested[..1]));
     }
 }

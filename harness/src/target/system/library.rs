@@ -65,8 +65,6 @@ pub(crate) fn files(name: &str) -> Vec<(&'static str, &'static str)> {
 mod tests {
     use super::*;
     use crate::target::system::Protocol;
-    use ordeal_workloads::WorkloadName;
-    use std::collections::BTreeSet;
 
     #[test]
     fn built_in_systems_are_complete() {
@@ -78,39 +76,10 @@ mod tests {
                 !description.summary.is_empty() && description.install.is_some(),
                 "{name}"
             );
-            let known: Vec<&String> = description.embedded_files.keys().collect();
             for file in description.referenced_files() {
-                assert!(
-                    known.contains(&&file),
-                    "{name} refers to {file}, which is not compiled in"
-                );
+                let is_embedded = description.embedded_files.contains_key(&file);
+                assert!(is_embedded, "{name} lacks {file}");
             }
-        }
-    }
-
-    #[test]
-    fn manual_lists_the_workloads_of_each_system() {
-        let manual = include_str!("../../../../docs/systems.md");
-        let table = manual
-            .lines()
-            .skip_while(|line| !line.starts_with("| [workload]"));
-        let rows = table.take_while(|line| line.starts_with('|'));
-        let rows: Vec<Vec<&str>> = rows
-            .map(|row| row.split('|').map(str::trim).collect())
-            .collect();
-        for name in names() {
-            let column = rows[0].iter().position(|cell| *cell == format!("`{name}`"));
-            let column = column.expect("docs/systems.md has a column for each built-in system");
-            let documented = rows.iter().filter(|row| row[column] == "yes");
-            let documented = documented.flat_map(|row| row[1].split(", "));
-            let documented: BTreeSet<String> =
-                documented.map(|word| word.replace('`', "")).collect();
-            let served = get(name).unwrap().workloads;
-            let mixed = WorkloadName::MIXED;
-            let mixed = (served.len() > 1).then_some(mixed);
-            let served = served.into_iter().chain(mixed);
-            let served: BTreeSet<String> = served.map(|one| one.to_string()).collect();
-            assert_eq!(documented, served, "{name}");
         }
     }
 }

@@ -133,33 +133,22 @@ mod tests {
     use super::*;
     use ordeal_workloads::{Key, Request};
 
-    fn encode_all(protocol: Protocol) -> [String; 3] {
+    #[test]
+    fn protocols_differ_in_the_names_of_status_and_timeout() {
         let cas = Request::of("cas", Key(3), json!([null, 18]));
-        let requests = [
-            ProgramRequest::operation(protocol, &cas, true),
-            ProgramRequest::status(protocol),
-            ProgramRequest::setup(protocol),
-        ];
-        requests.map(|request| request.encode(7, Duration::from_secs(1)))
-    }
-
-    #[test]
-    fn protocol_1_sends_look_and_within_ms() {
-        let expected = [
-            "{\"id\":7,\"f\":\"cas\",\"key\":3,\"value\":[null,18],\"within_ms\":1000}\n",
-            "{\"id\":7,\"f\":\"look\",\"within_ms\":1000}\n",
-            "{\"id\":7,\"f\":\"setup\",\"within_ms\":1000}\n",
-        ];
-        assert_eq!(encode_all(Protocol::V1), expected);
-    }
-
-    #[test]
-    fn protocol_2_sends_status_and_timeout_ms() {
-        let expected = [
-            "{\"id\":7,\"f\":\"cas\",\"key\":3,\"value\":[null,18],\"timeout_ms\":1000}\n",
-            "{\"id\":7,\"f\":\"status\",\"timeout_ms\":1000}\n",
-            "{\"id\":7,\"f\":\"setup\",\"timeout_ms\":1000}\n",
-        ];
-        assert_eq!(encode_all(Protocol::V2), expected);
+        for (protocol, status, timeout) in [
+            (Protocol::V1, "look", "within_ms"),
+            (Protocol::V2, "status", "timeout_ms"),
+        ] {
+            let operation = ProgramRequest::operation(protocol, &cas, true);
+            for (request, fields) in [
+                (operation, r#""cas","key":3,"value":[null,18]"#),
+                (ProgramRequest::status(protocol), &format!("\"{status}\"")),
+                (ProgramRequest::setup(protocol), "\"setup\""),
+            ] {
+                let expected = format!("{{\"id\":7,\"f\":{fields},\"{timeout}\":1000}}\n");
+                assert_eq!(request.encode(7, Duration::from_secs(1)), expected);
+            }
+        }
     }
 }

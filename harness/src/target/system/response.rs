@@ -276,6 +276,7 @@ mod tests {
 
     #[test]
     fn valid_responses_become_replies() {
+        let declined = |it: bool| json!({ "fail": "no", "declined": it }).to_string();
         let with_term = Reply {
             term: Some(2),
             ..Reply::ok(17)
@@ -289,16 +290,8 @@ mod tests {
             ("cas", r#"{"ok":false}"#, Reply::ok(false)),
             ("read-set", r#"{"ok":[1,1]}"#, Reply::ok(json!([1, 1]))),
             ("write", r#"{"fail":"no"}"#, Reply::fail("FAIL", "no")),
-            (
-                "write",
-                r#"{"fail":"no","declined":true}"#,
-                Reply::declined("no"),
-            ),
-            (
-                "write",
-                r#"{"fail":"no","declined":false}"#,
-                Reply::fail("FAIL", "no"),
-            ),
+            ("write", &declined(true), Reply::declined("no")),
+            ("write", &declined(false), Reply::fail("FAIL", "no")),
             ("write", r#"{"info":"?"}"#, Reply::info("INFO", "?")),
         ] {
             assert_eq!(reply(f, line), Ok(expected), "{f}: {line}");

@@ -273,24 +273,11 @@ mod tests {
             let options = [("any".to_owned(), assignment.to_owned())].into();
             Description::parse(&text)?.resolve_options(&options)
         };
-        for path in [
-            "x.conf",
-            "conf/{any}",
-            "{data}/x",
-            "{home}/x",
-            "{dir}/n{id}.conf",
-            "{data}.x",
-        ] {
+        for path in "x.conf conf/{any} {data}/x {home}/x {dir}/n{id}.conf {data}.x".split(' ') {
             assert!(read(path, "b").is_ok(), "{path}");
         }
-        let paths = [
-            "/etc/x.conf",
-            "../x",
-            "{data}/../../x",
-            "{home}x",
-            "/{data}/../x",
-        ];
-        let errors = paths.map(|path| read(path, "b").unwrap_err().to_string());
+        let paths = "/etc/x.conf ../x {data}/../../x {home}x /{data}/../x".split(' ');
+        let errors = Vec::from_iter(paths.map(|it| read(it, "b").unwrap_err().to_string()));
         insta::assert_snapshot!(errors.join("\n"));
         assert!(read("{any}", "/etc/x").is_err() && read("{data}/{any}", "../../x").is_err());
     }

@@ -184,24 +184,11 @@ mod tests {
         let wait = option("number = true\nreplicas = true\ndefault = '0'");
         assert_eq!(wait.check(), Ok(()));
         assert!(wait.check_value("wait", "49").is_ok());
-        let values = [
-            "abc",
-            "-1",
-            "+1",
-            "1.5",
-            "",
-            " 1",
-            "99999999999",
-            "50",
-            "4294967295",
-        ];
-        let errors = values.map(|value| wait.check_value("wait", value).unwrap_err().to_string());
-        insta::assert_snapshot!(errors.join("\n"));
-    }
-
-    #[test]
-    fn option_without_values_accepts_any_string() {
         assert!(option("default = 'a'").check_value("any", "b").is_ok());
+        let values = "abc,-1,+1,1.5,, 1,99999999999,50,4294967295".split(',');
+        let errors =
+            Vec::from_iter(values.map(|it| wait.check_value("wait", it).unwrap_err().to_string()));
+        insta::assert_snapshot!(errors.join("\n"));
     }
 
     #[test]
@@ -221,17 +208,9 @@ mod tests {
         assert_eq!(sync.check(), Ok(()));
         let unmet = |found| sync.unmet_requirement("always", found);
         assert_eq!(unmet("nats-server: v2.9.10"), Some("nats-server 2.10"));
-        for found in [
-            "nats-server: v2.10.0",
-            "v3.0",
-            "nats-server 2.10",
-            "unknown",
-        ] {
+        for found in "nats-server: v2.10.0,v3.0,nats-server 2.10,unknown".split(',') {
             assert_eq!(unmet(found), None, "{found}");
         }
-        assert_eq!(
-            sync.unmet_requirement("default", "nats-server: v2.9.10"),
-            None
-        );
+        assert_eq!(sync.unmet_requirement("default", "v2.9.10"), None);
     }
 }

@@ -148,16 +148,7 @@ fn timeouts_combine_old_and_new_keys() {
         "timeouts = { startup = '1s', restart = '2s', status = '3s' }\n\
          status_interval = '4s'\ntimes = { elect = '5s', settle = '6s' }",
     );
-    let times = times.unwrap().times();
-    assert_eq!(
-        [
-            times.start,
-            times.serve,
-            times.look,
-            times.every,
-            times.elect,
-            times.settle
-        ],
-        [1, 2, 3, 4, 5, 6].map(Duration::from_secs)
-    );
+    let it = times.unwrap().times();
+    let all = [it.start, it.serve, it.look, it.every, it.elect, it.settle];
+    assert_eq!(all, [1, 2, 3, 4, 5, 6].map(Duration::from_secs));
 }

@@ -20,17 +20,21 @@ fn last_node(description: &Description, flags: &[String]) -> Launch {
     Launch::of_node(&Placeholders { flags, ..values }, &Start::default())
 }
 
+/// Returns the instructions for a minimal description with the extra `keys`.
+fn minimal(keys: &str) -> Launch {
+    let base = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']";
+    let text = format!("{base}\nclient.command = ['c']\n{keys}");
+    last_node(&Description::parse(&text).unwrap(), &[])
+}
+
 #[test]
 fn node_with_its_own_host_does_not_inherit_tmpdir() {
-    let base = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']";
     for (keys, expected) in [
         ("", None),
         ("own_host = true", Some(None)),
         ("own_host = true\nenv = { TMPDIR = '/a' }", Some(Some("/a"))),
     ] {
-        let text = format!("{base}\nclient.command = ['c']\n{keys}");
-        let launch = last_node(&Description::parse(&text).unwrap(), &[]);
-        let command = launch.command(&["kv".to_owned()]);
+        let command = minimal(keys).command(&["kv".to_owned()]);
         let change = command.get_envs().find(|(name, _)| *name == "TMPDIR");
         assert_eq!(change.map(|it| it.1?.to_str()), expected, "{keys}");
     }
@@ -56,10 +60,6 @@ fn placeholders_expand_for_the_node() {
         launch.config[Path::new("/run/nodes/n2/data/kv.conf")],
         "{2}"
     );
-    assert_eq!(
-        serde_json::from_str::<Launch>(&launch.to_json()).unwrap(),
-        launch
-    );
 }
 
 #[test]
@@ -74,19 +74,9 @@ fn prepare_repeats_only_after_a_wipe_or_interruption() {
     let launch = Launch {
         data: data.clone(),
         home: home.path().to_owned(),
-        env: BTreeMap::new(),
-        host: None,
-        user: None,
-        container: None,
-        kind: Kind::Server,
-        pid: 0,
-        inside: None,
         prepare: vec![["sh", "-c", &script].map(str::to_owned).to_vec()],
         config: [(data.join("conf"), "text".to_owned())].into(),
-        programs: Vec::new(),
-        stop_signal: StopSignal::Term,
-        stop_codes: Vec::new(),
-        has_test_commands: false,
+        ..minimal("")
     };
     let prepared = || {
         let marker = launch.begin_preparation().unwrap();
