@@ -73,8 +73,8 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::timing::tests::plan;
     use crate::target::Raft;
+    use crate::tests::plan;
     use ordeal_nemesis::internal::FaultKind;
 
     #[test]

@@ -119,12 +119,12 @@ impl fmt::Display for SpanRange {
 crate::text::stored_as_text!(SpanRange);
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
     use crate::plan::{PlanError, over};
     use crate::target::Targets;
     use crate::tests::draft;
-    pub(in crate::plan) use crate::tests::plan;
+    use crate::tests::plan;
     use ordeal_workloads::WorkloadName;
 
     const LISTED: &str = "fault = [{ id = 1, at_ms = 0, for_ms = 900, fault = 'kill leader' }]";
