@@ -226,7 +226,10 @@ fn packet_effects_apply_to_streams(guard: &Guard) {
     let id = shape("delay 60s").unwrap();
     near.write_all(b"queued").unwrap();
     until(|| relay.shaped(id).unwrap().missing().is_empty());
+    let partition = cut(&relay, &[Edge::new(N1, N2)]);
     heal(id);
+    assert_eq!(read(&far, SILENCE), Err(ErrorKind::WouldBlock));
+    relay.heal(partition).unwrap();
     assert_eq!(read(&far, TIMEOUT).unwrap(), b"queued");
 
     let id = shape("refuse 100%").unwrap();

@@ -174,6 +174,8 @@ impl End {
         let links = matrix.links(self.endpoint.into(), other.endpoint.into());
         while let Some((due, piece)) = self.queue.front_mut() {
             match piece {
+                // A partition also stops what is still on its way.
+                _ if self.gate.is_closed() => return Ok(None),
                 _ if *due > now && !links.is_empty() => return Ok(Some(*due)),
                 Piece::Reset => return Err(Closed::Reset),
                 Piece::End => {

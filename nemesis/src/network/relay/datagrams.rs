@@ -190,9 +190,9 @@ impl Datagrams {
     }
 
     /// Sends the datagrams that are due. Returns the time at which the next one is.
-    pub(super) fn deliver(&mut self, now: Instant) -> Option<Instant> {
+    pub(super) fn deliver(&mut self, matrix: &Matrix, now: Instant) -> Option<Instant> {
         while let Some(entry) = self.delayed.first_entry().filter(|it| it.key().0 <= now) {
-            send(&self.sockets, &entry.remove());
+            send(&self.sockets, matrix, &entry.remove());
         }
         self.delayed.keys().next().map(|key| key.0)
     }
@@ -203,15 +203,19 @@ impl Datagrams {
             let [from, to] = datagram.endpoints.map(usize::from);
             let is_healed = matrix.links(from, to).is_empty();
             if is_healed {
-                send(&self.sockets, datagram);
+                send(&self.sockets, matrix, datagram);
             }
             !is_healed
         });
     }
 }
 
-fn send(sockets: &BTreeMap<Key, UdpSocket>, datagram: &Datagram) {
-    if let Some(socket) = sockets.get(&datagram.through) {
+fn send(sockets: &BTreeMap<Key, UdpSocket>, matrix: &Matrix, datagram: &Datagram) {
+    let [from, to] = datagram.endpoints.map(usize::from);
+    if let Some(socket) = sockets
+        .get(&datagram.through)
+        .filter(|_| matrix.passes(from, to))
+    {
         // A datagram may be lost, as it is if its sender's socket has been closed.
         let _ = socket.send_to(&datagram.bytes, datagram.target);
     }

@@ -175,7 +175,7 @@ impl Engine {
         }
         let times = [
             self.timers.first().map(|it| it.0),
-            self.datagrams.deliver(now),
+            self.datagrams.deliver(&self.matrix, now),
         ];
         times
             .into_iter()
