@@ -85,6 +85,8 @@ impl Page {
         if nix::unistd::geteuid().is_root() {
             // Chromium's sandbox does not work as root.
             command.arg("--no-sandbox");
+        } else {
+            prerequisite::namespaces();
         }
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());

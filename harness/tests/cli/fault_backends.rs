@@ -137,6 +137,7 @@ fn without_devices(results: &Results, flags: &[&str]) -> Output {
 }
 
 fn plan_needing_an_unavailable_backend_is_rejected() {
+    prerequisite::namespaces();
     prerequisite::root();
     let results = Results::new();
     for (flags, class) in [
