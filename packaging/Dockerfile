@@ -9,6 +9,4 @@
 FROM debian:stable-slim
 COPY ordeal /usr/bin/ordeal
 COPY copyright /usr/share/doc/ordeal/copyright
-WORKDIR /tmp
-WORKDIR /
 ENTRYPOINT ["/usr/bin/ordeal"]

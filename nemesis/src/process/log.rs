@@ -46,6 +46,13 @@ pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {
     line.map(str::to_owned)
 }
 
+/// Returns the message that explains an exit. An allocation that a memory limit has refused comes
+/// first, because other threads go on logging their exceptions while the process dies.
+pub(super) fn cause(crash: Option<String>, refusal: Option<String>) -> Option<String> {
+    let crash = crash.filter(|it| refusal.is_none() || crash_message::is_out_of_memory(it));
+    crash.or(refusal)
+}
+
 /// Returns the last `lines_max` lines of the log at `path`, skipping blank lines and stack traces.
 /// A crash message is joined into one line. Returns an empty string if the log cannot be read.
 pub fn log_excerpt(path: &Path, lines_max: usize) -> String {
@@ -85,6 +92,22 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn refused_allocation_explains_an_exit_despite_later_exceptions() {
+        let refusal = "# There is insufficient memory for the Java Runtime Environment.";
+        assert!(crash_message::is_out_of_memory(refusal));
+        let (other, own) = (
+            "java.io.IOException: not running",
+            "fatal error: out of memory",
+        );
+        let cause = |crash: &str, refusal: Option<&str>| {
+            cause(Some(crash.into()), refusal.map(Into::into)).unwrap()
+        };
+        assert_eq!(cause(other, Some(refusal)), refusal);
+        assert_eq!(cause(own, Some(refusal)), own);
+        assert_eq!(cause(other, None), other);
+    }
 
     #[test]
     fn tail_excludes_output_of_earlier_processes() {

@@ -72,13 +72,15 @@ impl Supervisor {
         };
         let was_requested =
             is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
+        let refusal = limits.as_ref().and_then(|it| self.allocation_failure(it));
         let exit = (!was_requested).then(|| UnexpectedExit {
             node: self.node,
             pid,
             status,
-            panic: log::panic(&self.command.log, *log_from)
-                .or_else(|| self.allocation_failure(limits.as_ref()?))
-                .or_else(|| earlier_refusal.clone()),
+            panic: log::cause(
+                log::panic(&self.command.log, *log_from),
+                refusal.or_else(|| earlier_refusal.clone()),
+            ),
             log_tail: log::tail(&self.command.log, *log_from),
         });
         // Report before changing the state, so that a thread that sees `Died` can rely on the
