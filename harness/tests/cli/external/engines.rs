@@ -323,13 +323,13 @@ fn default_run_is_valid_in_a_default_container() {
     let host = PrivateHost::start(Engine::Dockerd);
     let docker = "docker --config docker --host unix://$PWD/docker.sock";
     host.output(&format!(
-        "cp $0 ordeal; programs=\"$PWD/ordeal $(which sh sleep date sync)\"; \
-         tar --create --dereference $programs $(ldd $programs | grep -o '/[^ :]*' | sort -u) | \
-         {docker} import - ordeal"
+        "files=$(ldd $0 $(which sh sleep date sync) | grep -o '/[^ :]*' | sort -u); umask 22; \
+         mkdir image; cp $0 image/ordeal; cp --parents $(echo \"$files\" | grep -vxF $0) image; \
+         tar --create --directory image . | {docker} import - ordeal"
     ));
     for user in ["0", "23457"] {
         let volume = format!("--volume $PWD/{user}:/results");
-        let run = format!("{docker} run --rm --user {user} {volume} ordeal $PWD/ordeal run");
+        let run = format!("{docker} run --rm --user {user} {volume} ordeal /ordeal run");
         let mut run = host.shell(&format!("mkdir -m 777 {user}; {run} --results /results"));
         assert_exit(&run.finish(), 0, "--sandbox unprivileged");
         let verdict = host.output(&format!("cat {user}/runs/latest/verdict.json"));
