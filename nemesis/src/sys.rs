@@ -81,10 +81,10 @@ pub(crate) fn unblock_before_exec(command: &mut Command) {
 pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) {
     let prepare = move || {
         setns(namespace.as_ref(), CloneFlags::CLONE_NEWNET)?;
-        reset_signals()
+        reset_inheritance()
     };
-    // SAFETY: between fork and exec, the closure calls only setns, signal, sigemptyset and
-    // pthread_sigmask. It does not allocate, lock, or access state shared with other threads.
+    // SAFETY: between fork and exec, the closure calls only setns, close_range, signal, sigemptyset
+    // and pthread_sigmask. It does not allocate, lock, or access state shared with other threads.
     unsafe { command.pre_exec(prepare) };
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) 
 pub(crate) fn mark_before_exec(command: &mut Command, mark: u64) {
     let prepare = move || {
         setrlimit(Resource::RLIMIT_LOCKS, mark, mark)?;
-        reset_signals()
+        reset_inheritance()
     };
     // SAFETY: as in `enter_before_exec`, with setrlimit in place of setns.
     unsafe { command.pre_exec(prepare) };
@@ -106,7 +106,18 @@ pub(crate) fn fail_before_exec(command: &mut Command, error: &io::Error) {
     unsafe { command.pre_exec(move || Err(io::Error::from_raw_os_error(number))) };
 }
 
-fn reset_signals() -> io::Result<()> {
+/// Keeps the next program from inheriting the state of signals, and descriptors other than the
+/// standard streams. Those can come from whatever started the harness.
+fn reset_inheritance() -> io::Result<()> {
+    // SAFETY: this only sets a flag, and closes nothing that the code before exec still uses.
+    unsafe {
+        libc::syscall(
+            libc::SYS_close_range,
+            3,
+            u32::MAX,
+            libc::CLOSE_RANGE_CLOEXEC,
+        )
+    };
     for number in 1..=libc::SIGRTMAX() {
         // SAFETY: signal is async-signal-safe, and the default disposition installs no handler.
         // The call fails for SIGKILL, SIGSTOP and the C library's internal signals, which already

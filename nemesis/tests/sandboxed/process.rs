@@ -264,6 +264,8 @@ fn faults_reach_detached_descendants(sandbox: &Sandbox) {
 fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
     // The node must not inherit the harness's blocked or ignored signals.
     SigSet::all().thread_block().unwrap();
+    // Like a descriptor that the harness itself has inherited, this one stays open across exec.
+    let _inherited = rustix::event::eventfd(0, rustix::event::EventfdFlags::empty()).unwrap();
     let mut command = case("prints_its_environment");
     let node = Single::new(sandbox, command.arg("--flag=1 2").env("ORDEAL_TEST", "yes"));
     let pid = node.start();
