@@ -256,7 +256,7 @@ fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations:
         ));
     }
     let mut text = plan.to_toml();
-    for worker in plan.each_worker() {
+    for worker in plan.each_worker().filter(|_| operations > 0) {
         let (mut requests, worker) = (worker.requests(workload, plan.seed), worker.number);
         for _ in 0..operations {
             let next = requests.describe_next();

@@ -23,7 +23,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The time after a request's timeout at which a program that has not responded is considered hung.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -131,7 +131,7 @@ impl Program {
             ))
         };
         let mut process = Process::start(command, node, log).map_err(start_error)?;
-        let ready = timeout(ready_timeout, process.next_line()).await;
+        let ready = process.first_line(ready_timeout).await;
         let not_ready = |message| {
             Err(ClientError::new(format!(
                 "client program `{command_line}` {message}"

@@ -17,7 +17,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::unix::pipe;
-use tokio::time::Instant;
+use tokio::time::{Instant, error::Elapsed, timeout};
 
 /// The maximum length of a response line.
 const LINE_BYTES_MAX: usize = 64 << 20;
@@ -87,6 +87,25 @@ impl Process {
         limited.read_until(b'\n', &mut self.line).await.ok()?;
         self.line.pop_if(|last| *last == b'\n')?;
         Some(std::mem::take(&mut self.line))
+    }
+
+    /// Returns the first line, like [`Process::next_line`], or an error after `limit`. Time in
+    /// which the process waits for a CPU does not count, up to ten times the limit in all.
+    pub(super) async fn first_line(&mut self, limit: Duration) -> Result<Option<Vec<u8>>, Elapsed> {
+        let (start, mut allowed) = (Instant::now(), limit);
+        loop {
+            let line = timeout(allowed.saturating_sub(start.elapsed()), self.next_line()).await;
+            allowed = (limit + self.cpu_wait().unwrap_or_default()).min(limit * 10);
+            if line.is_ok() || start.elapsed() >= allowed {
+                return line;
+            }
+        }
+    }
+
+    /// Returns how long the main thread has waited for a CPU, if the kernel records that.
+    fn cpu_wait(&self) -> Option<Duration> {
+        let times = std::fs::read_to_string(format!("/proc/{}/schedstat", self.child.id())).ok()?;
+        Some(Duration::from_nanos(times.split(' ').nth(1)?.parse().ok()?))
     }
 
     /// Waits up to a second for the process to exit and its stderr to end. Returns its exit status
