@@ -9,14 +9,44 @@ use crate::clock::monotonic;
 use crate::plan::Plan;
 use crate::store::{LOG_TIMES_FILE, LogMark};
 use ordeal_nemesis::Node;
-use std::fs::{self, File};
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{Seek as _, SeekFrom, Write as _};
+use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 /// The interval between two looks at the logs, which is the resolution of the recorded times.
 const INTERVAL: Duration = Duration::from_millis(5);
+
+/// A node's log. It stays open once it exists, because resolving its path costs most of a look.
+struct Log {
+    node: Node,
+    path: PathBuf,
+    file: Option<File>,
+    bytes: u64,
+}
+
+impl Log {
+    fn new(node: Node, path: PathBuf) -> Self {
+        let (file, bytes) = (None, 0);
+        Log {
+            node,
+            path,
+            file,
+            bytes,
+        }
+    }
+
+    /// Returns the length, if it has changed since the previous call.
+    fn new_length(&mut self) -> Option<u64> {
+        if self.file.is_none() {
+            self.file = File::open(&self.path).ok();
+        }
+        let bytes = self.file.as_mut()?.seek(SeekFrom::End(0)).ok()?;
+        (std::mem::replace(&mut self.bytes, bytes) != bytes).then_some(bytes)
+    }
+}
 
 /// The recording thread, and a sender whose drop stops it after a last look.
 pub(super) struct LogTimes(Option<(Sender<()>, JoinHandle<()>)>);
@@ -31,25 +61,24 @@ impl LogTimes {
         let path = directory.file(LOG_TIMES_FILE);
         let mut file = File::create(&path).map_err(directory.error_context("create", &path))?;
         let nodes = Node::first(plan.processes());
-        let mut logs = Vec::from_iter(nodes.map(|node| (node, directory.node_log(node), 0)));
+        let mut logs = Vec::from_iter(nodes.map(|node| Log::new(node, directory.node_log(node))));
         let origin_ns = monotonic().saturating_sub(clock.now().0);
         let mut marks = vec![LogMark::Origin { origin_ns }];
         let (stop, stopped) = mpsc::channel();
         let watch = move || loop {
             let is_last = stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout);
-            for (node, log, known) in &mut logs {
-                let bytes = fs::metadata(log).map_or(*known, |it| it.len());
-                if std::mem::replace(known, bytes) != bytes {
-                    let (time, node) = (clock.now(), *node);
+            for log in &mut logs {
+                if let Some(bytes) = log.new_length() {
+                    let (time, node) = (clock.now(), log.node);
                     marks.push(LogMark::Length { time, node, bytes });
                 }
             }
-            let lines = marks
-                .drain(..)
-                .map(|it| serde_json::json!(it).to_string() + "\n");
-            if let Err(error) = file.write_all(lines.collect::<String>().as_bytes()) {
-                let error = directory.error_context("write", &path)(error);
-                return directory.alarm().raise(error);
+            while !marks.is_empty() {
+                let line = serde_json::json!(marks.remove(0)).to_string() + "\n";
+                if let Err(error) = file.write_all(line.as_bytes()) {
+                    let error = directory.error_context("write", &path)(error);
+                    return directory.alarm().raise(error);
+                }
             }
             if is_last {
                 return;
