@@ -1,6 +1,10 @@
 //! Checks the names in a script's steps before it runs, using example nodes for the placeholders.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
@@ -18,9 +22,18 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct BoundNames<'a> {
     model: &'a ClusterModel,
-    nodes: BTreeMap<String, Vec<Node>>,
+    nodes: Names,
     faults: BTreeSet<String>,
+    /// The results of [`BoundNames::fault`], shared by all clones. Rounds repeat their steps, and
+    /// an impossible fault takes many attempts to rule out.
+    checked: Rc<RefCell<Checked>>,
 }
+
+/// The example nodes of each name.
+type Names = BTreeMap<String, Vec<Node>>;
+
+/// The outcome for each template and state of the names.
+type Checked = BTreeMap<(String, Names), Result<FaultSpec, String>>;
 
 impl<'a> BoundNames<'a> {
     pub(crate) fn new(model: &'a ClusterModel) -> Self {
@@ -28,6 +41,7 @@ impl<'a> BoundNames<'a> {
             model,
             nodes: BTreeMap::new(),
             faults: BTreeSet::new(),
+            checked: Rc::default(),
         }
     }
 
@@ -77,9 +91,14 @@ impl<'a> BoundNames<'a> {
     }
 
     pub(crate) fn fault(&self, template: &Template) -> Result<FaultSpec, String> {
+        let mut checked = self.checked.borrow_mut();
+        let known = checked.entry((template.to_string(), self.nodes.clone()));
+        known.or_insert_with(|| self.check_fault(template)).clone()
+    }
+
+    fn check_fault(&self, template: &Template) -> Result<FaultSpec, String> {
         self.bound(template)?;
-        let text = self.fill(template)?;
-        let fault = self.model.parse(&text)?;
+        let fault = self.example(template)?;
         if fault.is_in_first_start() {
             return Err(
                 "a scenario begins after the first start; use a [[fault]] table".to_owned(),
@@ -129,14 +148,14 @@ impl<'a> BoundNames<'a> {
         }
     }
 
-    /// Substitutes placeholder nodes for the names in `template`, distinct ones if possible.
-    fn fill(&self, template: &Template) -> Result<String, String> {
+    /// Returns the fault of `template` with example nodes for its names, distinct ones if possible.
+    fn example(&self, template: &Template) -> Result<FaultSpec, String> {
         let (topology, count) = (&self.model.topology, self.model.topology.count());
         let used: Vec<Node> = template.literals().collect();
         let leader = Node::first(count).find(|node| !used.contains(node));
         // Try several assignments, because a role and a name may resolve to the same node by
         // chance.
-        let mut last = String::new();
+        let mut last = Err(String::new());
         for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
         {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -154,16 +173,17 @@ impl<'a> BoundNames<'a> {
                 rng: &mut rng,
                 except: Vec::new(),
             };
-            last = template.fill(&mut bindings).map_err(unbound_message)?;
-            if self.model.parse(&last).is_ok() {
+            let text = template.fill(&mut bindings).map_err(unbound_message)?;
+            last = self.model.parse(&text);
+            if last.is_ok() {
                 break;
             }
         }
-        Ok(last)
+        last
     }
 
     /// Returns the `let` bindings with each node replaced by a random one of the same role.
-    fn shuffled(&self, rng: &mut ChaCha8Rng) -> BTreeMap<String, Vec<Node>> {
+    fn shuffled(&self, rng: &mut ChaCha8Rng) -> Names {
         let topology = &self.model.topology;
         let mut unused = BTreeMap::new();
         let mut replace = |node: &Node| {
