@@ -6,7 +6,7 @@ use crate::script::{LIGHT, script};
 use serde_json::Value;
 
 tests! {
-    admin_commands_take_effect_on_the_nodes: Cluster(9),
+    admin_commands_take_effect_on_the_nodes: Cluster(10),
 }
 
 const STEPS: &str = "

@@ -19,7 +19,7 @@ tests! {
     flag_that_conflicts_with_planned_faults_is_rejected,
     unwritable_results_directory_is_rejected,
     unusable_node_binary_is_rejected,
-    node_startup_failure_quotes_its_output: Cluster(1),
+    node_startup_failure_quotes_its_output: Cluster(3),
     address_in_use_is_named_in_the_error,
     missing_namespace_permission_is_a_harness_error,
     help_and_list_succeed,

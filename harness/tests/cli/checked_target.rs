@@ -14,11 +14,11 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 tests! {
-    faulty_clients_that_use_peers_are_detected: Cluster(14),
+    faulty_clients_that_use_peers_are_detected: Cluster(8),
     false_failure_is_detected_for_every_operation: Server(20),
-    check_honors_versions_node_counts_and_noexec: Cluster(5),
+    check_honors_versions_node_counts_and_noexec: Cluster(4),
     suggested_commands_quote_unusual_directory_names,
-    interrupted_check_leaks_nothing_after_clean: Cluster(3),
+    interrupted_check_leaks_nothing_after_clean: Cluster(5),
 }
 
 /// The names of the connection tests.

@@ -11,11 +11,11 @@ use std::os::unix::fs::PermissionsExt as _;
 tests! {
     services_become_roles_and_ignored_keys_are_listed,
     invalid_compose_files_name_the_key,
-    test_commands_run_in_order_under_faults: Cluster(7),
-    failed_commands_and_assertions_are_violations: Cluster(3),
-    commands_wait_for_setup_complete_and_must_end: Cluster(7),
+    test_commands_run_in_order_under_faults: Cluster(11),
+    failed_commands_and_assertions_are_violations: Cluster(8),
+    commands_wait_for_setup_complete_and_must_end: Cluster(26),
     three_etcd_services_pass_default_runs: Slow("six default runs of etcd"),
-    job_may_complete_the_setup_but_not_divert_assertions: Cluster(4),
+    job_may_complete_the_setup_but_not_divert_assertions: Cluster(9),
 }
 
 const NEW: &str = "target new new --from compose.yaml";

@@ -7,8 +7,8 @@ use std::fs;
 use std::process::Output;
 
 tests! {
-    crash_is_exact_to_one_operation: Cluster(35),
-    only_points_that_are_reached_count: Cluster(8),
+    crash_is_exact_to_one_operation: Cluster(34),
+    only_points_that_are_reached_count: Cluster(10),
     sweep_finds_the_point_and_replay_repeats_it: Slow("takes a minute"),
 }
 

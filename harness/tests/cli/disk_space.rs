@@ -13,9 +13,9 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 tests! {
-    full_disk_aborts_the_run_and_keeps_evidence: Cluster(5),
+    full_disk_aborts_the_run_and_keeps_evidence: Cluster(3),
     full_disk_aborts_the_run_quickly: Benchmark(),
-    full_disk_error_names_the_largest_file: Cluster(1),
+    full_disk_error_names_the_largest_file: Cluster(3),
     huge_log_line_is_truncated_in_the_report: Slow("takes 15 s"),
 }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 tests! {
-    directory_has_all_the_evidence_of_its_run: Cluster(6),
+    directory_has_all_the_evidence_of_its_run: Cluster(9),
     directory_of_an_earlier_version_opens,
     report_rejects_incomplete_directories,
 }

@@ -5,7 +5,7 @@ use crate::simulation::Behavior;
 use crate::{Results, prerequisite};
 
 tests! {
-    bare_majority_survives_a_failed_fsync_and_power_losses: Cluster(6),
+    bare_majority_survives_a_failed_fsync_and_power_losses: Cluster(12),
     lease_reads_stay_linearizable_during_forced_campaign: Cluster(8),
     overlapping_power_loss_and_disk_fault_are_confirmed,
     bridge_is_confirmed_for_any_leader_position,

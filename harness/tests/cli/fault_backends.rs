@@ -12,9 +12,9 @@ use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
 tests! {
-    iptables_partitions_and_drops_packets_for_a_theme: Cluster(4),
-    partition_that_iptables_cannot_heal_leaks_nothing: Cluster(4),
-    switch_partitions_holds_and_waits_for_packets: Cluster(4),
+    iptables_partitions_and_drops_packets_for_a_theme: Cluster(8),
+    partition_that_iptables_cannot_heal_leaks_nothing: Cluster(7),
+    switch_partitions_holds_and_waits_for_packets: Cluster(7),
     plan_needing_an_unavailable_backend_is_rejected,
     mixed_nemesis_excludes_unavailable_classes: Slow("a whole default run"),
     failed_injection_is_indeterminate,

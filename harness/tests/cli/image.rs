@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 tests! {
-    image_runs_as_declared: Cluster(6),
-    image_runs_as_declared_without_root: Cluster(6),
-    mounts_and_seccomp_faults_reach_the_container: Cluster(3),
-    power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(8),
+    image_runs_as_declared: Cluster(9),
+    image_runs_as_declared_without_root: Cluster(9),
+    mounts_and_seccomp_faults_reach_the_container: Cluster(5),
+    power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(13),
     etcd_image_confirms_every_fault: Slow("takes 50 s"),
     etcd_image_passes_default_runs: Slow("six default runs of etcd"),
 }

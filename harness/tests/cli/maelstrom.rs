@@ -8,12 +8,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Output, Stdio};
 
 tests! {
-    correct_node_passes_every_other_workload: Cluster(20),
-    defects_are_reported_as_their_anomalies: Cluster(12),
-    partitions_lose_messages_and_availability: Cluster(18),
-    adapter_counts_delays_and_reinitializes: Cluster(5),
-    protocol_errors_are_reported_with_their_line: Cluster(5),
-    listed_nodes_are_tested_repeatedly: Cluster(4),
+    correct_node_passes_every_other_workload: Cluster(26),
+    defects_are_reported_as_their_anomalies: Cluster(17),
+    partitions_lose_messages_and_availability: Cluster(17),
+    adapter_counts_delays_and_reinitializes: Cluster(6),
+    protocol_errors_are_reported_with_their_line: Cluster(4),
+    listed_nodes_are_tested_repeatedly: Cluster(6),
     invalid_flags_are_usage_errors,
     every_flag_of_maelstrom_is_accepted,
     plan_of_every_challenge_can_be_read_again,

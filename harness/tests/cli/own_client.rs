@@ -9,8 +9,8 @@ use std::process::Command;
 use std::time::Instant;
 
 tests! {
-    protocol_violation_ends_the_run_without_a_verdict: Cluster(22),
-    run_directory_with_compiled_client_is_self_contained: Cluster(10),
+    protocol_violation_ends_the_run_without_a_verdict: Cluster(27),
+    run_directory_with_compiled_client_is_self_contained: Cluster(19),
 }
 
 /// Python statements that break the protocol at the 15th request, each with the values that the

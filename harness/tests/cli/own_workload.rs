@@ -11,10 +11,10 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 tests! {
-    documented_example_finds_its_violations: Cluster(8),
+    documented_example_finds_its_violations: Cluster(21),
     documented_commands_give_their_output: SlowAlone("needs a machine that is not overloaded"),
-    checker_finding_is_reported_replayed_and_needs_approval: Cluster(8),
-    failing_generator_ends_a_run_without_a_verdict: Cluster(3),
+    checker_finding_is_reported_replayed_and_needs_approval: Cluster(15),
+    failing_generator_ends_a_run_without_a_verdict: Cluster(5),
     broken_programs_exit_70_and_leave_no_process,
     hung_program_dies_with_a_killed_check,
     same_seed_generates_the_same_operations,
@@ -22,7 +22,7 @@ tests! {
     model_handles_indeterminate_operations_and_equal_times,
     read_narrows_the_states_of_a_nondeterministic_model,
     example_checker_finds_a_wrong_final_count,
-    built_in_names_imply_nothing_in_a_custom_workload: Cluster(2),
+    built_in_names_imply_nothing_in_a_custom_workload: Cluster(3),
 }
 
 const PAGE: &str = include_str!("../../../docs/your-workload.md");

@@ -7,7 +7,7 @@ use std::fs;
 tests! {
     acknowledged_writes_survive_power_losses,
     lying_fsync_loses_acknowledged_writes,
-    missing_fsync_names_its_files_and_recurs_on_ext4: Cluster(5),
+    missing_fsync_names_its_files_and_recurs_on_ext4: Cluster(7),
     unsurvivable_faults_require_a_flag,
     seccomp_supports_disk_faults_but_not_power_loss: Slow("takes 20 s"),
 }

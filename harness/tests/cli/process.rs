@@ -10,7 +10,7 @@ tests! {
     process_faults_are_confirmed_and_survived,
     worker_operations_show_recovery_after_an_early_heal,
     crash_explains_the_failure_to_recover,
-    wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(4),
+    wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(6),
 }
 
 const FAULTS: &str = r#"

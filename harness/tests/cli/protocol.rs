@@ -8,8 +8,8 @@ use std::fs;
 use std::path::PathBuf;
 
 tests! {
-    old_keys_get_protocol_1_everywhere: Cluster(12),
-    new_keys_get_protocol_2_everywhere: Cluster(12),
+    old_keys_get_protocol_1_everywhere: Cluster(16),
+    new_keys_get_protocol_2_everywhere: Cluster(18),
 }
 
 /// A client that appends each request to the file in its argument. It ignores the node, and every

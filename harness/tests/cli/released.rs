@@ -21,7 +21,7 @@ tests! {
     rechecked_runs_keep_every_verdict_field,
     stored_runs_can_be_reported_and_exported,
     stored_plans_are_written_back_unchanged,
-    generated_target_passes_the_client_check: Cluster(3),
+    generated_target_passes_the_client_check: Cluster(4),
     workload_file_gives_the_same_mix,
     targets_with_roles_and_images_give_the_same_plans,
     undo_log_of_a_killed_run_is_replayed,

@@ -12,15 +12,15 @@ use std::path::Path;
 use std::process::Output;
 
 tests! {
-    scenario_uses_every_declaration: Cluster(10),
+    scenario_uses_every_declaration: Cluster(22),
     custom_fault_is_a_nemesis_and_is_stored,
     log_pattern_and_digests_fail_a_run: Cluster(5),
     python_sdk_assertion_is_reported_with_its_location: Cluster(5),
-    campaign_reports_rust_sdk_assertions: Cluster(5),
+    campaign_reports_rust_sdk_assertions: Cluster(11),
     wrong_declarations_are_rejected_with_their_key,
-    failing_commands_are_errors_and_not_verdicts: Cluster(15),
-    one_group_fails_over_while_the_other_keeps_its_leader: Cluster(8),
-    commands_of_faults_run_in_their_role_and_time: Cluster(10),
+    failing_commands_are_errors_and_not_verdicts: Cluster(63),
+    one_group_fails_over_while_the_other_keeps_its_leader: Cluster(13),
+    commands_of_faults_run_in_their_role_and_time: Cluster(12),
 }
 
 /// Copies the directory `from` of this package into `results`, with text replaced in its

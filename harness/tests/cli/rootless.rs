@@ -16,7 +16,7 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 tests! {
-    switch_works_without_any_device: Cluster(5),
+    switch_works_without_any_device: Cluster(10),
     power_loss_works_with_accessible_devices: Slow("takes 15 s"),
     doctor_shows_settings_and_their_remedies,
     namespace_limit_error_includes_the_remedy,

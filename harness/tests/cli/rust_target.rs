@@ -6,7 +6,7 @@ use crate::{Finish, Results, prerequisite, stderr, stdout};
 use std::process::{Command, Output};
 
 tests! {
-    first_release_target_gets_correct_verdicts: Cluster(5),
+    first_release_target_gets_correct_verdicts: Cluster(10),
 }
 
 /// Runs `harness/examples/first_target.rs`.

@@ -17,7 +17,7 @@ tests! {
     failed_expectation_is_reported_and_reproducible,
     dry_run_prints_the_scenario_without_running,
     invalid_scenarios_are_rejected,
-    detects_page_cache_reuse_after_failed_fsync: Cluster(5),
+    detects_page_cache_reuse_after_failed_fsync: Cluster(12),
 }
 
 fn run_scenario(results: &Results, name: &str, more: &[&str]) -> Output {

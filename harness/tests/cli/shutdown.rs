@@ -12,7 +12,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 tests! {
-    sigkill_leaves_nothing_behind: Cluster(5),
+    sigkill_leaves_nothing_behind: Cluster(6),
     sigterm_stops_gracefully_and_leaves_nothing_behind: Cluster(3),
     interrupt_heals_the_faults_and_gives_a_verdict,
     interrupt_during_startup_is_not_a_harness_failure,

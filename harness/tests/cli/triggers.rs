@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 tests! {
-    power_loss_follows_a_reply_and_damage_stays_in_its_region: Cluster(4),
+    power_loss_follows_a_reply_and_damage_stays_in_its_region: Cluster(10),
     log_line_fires_a_fault_only_if_it_matches,
     status_change_selects_the_node,
     shrinking_keeps_the_trigger,

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::fs;
 
 tests! {
-    bundled_cluster_survives_mixed_faults_and_leaks_nothing: Cluster(10),
-    bundled_defects_are_found_in_history_and_trace: Cluster(10),
+    bundled_cluster_survives_mixed_faults_and_leaks_nothing: Cluster(26),
+    bundled_defects_are_found_in_history_and_trace: Cluster(18),
     correct_cluster_is_valid_under_mixed_faults,
     seeded_defect_is_reported_with_its_operations,
     verdict_is_stored_if_output_fails,

@@ -10,6 +10,7 @@ mod cycle;
 mod rule;
 
 use cycle::cycles;
+use rayon::prelude::*;
 use rule::{
     COLUMNS_MAX, FILE_LINES_MAX, FUNCTION_LINES_MAX, Offense, README_LINES_MAX, RULES, Source,
     TESTED_FILE_LINES_MAX,
@@ -65,7 +66,7 @@ fn repository_follows_all_rules() {
             "{required} was not checked"
         );
     }
-    let mut offenses: Vec<Offense> = sources.iter().flat_map(check).collect();
+    let mut offenses: Vec<Offense> = sources.par_iter().flat_map(check).collect();
     for directory in ["harness", "checker", "nemesis", "target-node", "workloads"] {
         offenses.extend(cycles(directory, &sources));
     }

@@ -12,8 +12,8 @@ use tar::EntryType::{Char, Link, Regular, Symlink};
 tests! {
     links_cannot_leave_the_root,
     invalid_archives_are_rejected_and_leave_nothing,
-    plan_pins_the_digest_until_the_cache_is_cleaned: Cluster(5),
-    name_is_resolved_once_through_a_private_registry: Cluster(5),
+    plan_pins_the_digest_until_the_cache_is_cleaned: Cluster(6),
+    name_is_resolved_once_through_a_private_registry: Cluster(8),
     next_engine_is_tried_and_pulls_a_missing_image,
 }
 
