@@ -97,7 +97,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         assertions: optional(axis(Axis::Assertions)?),
         trace: optional(axis(Axis::Trace)?),
         operations: OperationCounts {
-            ok_during_faults: survey.coverage.service.ok_during_faults(),
+            ok_during_faults: survey.coverage.service.ok_during_faults,
             ..survey.outcomes.all
         },
         outcomes: Some(survey.by_operation.clone()),

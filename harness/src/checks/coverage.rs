@@ -6,6 +6,7 @@ mod crash_points;
 mod majority;
 mod request;
 mod rounds;
+mod rule;
 mod service;
 mod tally;
 mod timing;
@@ -19,14 +20,13 @@ use crate::maelstrom::{MESSAGES, STABILITY};
 use crate::verdict::{AxisVerdict, CLOSING};
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
+use ordeal_nemesis::internal::{FaultEffect, FaultReport};
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use request::TimedRequest;
+use rule::{Round, lacking};
 use serde_json::json;
 use service::ServiceCoverage;
-use std::collections::BTreeMap;
-use timing::Unreached;
 
 pub(super) use crash_points::finding as crash_points;
 pub(super) use timing::check_failover as failover;
@@ -68,7 +68,7 @@ impl<'a> Coverage<'a> {
     }
 
     pub(super) fn episodes(&self) -> Finding {
-        rounds::finding(self.evidence, &self.service)
+        self.service.rounds_finding()
     }
 
     pub(super) fn activity(&self) -> Option<Finding> {
@@ -89,26 +89,15 @@ pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
 ///
 /// An `unhealed` fault invalidates coverage, because it overlapped every later fault and so the run
 /// did not follow its plan.
-pub(super) fn faults(evidence: &Evidence) -> Finding {
-    let (records, unreached) = (&evidence.record.faults, Unreached::of(evidence));
-    let mut classes: BTreeMap<FaultKind, ClassCount> = BTreeMap::new();
-    let mut anomalies = Vec::new();
-    for record in records {
-        let count = classes.entry(record.planned.fault.class()).or_default();
-        count.planned += 1;
-        count.confirmed += usize::from(record.effect.is_installed());
-        let has_started = !unreached.unstarted.contains(&record.planned.id);
-        if has_started && (!record.effect.is_installed() || !record.healed) {
-            anomalies.push(fault_anomaly(record));
-        }
-    }
-    let is_any_confirmed = classes.values().any(|count| count.confirmed > 0);
-    let is_optional = |class| is_any_confirmed && unreached.optional.contains(&class);
-    let missing: Vec<FaultKind> = classes
-        .iter()
-        .filter(|(class, count)| count.confirmed == 0 && !is_optional(**class))
-        .map(|(class, _)| *class)
-        .collect();
+pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
+    let (evidence, series) = (coverage.evidence, coverage.service.classes());
+    let records = &evidence.record.faults;
+    let classes = series.iter().map(|class| {
+        let planned = class.rounds.len();
+        let confirmed = class.rounds.iter().filter(|it| it.is_confirmed()).count();
+        (class.subject, ClassCount { planned, confirmed })
+    });
+    let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|it| it.subject));
     let unhealed = evidence.record.unhealed().or_else(|| {
         let failed_heals = Unhealed::new(records, ActiveFaults::default());
         (!failed_heals.faults.is_empty()).then_some(failed_heals)
@@ -125,12 +114,16 @@ pub(super) fn faults(evidence: &Evidence) -> Finding {
         (Validity::Invalid, FaultOutcome::Unconfirmed { missing })
     };
     let facts = FaultCoverage {
-        classes,
+        classes: classes.collect(),
         outcome,
-        short_time: unreached.short_time,
+        short_time: timing::short_time(evidence),
     };
     let mut finding = Finding::new("faults", validity, &facts);
-    finding.anomalies = anomalies;
+    let started = records
+        .iter()
+        .filter(|it| !timing::is_unstarted(evidence, it));
+    let failed = started.filter(|it| !it.effect.is_installed() || !it.healed);
+    finding.anomalies = failed.map(fault_anomaly).collect();
     for (class, count) in facts.classes {
         let counts = json!({ "planned": count.planned, "proven": count.confirmed });
         finding.statistics.insert(class.to_string(), counts);

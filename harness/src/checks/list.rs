@@ -60,7 +60,7 @@ pub(super) const CHECKS: &[Check] = &[
     (Progress,    "availability",     is_measured,       Maybe(availability)),
     (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
 
-    (Coverage,    "faults",           always,            One(|it| coverage::faults(it.evidence))),
+    (Coverage,    "faults",           always,            One(|it| coverage::faults(&it.coverage))),
     (Coverage,    "operations",       has_history,       One(|it| it.coverage.service.finding())),
     (Coverage,    "failover",         must_fail_over,    Maybe(|it| failover(it.evidence))),
     (Coverage,    "scenario",         has_scenario,      Maybe(steps::completion)),

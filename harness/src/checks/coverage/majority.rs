@@ -7,16 +7,46 @@
 //!   a majority   ├──────┤ none  ├───────┤
 //! ```
 
+use crate::evidence::Evidence;
 use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultKind, FaultReport, Topology};
+use ordeal_nemesis::scenario::{Condition, Step};
 use ordeal_nemesis::{Edge, Node};
 use std::collections::BTreeSet;
 
 /// A start and an end time, in nanoseconds on the run's clock.
 pub(super) type IntervalNs = (u64, u64);
 
+/// The shortest period of a schedule in which a cluster can have replaced its leader.
+const WINDOW_MIN_NS: u64 = 1_000_000_000;
+
+/// Returns the periods in which rounds need their answers. Episodes record them. A schedule has
+/// those in which its faults left the cluster available, or else one from its first heal onward,
+/// whose time is then returned too.
+pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
+    let (plan, record) = (&evidence.plan, &evidence.record);
+    if !plan.episodes.is_empty() {
+        let rounds = record.episodes.iter().flat_map(|it| &it.rounds);
+        let rounds = rounds.filter(|round| !round.faults.is_empty());
+        return (rounds.map(|it| (it.start_ns, it.end_ns)).collect(), None);
+    }
+    // A scenario that expects an outage tests a system for which a majority is not enough.
+    let mut steps = plan.scenario.iter().flat_map(|it| &it.script.steps);
+    let expects_outage = steps.any(|step| match step {
+        Step::Expect { that, .. } => matches!(that, Condition::NoOk(nodes) if nodes.is_all()),
+        _ => false,
+    });
+    let windows = windows(&record.faults, &plan.topology()).into_iter();
+    let mut periods = Vec::from_iter(windows.map(|it| (it.0, it.1.min(record.phases.stopped.0))));
+    periods.retain(|(from, to)| to.saturating_sub(*from) >= WINDOW_MIN_NS && !expects_outage);
+    match confirmed(&record.faults).map(|(_, (_, to))| to).min() {
+        Some(healed) if periods.is_empty() => (vec![(healed, u64::MAX)], Some(healed)),
+        _ => (periods, None),
+    }
+}
+
 /// Returns, in order, the periods in which a confirmed fault was active and all active faults
 /// together left a majority. Nodes that an unconfirmed fault may have stopped count as down.
-pub(super) fn windows(records: &[FaultReport], cluster: &Topology) -> Vec<IntervalNs> {
+fn windows(records: &[FaultReport], cluster: &Topology) -> Vec<IntervalNs> {
     let started = disruptive(records);
     let started = started.filter_map(|record| Some((record, record.window_ns?)));
     let started: Vec<(&FaultReport, IntervalNs)> = started.collect();

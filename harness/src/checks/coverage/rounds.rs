@@ -1,65 +1,146 @@
-//! The coverage rule: a round counts if its fault was confirmed, and operations of the relevant
-//! kinds were answered between its first fault and its end.
+//! Divides a run into rounds. Episodes record theirs. In a schedule or a scenario each fault is a
+//! round, and so is each period for which an episode would have demanded service.
 
+use super::majority::{IntervalNs, confirmed};
+use super::rule::{Round, Series, is_certain, lacking};
 use super::service::ServiceCoverage;
+use super::tally::{SAMPLE, Tally};
+use super::timing::is_unstarted;
+use crate::clock::nanos;
 use crate::evidence::Evidence;
 use crate::facts::{EpisodeCount, EpisodeCoverage};
 use crate::verdict::EPISODES;
 use ordeal_checker::finding::{Finding, Validity};
-use ordeal_nemesis::internal::{Episode, Halt, RoundRecord, Traffic};
+use ordeal_nemesis::internal::{FaultKind, FaultReport, Halt, Traffic};
 use ordeal_workloads::Kind;
+use std::collections::BTreeSet;
 
-/// Returns a finding that is unknown unless each required episode has a round that counts. An
-/// episode that `--time` cut off is not required, but some round must count in any case.
-pub(super) fn finding(evidence: &Evidence, service: &ServiceCoverage<'_>) -> Finding {
-    let (planned, record) = (&evidence.plan.episodes, &evidence.record);
-    // A delay only widens the window for another fault, unless the round has no other.
-    let is_confirmed = |round: &RoundRecord| {
-        let faults = record
-            .faults
-            .iter()
-            .filter(|it| round.faults.contains(&it.planned.id));
-        let main =
-            faults.max_by_key(|it| (!it.planned.fault.only_delays(), it.effect.is_installed()));
-        main.is_some_and(|it| it.effect.is_installed())
-    };
-    let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
-    let last = record.episodes.last();
-    let has_history = evidence.plan.capabilities().has_history;
-    let counts = |episode: &Episode, round: &RoundRecord| {
-        let is_relevant = |kind: &Kind| *kind == Kind::Write || episode.traffic == Traffic::Reads;
-        let mut kinds = service.kinds.clone();
-        kinds.retain(|kind| is_relevant(kind) || service.kinds.len() == 1);
-        let tally = service.periods.starting_at(round.start_ns);
-        is_confirmed(round)
-            && (!has_history || tally.is_some_and(|it| it.unanswered(&kinds, 0).is_empty()))
-    };
-    let episodes = (1..).zip(planned.list()).map(|(number, episode)| {
-        let mut runs = record.episodes.iter().filter(|it| it.number == number);
-        let rounds = runs.clone().flat_map(|it| &it.rounds);
-        let has_ended = runs.any(|it| !is_stop(it.halt));
-        let is_time_up = last.is_some_and(|it| is_stop(it.halt));
-        let is_cut_off =
-            planned.fills_time() && is_time_up && record.interrupted.is_none() && !has_ended;
-        EpisodeCount {
-            theme: episode.theme.clone(),
-            required: episode.required && !is_cut_off,
-            rounds: rounds.clone().count(),
-            counted: rounds.filter(|round| counts(episode, round)).count(),
+impl<'a> ServiceCoverage<'a> {
+    /// Returns a round of `faults`, around which the operations of `tally` were sent. A kind of
+    /// operation is relevant if `is_relevant` accepts it and the number that were sent.
+    fn round(
+        &self,
+        faults: impl Iterator<Item = &'a FaultReport>,
+        tally: &Tally,
+        is_relevant: impl Fn(Kind, u64) -> bool,
+    ) -> Round<'a> {
+        let mut unanswered = tally.unanswered(&self.kinds);
+        unanswered.retain(|it| is_relevant(it.kind, it.invoked));
+        Round {
+            faults: faults.collect(),
+            unanswered,
         }
-    });
-    let silent = last.filter(|it| it.halt == Some(Halt::Silent) && planned.availability.is_some());
-    let facts = EpisodeCoverage {
-        episodes: episodes.collect(),
-        ended_in_outage: silent.is_some(),
-        omitted_themes: planned.omitted_themes.clone(),
-    };
-    let is_covered =
-        facts.missing().next().is_none() && facts.counted() > 0 && !facts.ended_in_outage;
-    let validity = if is_covered {
-        Validity::Valid
-    } else {
-        Validity::Unknown
-    };
-    Finding::new(EPISODES, validity, &facts)
+    }
+
+    /// Returns a series for each episode. One that `--time` cut off is not required.
+    fn episodes(&self) -> Vec<Series<'a, &'a str>> {
+        let (planned, record) = (&self.evidence.plan.episodes, &self.evidence.record);
+        let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
+        let is_time_up = planned.fills_time()
+            && record.interrupted.is_none()
+            && record.episodes.last().is_some_and(|it| is_stop(it.halt));
+        let all = (1..).zip(planned.list()).map(|(number, episode)| {
+            let mut runs = record.episodes.iter().filter(|it| it.number == number);
+            let rounds = runs.clone();
+            let rounds = rounds.flat_map(|it| it.rounds.iter().zip(&episode.rounds));
+            let rounds = rounds.map(|(played, round)| {
+                let is_whole = played.faults.len() >= round.faults().count();
+                let is_own = |it: &&FaultReport| is_whole && played.faults.contains(&it.planned.id);
+                let tally = self.periods.starting_at(played.start_ns);
+                self.round(record.faults.iter().filter(is_own), &tally, |kind, _| {
+                    kind == Kind::Write
+                        || self.kinds.len() == 1
+                        || episode.traffic == Traffic::Reads
+                })
+            });
+            Series {
+                subject: episode.theme.as_str(),
+                rounds: rounds.collect(),
+                is_required: episode.required && (!is_time_up || runs.any(|it| !is_stop(it.halt))),
+            }
+        });
+        all.collect()
+    }
+
+    /// Returns a series for each class of faults. The faults of a schedule overlap and do not wait
+    /// for clients, so they share their periods, and a rare kind of operation is not relevant.
+    pub(super) fn classes(&self) -> Vec<Series<'a, FaultKind>> {
+        let (faults, around) = (&self.evidence.record.faults, self.around());
+        let classes = BTreeSet::from_iter(faults.iter().map(|it| it.planned.fault.class()));
+        let is_silent = around.unanswered(&self.kinds).len() == self.kinds.len();
+        let is_relevant = |_, sent| is_silent || sent >= SAMPLE;
+        let all = classes.into_iter().map(|class| {
+            let own = faults.iter().filter(|it| it.planned.fault.class() == class);
+            let round = |fault| self.round([fault].into_iter(), &around, is_relevant);
+            Series {
+                subject: class,
+                is_required: own.clone().all(|it| is_required(self.evidence, it)),
+                rounds: own.map(round).collect(),
+            }
+        });
+        all.collect()
+    }
+
+    /// Returns a series for each period of a schedule that lasted an election timeout. An episode
+    /// would have held those faults until clients were answered.
+    pub(super) fn held(&self) -> Vec<Series<'a, IntervalNs>> {
+        let (plan, record) = (&self.evidence.plan, &self.evidence.record);
+        let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.election_timeout());
+        let long = self.periods.0.iter();
+        let long = long.filter(|it| plan.episodes.is_empty() && is_long(it.0));
+        let all = long.map(|(period, tally)| {
+            let mut faults = confirmed(&record.faults);
+            let fault = faults.find(|(_, it)| it.0 <= period.0 && period.0 <= it.1);
+            let round = self.round(fault.map(|it| it.0).into_iter(), tally, |_, sent| {
+                sent >= SAMPLE
+            });
+            Series {
+                subject: *period,
+                is_required: true,
+                rounds: vec![round],
+            }
+        });
+        all.collect()
+    }
+
+    /// Returns the `episodes` finding.
+    pub(super) fn rounds_finding(&self) -> Finding {
+        let (planned, all) = (&self.evidence.plan.episodes, self.episodes());
+        let counts = all.iter().map(|series| EpisodeCount {
+            theme: series.subject.to_owned(),
+            required: series.is_required,
+            rounds: series.rounds.len(),
+            counted: series.rounds.iter().filter(|it| it.counts()).count(),
+        });
+        let halt = self.evidence.record.episodes.last().and_then(|it| it.halt);
+        let facts = EpisodeCoverage {
+            episodes: counts.collect(),
+            ended_in_outage: halt == Some(Halt::Silent) && planned.availability.is_some(),
+            omitted_themes: planned.omitted_themes.clone(),
+        };
+        let validity = match lacking(&all, Round::counts).next() {
+            None if !facts.ended_in_outage => Validity::Valid,
+            _ => Validity::Unknown,
+        };
+        Finding::new(EPISODES, validity, &facts)
+    }
+}
+
+/// Returns true if the plan requires `fault`. Episodes record what they require, but schedules
+/// never have: a fault is required if the user named its class, or else if it was bound to take
+/// effect and `--time` did not cut it off.
+fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
+    let (plan, record, spec) = (&evidence.plan, &evidence.record, &fault.planned.fault);
+    let class = spec.class();
+    if !plan.nemesis.is_combined() {
+        let is_aid = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
+        return plan.episodes.is_empty() && !is_aid;
+    }
+    let end = record.phases.main.0.saturating_add(nanos(plan.time.0));
+    let is_cut_off =
+        fault.window_ns.is_some_and(|(_, to)| to >= end) || is_unstarted(evidence, fault);
+    // A role such as a proxy may never use its disk.
+    let is_idle = class == FaultKind::Disk && plan.topology().roles.len() > 1;
+    let is_bound = is_certain(class) && spec.trigger.is_none() && !is_idle;
+    plan.episodes.is_empty() && is_bound && !is_cut_off
 }

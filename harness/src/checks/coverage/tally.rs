@@ -43,13 +43,10 @@ impl Tally {
         }
     }
 
-    /// Returns those of `kinds` of which nothing was answered, although at least `sent_min`
-    /// operations were sent.
-    pub(super) fn unanswered(&self, kinds: &[Kind], sent_min: u64) -> Vec<Shortfall> {
+    /// Returns those of `kinds` of which nothing was answered.
+    pub(super) fn unanswered(&self, kinds: &[Kind]) -> Vec<Shortfall> {
         let counts = kinds.iter().map(|kind| self.of(*kind));
-        counts
-            .filter(|it| it.ok == 0 && it.invoked >= sent_min)
-            .collect()
+        counts.filter(|it| it.ok == 0).collect()
     }
 
     /// Returns the workloads of a mix that had no answer, although the others predict a sample.
@@ -77,12 +74,8 @@ pub(super) struct Periods(pub(super) Vec<(IntervalNs, Tally)>);
 
 impl Periods {
     pub(super) fn new(periods: impl IntoIterator<Item = IntervalNs>) -> Self {
-        Periods(
-            periods
-                .into_iter()
-                .map(|it| (it, Tally::default()))
-                .collect(),
-        )
+        let periods = periods.into_iter();
+        Periods(periods.map(|it| (it, Tally::default())).collect())
     }
 
     pub(super) fn add(&mut self, request: &TimedRequest, part: Option<&'static str>) {
@@ -97,8 +90,8 @@ impl Periods {
     }
 
     /// Returns the operations of the period that starts at `from`.
-    pub(super) fn starting_at(&self, from: u64) -> Option<&Tally> {
+    pub(super) fn starting_at(&self, from: u64) -> Tally {
         let index = self.0.binary_search_by_key(&from, |((from, _), _)| *from);
-        index.ok().map(|index| &self.0[index].1)
+        index.map_or_else(|_| Tally::default(), |index| self.0[index].1.clone())
     }
 }

@@ -6,80 +6,31 @@ use crate::evidence::Evidence;
 use crate::facts::{FailoverRemedy, NoFailover, ShortTime};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{FaultKind, FaultReport, takes_out_leader};
-use std::collections::BTreeSet;
+use ordeal_nemesis::internal::{FaultReport, takes_out_leader};
 
 /// The largest factor by which a suggested `--time` exceeds the current one.
 const GROWTH_MAX: u64 = 10;
 
-/// The classes whose faults can always be confirmed, if they get their time. The others may find
-/// nothing to affect, such as a memory limit on a node that needs no more.
-const CERTAIN: [FaultKind; 8] = {
-    use FaultKind::{Clock, Disk, Kill, Packet, Partition, Pause, PowerLoss, Stop};
-    [Kill, Pause, Stop, Partition, Packet, PowerLoss, Disk, Clock]
-};
-
-/// The part of a schedule that a run need not confirm.
-pub(super) struct Unreached {
-    /// The ids of the faults that did not start.
-    pub(super) unstarted: BTreeSet<u32>,
-    /// The classes that need no confirmed fault, provided that another class has one.
-    pub(super) optional: BTreeSet<FaultKind>,
-    pub(super) short_time: Option<ShortTime>,
+/// Returns true if waiting for the system left no time for `fault`.
+pub(super) fn is_unstarted(evidence: &Evidence, fault: &FaultReport) -> bool {
+    let record = &evidence.record;
+    record.interrupted.is_none() && record.unstarted.contains(&fault.planned.id)
 }
 
-impl Unreached {
-    /// Episodes record what they require. A schedule does not: it requires the classes that the
-    /// user named and, of those that its nemesis chose, the ones that were bound to take effect.
-    pub(super) fn of(evidence: &Evidence) -> Self {
-        let (plan, record) = (&evidence.plan, &evidence.record);
-        let unstarted = record
-            .unstarted
-            .iter()
-            .filter(|_| record.interrupted.is_none());
-        let unstarted: BTreeSet<u32> = unstarted.copied().collect();
-        let is_unstarted = |fault: &&FaultReport| unstarted.contains(&fault.planned.id);
-        let is_optional = |fault: &&FaultReport| {
-            let spec = &fault.planned.fault;
-            // A role such as a proxy may never use its disk.
-            let is_idle = spec.class() == FaultKind::Disk && plan.topology().roles.len() > 1;
-            let is_certain = CERTAIN.contains(&spec.class()) && spec.trigger.is_none() && !is_idle;
-            let is_late = is_unstarted(fault) || is_cut_short(evidence, fault);
-            !plan.episodes.is_empty()
-                || plan.nemesis.is_combined() && (!is_certain || is_late)
-                || plan.is_sweep() && matches!(spec.class(), FaultKind::Admin | FaultKind::Custom)
-        };
-        let optional = record.faults.iter().filter(is_optional);
-        let short_time = record.faults.iter().find(is_unstarted).map(|first| {
-            let time_ms = plan.time.as_millis();
-            let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
-            ShortTime {
-                unstarted: unstarted.len(),
-                suggested_s: rounded_s(time_ms.saturating_mul(time_ms) / reached_ms),
-            }
-        });
-        Unreached {
-            optional: optional.map(|fault| fault.planned.fault.class()).collect(),
-            unstarted,
-            short_time,
-        }
-    }
+/// Returns the time that a schedule needs, if some of its faults did not start.
+pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
+    let (record, time_ms) = (&evidence.record, evidence.plan.time.as_millis());
+    let first = record.faults.iter().find(|it| is_unstarted(evidence, it))?;
+    let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
+    Some(ShortTime {
+        unstarted: record.unstarted.len(),
+        suggested_s: rounded_s(time_ms.saturating_mul(time_ms) / reached_ms),
+    })
 }
 
 /// Returns `ms` in seconds, rounded up to a multiple of 10.
 fn rounded_s(ms: u64) -> u64 {
     ms.div_ceil(10_000) * 10
-}
-
-/// Returns true if `fault` was still active at the end of the main phase.
-fn is_cut_short(evidence: &Evidence, fault: &FaultReport) -> bool {
-    let end = evidence
-        .record
-        .phases
-        .main
-        .0
-        .saturating_add(nanos(evidence.plan.time.0));
-    fault.window_ns.is_some_and(|(_, to)| to >= end)
 }
 
 /// Returns an unknown finding if faults took out the leader of a cluster with failover, but no

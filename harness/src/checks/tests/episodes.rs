@@ -49,14 +49,30 @@ fn round_needs_a_confirmed_fault() {
 }
 
 #[test]
-fn confirmed_delay_counts_only_in_a_round_without_another_fault() {
-    for (outcome, ids) in [(UNCOVERED, vec![2, 3]), (COVERED, vec![3])] {
+fn round_needs_all_of_its_own_faults() {
+    for (outcome, confirmed, missed) in [
+        (UNCOVERED, "disk n1: slow-fsync 20ms", "pause n2"),
+        (UNCOVERED, "disk n1: slow-fsync 20ms", "campaign n2"),
+        (UNCOVERED, "snapshot n1", "kill n2 at new-point"),
+        (UNCOVERED, "isolate n2", "pause n2"),
+        (COVERED, "kill n1", "snapshot n2"),
+        (COVERED, "campaign n1", "disk n2: slow-fsync 20ms"),
+    ] {
         play(outcome, ["", "required = true"], |run| {
-            run.record().faults[1] = unconfirmed(2, "pause n2");
-            run.add_fault(fault(3, "disk n1: slow-fsync 20ms", (4000, 6000)));
-            run.record().episodes[1].rounds[0].faults = ids;
+            run.record().faults[1] = unconfirmed(2, missed);
+            run.add_fault(fault(3, confirmed, (4000, 6000)));
+            run.record().episodes[1].rounds[0].faults = vec![2, 3];
         });
     }
+}
+
+#[test]
+fn round_that_ends_before_its_last_fault_does_not_count() {
+    play(UNCOVERED, ["", ""], |run| {
+        let round = "[[episode.round]]\nsteps = ['inject kill n2', 'inject pause $follower']";
+        let plan = format!("[[episode]]\ntheme = 'a'\n{round}");
+        run.evidence.plan.episodes = toml::from_str(&plan).unwrap();
+    });
 }
 
 #[test]

@@ -1,0 +1,58 @@
+//! The coverage rule: a round counts if its own faults were confirmed, and operations of the
+//! relevant kinds were answered around them. A run needs a round that counts in each required
+//! series, and one in any case.
+
+use crate::facts::Shortfall;
+use ordeal_nemesis::internal::{FaultKind, FaultReport};
+
+/// One attempt at a situation: a round of an episode, or a part of a schedule.
+pub(super) struct Round<'a> {
+    /// Its faults, or none if it ended before it had injected all of them.
+    pub(super) faults: Vec<&'a FaultReport>,
+    /// The relevant kinds of operation that had no answer.
+    pub(super) unanswered: Vec<Shortfall>,
+}
+
+/// The rounds that attempt the same `subject`.
+pub(super) struct Series<'a, T> {
+    pub(super) subject: T,
+    pub(super) is_required: bool,
+    pub(super) rounds: Vec<Round<'a>>,
+}
+
+/// Returns true if a fault of `class` can always be confirmed. The others may find nothing to
+/// affect, such as a memory limit on a node that needs no more, or a command that is refused.
+pub(super) fn is_certain(class: FaultKind) -> bool {
+    use FaultKind::{Clock, Disk, Kill, Packet, Partition, Pause, PowerLoss, Stop};
+    [Kill, Pause, Stop, Partition, Packet, PowerLoss, Disk, Clock].contains(&class)
+}
+
+impl Round<'_> {
+    /// Returns true if all of its own faults were confirmed. These are the faults of its highest
+    /// rank, for which delays and uncertain faults only prepare.
+    pub(super) fn is_confirmed(&self) -> bool {
+        let rank = |it: &&FaultReport| {
+            let fault = &it.planned.fault;
+            (!fault.only_delays(), is_certain(fault.class()))
+        };
+        self.faults.iter().map(rank).max().is_some_and(|highest| {
+            let mut own = self.faults.iter().filter(|it| rank(it) == highest);
+            own.all(|it| it.effect.is_installed())
+        })
+    }
+
+    pub(super) fn counts(&self) -> bool {
+        self.is_confirmed() && self.unanswered.is_empty()
+    }
+}
+
+/// Returns the series that need a round that passes `test`, and have none.
+pub(super) fn lacking<'s, 'a, T>(
+    all: &'s [Series<'a, T>],
+    test: fn(&Round<'a>) -> bool,
+) -> impl Iterator<Item = &'s Series<'a, T>> {
+    let passes = move |series: &Series<'a, T>| series.rounds.iter().any(test);
+    let has_any = all.iter().any(passes);
+    all.iter()
+        .filter(move |it| !passes(it) && (it.is_required || !has_any))
+}
