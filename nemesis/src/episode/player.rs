@@ -13,7 +13,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::{
     demand::Demand,
     record::{EpisodeRecord, Halt, Outage, RoundRecord},
-    step::{EARLIER, Episode, RoundStep},
+    step::{EARLIER, Episode, RoundStep, hands_on_leader},
 };
 use crate::{
     fault::{ClusterModel, CommandTarget, FaultAction, FaultKind, FaultSpec},
@@ -203,7 +203,7 @@ impl Player<'_> {
                 record.rounds.push(std::mem::take(&mut self.record));
             }
         }
-        match result {
+        match result.and_then(|()| self.judge_open_faults()) {
             Err(Break::Run(halt)) => record.halt = Some(halt),
             Err(Break::Episode(outage)) => record.outage = Some(outage),
             Ok(()) | Err(Break::Round) => {}
@@ -228,16 +228,19 @@ impl Player<'_> {
     fn round(&mut self, number: usize, steps: &[RoundStep]) -> Flow {
         (self.round, self.record) = (number, RoundRecord::default());
         self.stand_ins.clear();
-        let result = self.await_ends(|it| it.is_timed);
-        let result = result.and_then(|()| steps.iter().try_for_each(|step| self.step(step)));
+        let result = steps.iter().try_for_each(|step| self.step(step));
         self.record.end_ns = self.cluster.now().time_ns;
-        match result {
-            Err(Break::Round) => {
-                self.set_held(false)?;
-                self.heal(|it| it.round > 0)
-            }
-            result => result,
+        if matches!(result, Err(Break::Round)) {
+            self.set_held(false)?;
+            self.judge_open_faults()?;
+            return self.heal(|it| it.round > 0);
         }
+        result?;
+        self.await_ends(|it| it.is_timed)?;
+        if hands_on_leader(steps) {
+            return Ok(());
+        }
+        self.judge_open_faults()
     }
 
     fn step(&mut self, step: &RoundStep) -> Flow {

@@ -190,6 +190,17 @@ impl RoundStep {
     }
 }
 
+/// Returns true if `steps` wait last for a leader, so that the next round can remove it before it
+/// has acknowledged a write. That round, or the end of the episode, then demands the service.
+pub(super) fn hands_on_leader(steps: &[RoundStep]) -> bool {
+    use Condition::{Leader, LeaderIs, LeaderIsNot};
+    let last = steps.iter().rfind(|it| matches!(it, RoundStep::Until(..)));
+    matches!(
+        last,
+        Some(RoundStep::Until(Leader | LeaderIs(_) | LeaderIsNot(_), _))
+    )
+}
+
 impl Round {
     /// Returns the round's faults, with example nodes.
     pub fn faults(&self) -> impl Iterator<Item = FaultSpec> {

@@ -18,6 +18,8 @@ struct Fake {
     heal_fails_after: Option<Duration>,
     /// Whether the cluster stops serving at the first request to heal.
     stalls: bool,
+    /// Whether the cluster does not serve from the first fault to the first request to heal.
+    is_fragile: bool,
     /// The time before which no write is answered.
     serves_at: Duration,
     /// The time at which the nodes return from a fault that has a duration.
@@ -36,7 +38,10 @@ impl Cluster for Fake {
 
     fn tick(&mut self) -> bool {
         self.now += TICK;
-        let is_stalled = self.stalls && self.heal_requested.is_some();
+        let is_stalled = match self.heal_requested {
+            Some(_) => self.stalls,
+            None => self.is_fragile && !self.injected.is_empty(),
+        };
         self.answered += u64::from(!is_stalled && self.now >= self.serves_at);
         true
     }
@@ -92,6 +97,10 @@ impl Cluster for Fake {
 }
 
 fn play_round(cluster: &mut Fake, steps: &[&str]) -> EpisodeRecord {
+    play_rounds(cluster, &[steps])
+}
+
+fn play_rounds(cluster: &mut Fake, rounds: &[&[&str]]) -> EpisodeRecord {
     let mut model = ClusterModel::new(Topology::uniform(3));
     model.admin = crate::backend::AdminCommandKind::ALL.into();
     model.topology.roles[0].reports_leader = true;
@@ -103,9 +112,11 @@ fn play_round(cluster: &mut Fake, steps: &[&str]) -> EpisodeRecord {
         served: Node::first(3).collect(),
         repeats: false,
     };
-    let steps = steps.iter().map(|it| it.parse().unwrap()).collect();
+    let rounds = rounds.iter().map(|steps| Round {
+        steps: steps.iter().map(|it| it.parse().unwrap()).collect(),
+    });
     let episode = Episode {
-        rounds: vec![Round { steps }],
+        rounds: rounds.collect(),
         ..Episode::default()
     };
     play(&[episode], (&model, &limits), 1, cluster).remove(0)
@@ -124,6 +135,23 @@ fn silence_while_members_are_restored_is_an_outage() {
             assert_eq!(record.outage.is_some(), stalls, "{change}");
             assert_eq!(record.halt, Some(Halt::Unhealed), "{change}");
         }
+    }
+}
+
+#[test]
+fn only_a_wait_for_a_leader_leaves_the_demand_to_the_next_round() {
+    for (steps, held) in [
+        (&["inject kill n2"][..], &[1][..]),
+        (&["inject kill n2", "wait ok 1 or 100ms"], &[1]),
+        (&["inject kill n2", "let $no = $one except $all"], &[1]),
+        (&["inject kill n2", "wait leader"], &[1, 2]),
+    ] {
+        let mut cluster = Fake {
+            is_fragile: true,
+            ..Fake::default()
+        };
+        let record = play_rounds(&mut cluster, &[steps, steps]);
+        assert_eq!(record.outage.unwrap().faults, held, "{steps:?}");
     }
 }
 

@@ -243,6 +243,14 @@ impl Player<'_> {
         self.await_service(|it| total(&it.cluster.observe(false)) > before)
     }
 
+    /// Waits for the service that is owed under the faults that rounds have left active.
+    pub(super) fn judge_open_faults(&mut self) -> Flow {
+        if self.open.iter().all(|it| it.round == 0) {
+            return Ok(());
+        }
+        self.await_owed_service()
+    }
+
     /// Waits until `is_done` or the deadline.
     pub(super) fn await_service(&mut self, mut is_done: impl FnMut(&mut Self) -> bool) -> Flow {
         let (start, before) = (self.cluster.now(), total(&self.cluster.observe(false)));
