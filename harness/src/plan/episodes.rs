@@ -165,14 +165,12 @@ impl Plan {
             let invalid = |why| PlanError::Invalid(format!("theme {}: {why}", theme.name));
             theme.check_names(&model.topology).map_err(invalid)?;
         }
-        let mut groups = model.topology.groups();
-        groups.retain(|group| !self.is_idle(group));
         // The weights of a mix that the user wrote stay as they are.
         let served = target.serves_with(&self.node_flags);
         let mix = self.mix.iter().filter(|mix| **mix == mix_of_all(&served));
         let subject = Subject {
             model: &model,
-            groups,
+            groups: self.active_groups(&model),
             workloads: mix.flat_map(Mix::parts).map(WorkloadName::as_str).collect(),
             has_failover: !self.capabilities().needs_promotion || self.promote_after.is_some(),
             // A custom binary may not detect what the target's own node does.

@@ -3,7 +3,7 @@
 
 use super::error::ListProblem;
 use super::timing::SpanRange;
-use super::{Capabilities, Plan, PlanError};
+use super::{Plan, PlanError};
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
 use ordeal_nemesis::planner::internal::{
@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 struct Generation<'a> {
     plan: &'a Plan,
     model: ClusterModel,
-    capabilities: Capabilities,
 }
 
 /// Draws the faults of the plan's nemesis for a period of `time_ms`.
@@ -24,7 +23,6 @@ pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
     let generation = Generation {
         plan,
         model: plan.model(),
-        capabilities: plan.capabilities(),
     };
     let schedule = generation.combined(time_ms)?;
     if plan.is_sweep() && schedule.faults.is_empty() {
@@ -54,7 +52,7 @@ impl Generation<'_> {
             sources.push(bursts);
         }
         // A group that is too small to be partitioned can still be cut off.
-        let mut small = self.active_groups();
+        let mut small = plan.active_groups(model);
         small.retain(|group| schedules.iter().all(|(other, _)| other != group));
         sources.extend(
             small
@@ -62,13 +60,6 @@ impl Generation<'_> {
                 .map(|group| Vec::from_iter(self.cut_off(group))),
         );
         Ok(sequence(in_turn(sources), time_ms))
-    }
-
-    /// Returns the groups on which a fault can have an effect.
-    fn active_groups(&self) -> Vec<&str> {
-        let mut groups = self.model.topology.groups();
-        groups.retain(|group| !self.plan.is_idle(group));
-        groups
     }
 
     /// Returns a burst that cuts `group` off from the others, if the nemesis includes that.
@@ -84,7 +75,8 @@ impl Generation<'_> {
     /// the first group, because a slow system may not get far.
     fn of_groups(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
         let topology = &self.model.topology;
-        let mut groups: Vec<(u64, &str)> = (0..).zip(self.active_groups()).collect();
+        let mut groups: Vec<(u64, &str)> =
+            (0..).zip(self.plan.active_groups(&self.model)).collect();
         let turn = self.plan.seed.wrapping_sub(1) % groups.len() as u64;
         groups.rotate_left(usize::try_from(turn).expect("the remainder is less than a length"));
         let (mut schedules, mut error) = (Vec::new(), None);
@@ -96,10 +88,7 @@ impl Generation<'_> {
                 ..self.spec(topology.size(group), time_ms)
             };
             match self.of_group(&spec) {
-                Ok(schedule) => schedules.push((
-                    group,
-                    self.supported(within(schedule, topology, group), group),
-                )),
+                Ok(schedule) => schedules.push((group, self.supported(&schedule, group))),
                 Err(problem) => error = error.or(Some(problem)),
             }
         }
@@ -108,32 +97,30 @@ impl Generation<'_> {
             .map_or(Ok(schedules), Err)
     }
 
-    /// Removes the faults that the target does not support in `group`. A nemesis that the
-    /// user named keeps those that no group supports, so that they are reported.
-    fn supported(&self, mut schedule: FaultPlan, group: &str) -> FaultPlan {
+    /// Moves `schedule` to `group`, without the faults that the target does not support there. A
+    /// nemesis that the user named keeps those that no group supports, so that they are reported.
+    fn supported(&self, schedule: &FaultPlan, group: &str) -> FaultPlan {
         let (plan, model) = (self.plan, &self.model);
-        let (is_admin, excluded) = (
-            group == model.topology.admin_group(),
-            plan.unsupported_in(group),
-        );
-        let is_flexible = self.capabilities.declares_admin_commands && plan.nemesis.is_combined();
-        schedule.faults.retain(|one| match one.fault.admin_kind() {
-            Some(kind) => is_admin && (!is_flexible || model.admin.contains(&kind)),
-            None => one
-                .fault
-                .class()
-                .released()
-                .is_none_or(|class| !excluded.contains(&class)),
+        let is_admin = group == model.topology.admin_group();
+        let excluded = plan.unsupported_in(group);
+        let is_flexible = plan.capabilities().declares_admin_commands && plan.nemesis.is_combined();
+        let faults = schedule.faults.iter().filter_map(|one| {
+            let fault = within(&one.fault, &model.topology, group)?;
+            let is_supported = match fault.admin_kind() {
+                Some(kind) => is_admin && (!is_flexible || model.admin.contains(&kind)),
+                None => !excluded.iter().any(|it| fault.class() == (*it).into()),
+            };
+            is_supported.then(|| one.with(fault))
         });
-        schedule
+        let faults = faults.collect();
+        FaultPlan { faults }
     }
 
     /// Returns the classes that a combined nemesis omits in `group`.
     fn without(&self, group: &str) -> BTreeSet<FaultClass> {
         let mut without = self.plan.unsupported_in(group);
         without.extend(self.plan.excluded_faults.keys());
-        let is_admin = group == self.model.topology.admin_group();
-        if !is_admin || self.plan.nemesis == Nemesis::Mixed {
+        if group != self.model.topology.admin_group() {
             without.extend([FaultClass::Admin, FaultClass::Membership]);
         }
         without
@@ -177,6 +164,13 @@ fn check_members(plan: &Plan, schedule: &FaultPlan) -> Result<(), PlanError> {
 }
 
 impl Plan {
+    /// Returns the groups on which a fault can have an effect.
+    pub(super) fn active_groups<'a>(&self, model: &'a ClusterModel) -> Vec<&'a str> {
+        let mut groups = model.topology.groups();
+        groups.retain(|group| !self.is_idle(group));
+        groups
+    }
+
     /// Returns the fault classes that a role of `group` is not designed to tolerate.
     pub(super) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
         let (topology, roles) = (self.topology(), self.declared_roles().into_iter());

@@ -180,17 +180,12 @@ fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
     if plan.unsurvivable {
         return Ok(schedule);
     }
-    for group in topology.groups() {
-        let nodes = topology.size(group);
-        let destroyed = schedule.of_group(&topology, group).max_destroyed(nodes);
-        let tolerated = atlas::max_expendable(nodes);
-        if destroyed > tolerated {
-            return Err(PlanError::Unsurvivable {
-                destroyed,
-                nodes,
-                tolerated,
-            });
-        }
+    if let Some((destroyed, nodes)) = schedule.excess_damage(&topology) {
+        return Err(PlanError::Unsurvivable {
+            destroyed,
+            nodes,
+            tolerated: atlas::max_expendable(nodes),
+        });
     }
     let seconds = atlas::CATCH_UP_MS / 1000;
     match schedule.footprint(&topology).too_close(plan.nodes) {

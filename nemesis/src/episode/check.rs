@@ -207,11 +207,8 @@ pub fn unsurvivable(episodes: &[Episode], model: &ClusterModel) -> Option<String
             ));
         }
     }
-    let (plan, topology) = (as_plan(&checked), &model.topology);
-    topology.groups().into_iter().find_map(|group| {
-        let size = topology.size(group);
-        let destroyed = plan.of_group(topology, group).max_destroyed(size);
-        (destroyed > atlas::max_expendable(size))
-            .then(|| format!("the episodes can destroy {destroyed} of {size} disks"))
-    })
+    let (destroyed, size) = as_plan(&checked).excess_damage(&model.topology)?;
+    Some(format!(
+        "the episodes can destroy {destroyed} of {size} disks"
+    ))
 }

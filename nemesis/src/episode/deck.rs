@@ -6,12 +6,11 @@ use rand::{rngs::ChaCha8Rng, seq::SliceRandom};
 
 use crate::{
     fault::{
-        ClusterModel, FaultAction, FaultKind, FaultSpec, ScheduledFault, Shape,
+        ClusterModel, FaultAction, FaultKind, FaultSpec, Shape,
         generator::{ClusterView, Draw, Strength},
     },
     node::Node,
     planner::{Nemesis, internal::within},
-    schedule::FaultPlan,
     topology::minority,
 };
 
@@ -59,19 +58,12 @@ pub(super) fn random(
             && it.is_possible(&view)
     });
     generators.shuffle(rng);
-    let faults = generators.iter().map(|generator| ScheduledFault {
-        id: 0,
-        at_ms: 0,
-        for_ms: 1,
-        fault: FaultSpec::from((generator.draw)(&mut Draw {
-            view: &view,
-            strength: Strength::Preset,
-            rng,
-        })),
-    });
-    let plan = FaultPlan {
-        faults: faults.collect(),
+    let mut draw = Draw {
+        view: &view,
+        strength: Strength::Preset,
+        rng,
     };
-    let plan = within(plan, &model.topology, group);
-    plan.faults.into_iter().map(|it| it.fault).collect()
+    let faults = generators.iter().map(|it| (it.draw)(&mut draw).into());
+    let faults = faults.filter_map(|fault| within(&fault, &model.topology, group));
+    faults.collect()
 }

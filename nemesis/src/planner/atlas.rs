@@ -59,6 +59,7 @@ use crate::{
     fault::{AdminFault, DiskFaultKind, FaultAction, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
     schedule::FaultPlan,
+    topology::Topology,
 };
 
 /// The time, in milliseconds, that nodes are given to catch up after a fault is healed.
@@ -155,6 +156,15 @@ impl FaultPlan {
                 .take_while(|other| other.at_ms < recovered_ms(one));
             let close = started.find(|other| other.id != one.id && is_near(other));
             close.map(|other| (one, other))
+        })
+    }
+
+    /// Returns the number of destroyed disks and of nodes in a group that breaks rule 1, if any.
+    pub fn excess_damage(&self, topology: &Topology) -> Option<(usize, u16)> {
+        topology.groups().into_iter().find_map(|group| {
+            let size = topology.size(group);
+            let destroyed = self.of_group(topology, group).max_destroyed(size);
+            (destroyed > max_expendable(size)).then_some((destroyed, size))
         })
     }
 

@@ -28,52 +28,34 @@ const POINT_REST_MS: u64 = 20;
 
 /// The name of the sweep of crash points.
 pub const CRASH_POINTS: &str = "crash-points";
+/// The name of the sweep of damage to files.
+const FILE_DAMAGE: &str = "file-damage";
 /// The fault-free time after each declared fault.
 const REST_MS: u64 = 500;
 
-/// A nemesis for a fault that has no generator.
-struct AddedNemesis {
-    /// The name that selects it in `--nemesis`.
-    name: &'static str,
-    /// Returns its faults for a seed, or none if the cluster does not support it. See [`burst`].
-    steps: fn(&ClusterModel, u64) -> Vec<Burst>,
-    /// Whether `--nemesis` starts over after the last step.
-    repeats: bool,
-    /// Whether it tests many cases in quick succession, and so ignores the fault interval.
-    is_sweep: bool,
-}
+/// Returns the faults of a nemesis for a seed, or none if the cluster does not support it.
+type Steps = fn(&ClusterModel, u64) -> Vec<Burst>;
 
-const ADDED: &[AddedNemesis] = &[
-    AddedNemesis {
-        name: "upgrade",
-        steps: upgrades,
-        repeats: false,
-        is_sweep: false,
-    },
-    AddedNemesis {
-        name: CRASH_POINTS,
-        steps: crash_points,
-        repeats: true,
-        is_sweep: true,
-    },
-    AddedNemesis {
-        name: "file-damage",
-        steps: file_damage,
-        repeats: true,
-        is_sweep: true,
-    },
+/// The nemeses for faults that have no generator, by their names in `--nemesis`.
+const ADDED: [(&str, Steps); 3] = [
+    ("upgrade", upgrades),
+    (CRASH_POINTS, crash_points),
+    (FILE_DAMAGE, file_damage),
 ];
 
 /// Returns the names of the added nemeses and custom faults that `model` supports.
 pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
-    let added = ADDED.iter().filter(|it| !(it.steps)(model, 0).is_empty());
+    let added = ADDED
+        .iter()
+        .filter(|(_, steps)| !steps(model, 0).is_empty());
     let custom = model.custom.keys().map(String::as_str);
-    custom.chain(added.map(|it| it.name)).collect()
+    custom.chain(added.map(|it| it.0)).collect()
 }
 
-/// Returns true if the nemesis `name` is a sweep.
+/// Returns true if the nemesis `name` is a sweep, which tests many cases in quick succession. It
+/// ignores the fault interval, and starts over after its last step.
 pub fn is_sweep(name: &str) -> bool {
-    ADDED.iter().any(|it| it.name == name && it.is_sweep)
+    [CRASH_POINTS, FILE_DAMAGE].contains(&name)
 }
 
 /// Returns each custom fault, admin operation and step of an upgrade. The first step of an upgrade
@@ -103,16 +85,11 @@ pub fn named_bursts(
     for turn in 0.. {
         let count = bursts.len();
         for name in names {
-            let next = match ADDED.iter().find(|it| it.name == name) {
-                Some(nemesis) => {
-                    let steps = (nemesis.steps)(model, seed);
-                    let limit = if nemesis.repeats {
-                        turn + 1
-                    } else {
-                        steps.len()
-                    };
-                    steps.iter().cycle().take(limit).nth(turn).cloned()
+            let next = match ADDED.iter().find(|it| it.0 == name) {
+                Some((_, steps)) if is_sweep(name) => {
+                    steps(model, seed).into_iter().cycle().nth(turn)
                 }
+                Some((_, steps)) => steps(model, seed).into_iter().nth(turn),
                 None => custom(model, name, rng.random_range(duration_ms.clone())),
             };
             if let Some(mut burst) = next {

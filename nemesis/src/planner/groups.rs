@@ -124,44 +124,35 @@ pub fn sequence(bursts: Vec<Burst>, time_ms: u64) -> FaultPlan {
     plan.numbered()
 }
 
-/// Converts a schedule that was generated for a cluster of the size of `group` into faults on that
-/// group.
-pub fn within(mut plan: FaultPlan, topology: &Topology, group: &str) -> FaultPlan {
+/// Converts a fault that was generated for a cluster of the size of `group` into one on that group.
+/// Returns `None` if it can have no effect there.
+pub fn within(fault: &FaultSpec, topology: &Topology, group: &str) -> Option<FaultSpec> {
     if topology.roles.len() == 1 {
-        return plan;
+        return Some(fault.clone());
     }
     let members = topology.members(Some(group));
-    let spares = (topology.count() + 1..).map(Node);
-    let rename = |node: Node| {
-        members
-            .iter()
-            .copied()
-            .chain(spares.clone())
-            .nth(usize::from(node.0) - 1)
+    let nodes = members
+        .into_iter()
+        .chain((topology.count() + 1..).map(Node));
+    let mut fault = fault.renamed(|node| nodes.clone().nth(usize::from(node.0) - 1))?;
+    let is_relative = match &fault.action {
+        FaultAction::Partition(Shape::ClientCut(nodes)) => {
+            nodes
+                .iter()
+                .find(|node| node.0 <= topology.serving_count())?;
+            false
+        }
+        FaultAction::Packets(_)
+        | FaultAction::Version(_)
+        | FaultAction::Custom(_)
+        | FaultAction::Hold(_)
+        | FaultAction::Chase(_) => fault.named().is_empty() && !fault.is_background_latency(),
+        FaultAction::Partition(_) => fault.needs_leader(),
+        FaultAction::Admin(_) | FaultAction::Member(_) => true,
+        _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
     };
-    let moved = plan.faults.iter().filter_map(|one| {
-        let mut fault = one.fault.renamed(rename)?;
-        let is_relative = match &fault.action {
-            FaultAction::Partition(Shape::ClientCut(nodes)) => {
-                nodes
-                    .iter()
-                    .find(|node| node.0 <= topology.serving_count())?;
-                false
-            }
-            FaultAction::Packets(_)
-            | FaultAction::Version(_)
-            | FaultAction::Custom(_)
-            | FaultAction::Hold(_)
-            | FaultAction::Chase(_) => fault.named().is_empty() && !fault.is_background_latency(),
-            FaultAction::Partition(_) => fault.needs_leader(),
-            FaultAction::Admin(_) | FaultAction::Member(_) => true,
-            _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
-        };
-        fault.scope = is_relative.then(|| group.to_owned());
-        Some(one.with(fault))
-    });
-    plan.faults = moved.collect();
-    plan
+    fault.scope = is_relative.then(|| group.to_owned());
+    Some(fault)
 }
 
 #[cfg(test)]
@@ -180,12 +171,11 @@ mod tests {
             let of_group = |group: &str| {
                 let mut spec = PlanSpec::new(*nemesis, 3, time_ms, seed);
                 spec.without = [crate::FaultClass::Admin, crate::FaultClass::Membership].into();
-                Burst::all_of(&within(
-                    planner::internal::generate(&spec, &[spec.nemesis], Spacing::Overlapping)
-                        .unwrap(),
-                    topology,
-                    group,
-                ))
+                let plan = planner::internal::generate(&spec, &[*nemesis], Spacing::Overlapping);
+                let faults = plan.unwrap().faults.into_iter();
+                let moved = |it: ScheduledFault| Some(it.with(within(&it.fault, topology, group)?));
+                let faults = faults.filter_map(moved).collect();
+                Burst::all_of(&FaultPlan { faults })
             };
             let declared = declared_bursts(&model, seed);
             let bursts = in_turn(vec![declared, of_group("a"), of_group("b")]);
