@@ -64,7 +64,7 @@ pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
 pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use setting::{RunSetting, Site};
 pub use site::{DeploymentRequest, Provider};
-pub(crate) use site::{ExternalSite, ProvidedSite, SandboxSite, UnprivilegedSite};
+pub(crate) use site::{ExternalSite, Isolation, LocalSite, ProvidedSite};
 pub(crate) use watch::FirstViolation;
 
 use crate::evidence::Evidence;

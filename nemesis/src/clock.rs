@@ -36,7 +36,7 @@ use std::{
 use self::patch::PatchedProcess;
 pub use self::{skew::Skew, time_report::ClockReport};
 use crate::{
-    intercept::{Interceptor, try_intercept},
+    intercept::{Interceptor, filter},
     node::Node,
     process_tree::ProcessTree,
     sync::lock,
@@ -252,7 +252,7 @@ impl NodeClock {
     pub(crate) fn trace(self: &Arc<Self>, command: &mut Command) -> io::Result<()> {
         patch::trace(command);
         // If another backend has installed the listener, that one reports the exec calls.
-        try_intercept(command, vec![Box::new(Arc::clone(self))])
+        filter(vec![Box::new(Arc::clone(self))], false).map(|it| it.install_before_exec(command))
     }
 
     /// Patches the newly spawned process `pid` and lets it run.

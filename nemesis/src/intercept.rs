@@ -1,9 +1,9 @@
 //! Shares one seccomp listener among the backends that intercept a node's system calls. The kernel
 //! allows a process only one.
 
-use std::{io, os::fd::OwnedFd, process::Command, time::Duration};
+use std::{io, os::fd::OwnedFd, time::Duration};
 
-use crate::sys::{self, CallRule, Syscall};
+use crate::sys::{self, CallRule, Filter, Syscall};
 
 /// A backend's handler for the system calls of one process tree.
 pub(crate) trait Interceptor: Send {
@@ -22,45 +22,13 @@ pub(crate) trait Interceptor: Send {
     }
 }
 
-/// Makes `interceptors` handle the calls of `command` and its descendants.
-pub(crate) fn intercept(
-    command: &mut Command,
-    interceptors: Vec<Box<dyn Interceptor>>,
-) -> io::Result<()> {
-    let (rules, socket) = listen(interceptors)?;
-    sys::filter_before_exec(command, &rules, socket);
-    Ok(())
-}
-
-/// Like [`intercept`], unless the process already has a listener or cannot have one.
-pub(crate) fn try_intercept(
-    command: &mut Command,
-    interceptors: Vec<Box<dyn Interceptor>>,
-) -> io::Result<()> {
-    if sys::can_filter_calls() {
-        let (rules, socket) = listen(interceptors)?;
-        sys::try_filter_before_exec(command, &rules, socket);
-    }
-    Ok(())
-}
-
-/// Makes `interceptor` handle the calls of this thread, and of the threads and processes that it
-/// starts. Does nothing if the thread has inherited a listener.
-pub(crate) fn intercept_thread(interceptor: Box<dyn Interceptor>) -> io::Result<()> {
-    let (rules, socket) = listen(vec![interceptor])?;
-    match sys::filter_this_thread(&rules, &socket) {
-        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Ok(()),
-        result => result,
-    }
-}
-
-/// Starts the listener's thread. Returns the filter's rules, and the socket for its listener.
-fn listen(interceptors: Vec<Box<dyn Interceptor>>) -> io::Result<(Vec<CallRule>, OwnedFd)> {
-    let mut all = Vec::from_iter(interceptors.into_iter().map(|it| (it.rules(), it)));
-    let rules = all.iter().flat_map(|(rules, _)| rules).copied().collect();
+/// Returns a [`Filter`] whose calls `all` handle.
+pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::Result<Filter> {
+    let mut all = Vec::from_iter(all.into_iter().map(|it| (it.rules(), it)));
+    let rules = Vec::from_iter(all.iter().flat_map(|(rules, _)| rules).copied());
     // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
     // so a node never sees a false success.
-    let serve = move |listener: &OwnedFd| {
+    Filter::new(&rules, is_required, move |listener| {
         all.iter_mut().for_each(|(_, it)| it.begin());
         let mut timeout = None;
         while let Ok(call) = sys::receive_syscall(listener, timeout) {
@@ -73,9 +41,5 @@ fn listen(interceptors: Vec<Box<dyn Interceptor>>) -> io::Result<(Vec<CallRule>,
             let waits = all.iter_mut().filter_map(|(_, it)| it.resume(listener));
             timeout = waits.min();
         }
-    };
-    Ok((
-        rules,
-        sys::spawn_listener("system calls".to_owned(), serve)?,
-    ))
+    })
 }

@@ -39,7 +39,7 @@ pub use crate::{
         FaultEffect,
         confirmation::{Cause, Confirmation},
     },
-    sandbox::guard::{Guard, enter_unprivileged, namespace_obstacle},
+    sandbox::guard::{enter_unprivileged, namespace_obstacle},
     scenario::play::FaultRequest,
     schedule::fault_plan::FaultPlan,
     topology::{Availability, Role, Topology, majority, minority},

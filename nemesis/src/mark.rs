@@ -3,16 +3,13 @@
 //! A mark is the value of `RLIMIT_LOCKS`, a limit that Linux ignores. Every descendant inherits it,
 //! whatever it does with its session, its parent or its environment, and cannot raise it again.
 
-use std::{collections::BTreeSet, fs, io, time::Duration};
+use std::{collections::BTreeMap, fs, io, os::fd::OwnedFd, time::Duration};
 
 use nix::{
     sys::resource::{Resource, setrlimit},
     time::{ClockId, clock_gettime},
 };
-use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
-    process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal},
-};
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::{node::Node, sys};
 
@@ -70,19 +67,17 @@ impl Mark {
 
     /// Returns the pid and a pidfd of each process of the run that has not exited. The children
     /// of `parent` count too.
-    fn processes(self, parent: Option<u32>) -> impl Iterator<Item = (i32, std::os::fd::OwnedFd)> {
+    fn processes(self, parent: Option<u32>) -> impl Iterator<Item = (i32, OwnedFd)> {
         let belongs = move |pid| self.includes(pid) || parent.is_some_and(|it| is_child(pid, it));
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         pids.filter(move |pid| belongs(*pid))
-            .filter_map(|pid| {
-                Some((
-                    pid,
-                    pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?,
-                ))
+            .filter_map(move |pid| {
+                let pidfd = pidfd_open(Pid::from_raw(pid)?, PidfdFlags::empty()).ok()?;
+                // The pid may have been reused before the pidfd was opened.
+                let is_alive = belongs(pid) && !sys::await_exit([&pidfd], Some(Duration::ZERO));
+                is_alive.then_some((pid, pidfd))
             })
-            // The pid may have been reused before the pidfd was opened.
-            .filter(move |(pid, pidfd)| belongs(*pid) && !exits(pidfd, Duration::ZERO))
     }
 
     /// Returns true if a process of the run is alive.
@@ -91,57 +86,43 @@ impl Mark {
     }
 
     /// Kills all processes of the run, and removes the System V shared memory that they created.
+    /// It also kills the descendants of the subreaper `parent`, in case one has lowered its limit.
     ///
     /// # Errors
     ///
     /// Fails if a process cannot be killed or does not exit. The others are killed regardless.
-    pub fn destroy(self) -> io::Result<()> {
-        self.destroy_with(None)
-    }
-
-    /// Like [`Mark::destroy`], and kills the descendants of the subreaper `parent`, in case one has
-    /// lowered its limit.
-    pub(crate) fn destroy_with(self, parent: Option<u32>) -> io::Result<()> {
-        let (mut killed, mut survivors, mut empty_scans) = (BTreeSet::new(), BTreeSet::new(), 0);
+    pub fn destroy(self, parent: Option<u32>) -> io::Result<()> {
+        let (mut has_exited, mut empty_scans) = (BTreeMap::new(), 0);
         // One empty scan is not enough: a process can fork and exit during a scan.
         while empty_scans < 2 {
-            let found = self
-                .processes(parent)
-                .filter(|(pid, _)| !survivors.contains(pid));
+            let found = self.processes(parent);
+            let found = found.filter(|(pid, _)| has_exited.get(pid) != Some(&false));
             let found = Vec::from_iter(found.inspect(|(_, pidfd)| {
                 // A process that does not get the signal is reported as a survivor.
                 let _ = pidfd_send_signal(pidfd, Signal::KILL);
             }));
             empty_scans = if found.is_empty() { empty_scans + 1 } else { 0 };
             for (pid, pidfd) in found {
-                let has_exited = exits(&pidfd, EXIT_TIMEOUT);
-                if has_exited {
-                    &mut killed
-                } else {
-                    &mut survivors
-                }
-                .insert(pid);
+                has_exited.insert(pid, sys::await_exit([&pidfd], Some(EXIT_TIMEOUT)));
             }
         }
         let segments = fs::read_to_string("/proc/sysvipc/shm").unwrap_or_default();
         let unused = segments.lines().filter_map(unused_segment);
-        for (id, _) in unused.filter(|(_, creator)| killed.contains(creator)) {
+        for (id, _) in unused.filter(|(_, creator)| has_exited.contains_key(creator)) {
             sys::remove_shared_memory(id);
         }
-        let survived = |pid| io::Error::other(format!("process {pid} survived SIGKILL"));
-        survivors.first().map(survived).map_or(Ok(()), Err)
+        let survived = |(pid, _)| io::Error::other(format!("process {pid} survived SIGKILL"));
+        has_exited
+            .into_iter()
+            .find(|it| !it.1)
+            .map(survived)
+            .map_or(Ok(()), Err)
     }
 }
 
 fn is_child(pid: i32, parent: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     status.contains(&format!("\nPPid:\t{parent}\n"))
-}
-
-/// Returns true if the process exits within `timeout`.
-fn exits(pidfd: &std::os::fd::OwnedFd, timeout: Duration) -> bool {
-    let timeout = Timespec::try_from(timeout).ok();
-    poll(&mut [PollFd::new(pidfd, PollFlags::IN)], timeout.as_ref()) == Ok(1)
 }
 
 /// Parses `key shmid perms size cpid lpid nattch …`. Returns the id and the creator of a segment

@@ -15,6 +15,7 @@ mod netlink;
 mod orphan;
 pub(crate) mod relay;
 mod resend;
+mod sockets;
 mod switch;
 pub(crate) mod tap;
 mod veth;
@@ -27,7 +28,7 @@ pub use endpoint::{backoff_through, bound_backoff};
 pub use iptables::{Iptables, IptablesOptions, Variant};
 pub use namespace::Namespace;
 pub(crate) use relay::Relay;
-pub(crate) use resend::{last_attempt, sockets};
+pub(crate) use resend::last_attempt;
 pub use switch::{Ports, Switch, SwitchOptions, Traffic};
 
 #[allow(deprecated, reason = "re-exported at its released path")]

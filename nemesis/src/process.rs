@@ -5,7 +5,6 @@
 
 mod crash_message;
 mod exit;
-mod listen;
 mod log;
 mod memory;
 mod pause;

@@ -20,7 +20,6 @@ use std::{
 
 use nix::{time::clock_getcpuclockid, unistd};
 use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
     io::Errno,
     process::{
         Pid, PidfdFlags, Signal, WaitOptions, getpid, kill_process, kill_process_group, pidfd_open,
@@ -28,7 +27,7 @@ use rustix::{
     },
 };
 
-use crate::{mark::Mark, network::Namespace};
+use crate::{mark::Mark, network::Namespace, sys::await_exit};
 
 /// The pid of the process that adopts orphans in a sandbox. Without one, the harness does.
 const INIT: i32 = 1;
@@ -172,7 +171,7 @@ impl ProcessTree {
 
     /// Waits up to `timeout` for the root to exit. Returns true if it has exited.
     pub(crate) fn await_root_exit(&self, timeout: Option<Duration>) -> bool {
-        await_exit_of_any(std::slice::from_ref(&*self.pidfd), timeout)
+        await_exit([&*self.pidfd], timeout)
     }
 }
 
@@ -247,27 +246,12 @@ impl ProcessScan {
         let fds = pids.map(|pid| pidfd_open(pid, PidfdFlags::empty()));
         // If a pidfd cannot be opened, its process has already exited.
         if let Ok(fds) = fds.collect::<Result<Vec<_>, _>>() {
-            await_exit_of_any(&fds, Some(timeout));
+            await_exit(&fds, Some(timeout));
         }
     }
 
     fn states(&self) -> impl Iterator<Item = char> {
         self.processes.values().flat_map(BTreeMap::values).copied()
-    }
-}
-
-/// Waits up to `timeout` for any process in `pidfds` to exit. Returns true if one has exited.
-fn await_exit_of_any(pidfds: &[OwnedFd], timeout: Option<Duration>) -> bool {
-    let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
-    let mut fds: Vec<_> = pidfds
-        .iter()
-        .map(|fd| PollFd::new(fd, PollFlags::IN))
-        .collect();
-    loop {
-        // Retry on EINTR, the only error possible with open pidfds.
-        if let Ok(ended) = poll(&mut fds, timeout.as_ref()) {
-            return ended > 0;
-        }
     }
 }
 

@@ -26,7 +26,7 @@ mod init;
 mod namespaces;
 mod outer;
 
-use std::{fs, io};
+use std::{fs, io, time::Duration};
 
 use nix::{
     sys::{
@@ -35,10 +35,7 @@ use nix::{
     },
     unistd::{ForkResult, pipe2},
 };
-use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
-    process::{Pid, PidfdFlags, getpid, pidfd_open},
-};
+use rustix::process::{Pid, PidfdFlags, getpid, pidfd_open};
 
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::enter_until;
@@ -107,15 +104,10 @@ pub fn kill_init(init: u32) -> io::Result<()> {
     let pid = Pid::from_raw(pid).ok_or_else(no_such)?;
     let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
     rustix::process::pidfd_send_signal(&pidfd, rustix::process::Signal::KILL)?;
-    let mut ended = [PollFd::new(&pidfd, PollFlags::IN)];
-    let timeout = Timespec {
-        tv_sec: 10,
-        tv_nsec: 0,
-    };
-    match poll(&mut ended, Some(&timeout))? {
-        0 => Err(io::Error::from(io::ErrorKind::TimedOut)),
-        _ => Ok(()),
-    }
+    let has_exited = sys::await_exit([&pidfd], Some(Duration::from_secs(10)));
+    has_exited
+        .then_some(())
+        .ok_or(io::ErrorKind::TimedOut.into())
 }
 
 /// Creates a sandbox, and returns in a new process, the harness, which is pid 2 inside it.

@@ -16,7 +16,9 @@ pub(crate) mod skew;
 mod socket_drops;
 mod tun;
 
-use std::{io, os::fd::OwnedFd, os::unix::process::CommandExt, process::Command, sync::Arc};
+use std::{
+    io, os::fd::OwnedFd, os::unix::process::CommandExt, process::Command, sync::Arc, time::Duration,
+};
 
 use nix::{
     sched::{CloneFlags, setns},
@@ -26,6 +28,7 @@ use nix::{
     },
     unistd::{ForkResult, fork},
 };
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 pub(crate) use block::{attach_loop_device, shut_down_file_system, spawn_isolated};
 pub(crate) use packet_socket::{open_packet_socket, overrun};
@@ -33,8 +36,8 @@ pub(crate) use priority::set_realtime_priority;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use ptrace::{PendingExec, TracedProcess, trace_from_exec};
 pub(crate) use seccomp::{
-    CallRule, EXEC_CALLS, HANDOVER, Syscall, SyscallReply, can_filter_calls, filter_before_exec,
-    filter_this_thread, receive_syscall, reply_to_syscall, spawn_listener, try_filter_before_exec,
+    CallRule, EXEC_CALLS, Filter, HANDOVER, Syscall, SyscallReply, can_filter_calls,
+    receive_syscall, reply_to_syscall,
 };
 pub(crate) use socket_drops::{drop_packets, dropped_packets};
 pub(crate) use tun::{
@@ -61,6 +64,21 @@ pub(crate) fn fork_single_threaded() -> io::Result<ForkResult> {
 pub(crate) fn exit_now(code: i32) -> ! {
     // SAFETY: _exit takes no pointers and does not return.
     unsafe { libc::_exit(code) }
+}
+
+/// Waits up to `timeout` for any process in `pidfds` to exit. Returns true if one has exited.
+pub(crate) fn await_exit<'a>(
+    pidfds: impl IntoIterator<Item = &'a OwnedFd>,
+    timeout: Option<Duration>,
+) -> bool {
+    let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
+    let mut fds = Vec::from_iter(pidfds.into_iter().map(|fd| PollFd::new(fd, PollFlags::IN)));
+    loop {
+        // Retry on EINTR, the only error possible with open pidfds.
+        if let Ok(ended) = poll(&mut fds, timeout.as_ref()) {
+            return ended > 0;
+        }
+    }
 }
 
 /// Resets the signal `which` to its default disposition.

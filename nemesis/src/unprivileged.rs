@@ -6,9 +6,8 @@ use crate::{
     clock::VdsoClocks,
     disk::SeccompDisks,
     fault::{DiskFaultKind, FaultAction, FaultKind, FaultSpec},
-    network::{NetworkError, Relay, relay::Interceptors},
-    node::Node,
-    sandbox::guard::Guard,
+    mark::Mark,
+    network::{NetworkError, Relay},
 };
 
 /// The reason why a fault of the simulated disk is impossible.
@@ -21,17 +20,16 @@ pub(crate) const NEEDS_FUSE: &str = "it needs the simulated disk, and so namespa
 ///
 /// Fails if `nodes` is out of range, or the relay cannot be started.
 pub fn create_relay(
-    guard: &Guard,
+    mark: Mark,
     nodes: u16,
     disks: Option<Arc<SeccompDisks>>,
     clocks: Option<Arc<VdsoClocks>>,
 ) -> Result<Relay, NetworkError> {
-    let others: Interceptors = Arc::new(move |node: Node| {
+    Relay::create(mark, nodes, move |node| {
         let disk = disks.as_ref().and_then(|it| it.interceptor(node));
         let clock = clocks.as_ref().and_then(|it| it.interceptor(node));
         disk.into_iter().chain(clock).collect()
-    });
-    Relay::create(guard.mark(), nodes, &others)
+    })
 }
 
 /// Returns the reason why `fault` needs namespaces, if it does.

@@ -134,7 +134,7 @@ impl OrphanedResource {
     fn destroy(&self) -> io::Result<()> {
         match self {
             Self::Init(pid) => kill_init(*pid).map_err(io::Error::other),
-            Self::Marked(mark) => mark.destroy(),
+            Self::Marked(mark) => mark.destroy(None),
             Self::Link(path) => fs::remove_file(path),
             Self::Directory(path) => fs::remove_dir_all(path),
         }
@@ -170,10 +170,8 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
     }
     let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
     let mark = processes.mark.and_then(Mark::from_number);
-    left.extend(
-        mark.filter(|it| it.is_in_use())
-            .map(OrphanedResource::Marked),
-    );
+    let mark = mark.filter(|it| it.is_in_use());
+    left.extend(mark.map(OrphanedResource::Marked));
     let is_elsewhere =
         left.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
     // A finished run cleans up its node data itself. For a killed run, remove the data but keep the

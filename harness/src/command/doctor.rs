@@ -53,7 +53,7 @@ fn examine() -> Result<(String, SandboxSetting, Vec<Row>), Box<dyn std::error::E
              missing: images, `own_host`, crash points, lying-write, read-flip, and packet effects \
              other than delay, rate, reset and refuse"
         );
-        let rows = examine_unprivileged(&enter_unprivileged(|| ())?, None);
+        let rows = examine_unprivileged(enter_unprivileged(|| ())?, None);
         return Ok((text, SandboxSetting::Unprivileged, rows));
     }
     let sandbox = sandbox::enter()?;

@@ -7,16 +7,15 @@ use crate::evidence::Rerun;
 use crate::failure::Failure;
 use crate::plan::{BackendChoices, DiskSetting, Plan, ResolvedPlan, SandboxSetting};
 use crate::run::{
-    DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, ProvidedSite, Provider,
-    RunSetting, SandboxSite, Site, UnprivilegedSite,
+    DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, LocalSite,
+    ProvidedSite, Provider, RunSetting, Site,
 };
-use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
+use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses};
 use crate::target::Target;
 use crate::target::Targets;
 use ordeal_nemesis::doctor::Row;
 use ordeal_nemesis::internal::{
-    Mark, choose_disks, choose_network, enter_unprivileged, examine_unprivileged,
-    namespace_obstacle,
+    choose_disks, choose_network, enter_unprivileged, examine_unprivileged, namespace_obstacle,
 };
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::sandbox::{Sandbox, enter_with_cleanup};
@@ -45,7 +44,7 @@ pub(super) fn set_up(
         );
         return Err(Failure::usage(reason));
     }
-    let (mut outer, mut mark, mut backends) = (None, None, BackendChoices::default());
+    let (mut processes, mut backends) = (None, BackendChoices::default());
     let site: Box<dyn Site> = if let Some(provider) = provider {
         let site = ProvidedSite(provider.clone());
         parts = site.replace_programs(parts);
@@ -55,19 +54,24 @@ pub(super) fn set_up(
         Box::new(ExternalSite)
     } else {
         // Processes outside the sandbox are not visible from inside it.
-        outer = ProcessIdentity::of(std::process::id());
+        let outer = ProcessIdentity::of(std::process::id());
         let generated_for = is_generated.then_some(&*parts.target);
-        let entered = if lacks_namespaces(&mut plan, generated_for)? {
+        let site;
+        (site, backends) = if lacks_namespaces(&mut plan, generated_for)? {
             set_up_unprivileged(&mut plan, generated_for, cleanup)?
         } else {
             set_up_namespaces(&mut plan, generated_for, cleanup)?
         };
-        (mark, backends) = (entered.mark, entered.backends);
-        entered.site
+        processes = outer.map(|outer| RunProcesses::inside(outer, site.mark()));
+        Box::new(site)
     };
     let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
     let directory = RunDirectory::create(results, &name)?;
-    outer.map_or(Ok(()), |outer| record_processes(&directory, outer, mark))?;
+    if let Some(processes) = processes.transpose()? {
+        // With this record, `ordeal clean` can find the run's processes if it is killed.
+        let json = serde_json::to_vec(&processes).expect("process ids can be represented as JSON");
+        directory.write(PROCESSES_FILE, &json)?;
+    }
     if let Some(system) = &mut plan.system {
         let copied = system.copy_programs(directory.path());
         copied.map_err(
@@ -89,26 +93,6 @@ pub(super) fn set_up(
         is_verbose: false,
     };
     Ok((resolved, setting))
-}
-
-/// Records the run's processes in its directory, so that `ordeal clean` can find them if the run is
-/// killed.
-fn record_processes(
-    directory: &RunDirectory,
-    outer: ProcessIdentity,
-    mark: Option<Mark>,
-) -> Result<(), StoreError> {
-    let processes = serde_json::to_vec(&RunProcesses::inside(outer, mark)?)
-        .expect("process ids can be represented as JSON");
-    directory.write(PROCESSES_FILE, &processes)
-}
-
-/// A site on this machine, which this process has entered.
-struct LocalSite {
-    site: Box<dyn Site>,
-    backends: BackendChoices,
-    /// The mark of the run's processes, if no pid namespace contains them.
-    mark: Option<Mark>,
 }
 
 /// Returns true if the run must do without namespaces. If that is the machine's decision, says so
@@ -134,7 +118,7 @@ fn set_up_namespaces(
     plan: &mut Plan,
     generated_for: Option<&dyn Target>,
     cleanup: impl FnOnce(),
-) -> Result<LocalSite, Failure> {
+) -> Result<(LocalSite, BackendChoices), Failure> {
     let sandbox = enter_with_cleanup(cleanup).map_err(Failure::harness)?;
     let (network, disk) = select_backends(plan, generated_for, |plan| {
         let needs_switch = plan
@@ -156,40 +140,31 @@ fn set_up_namespaces(
         Ok(((network, disk), rows))
     })?;
     let (disks, disk) = disk.unzip();
-    Ok(LocalSite {
-        site: Box::new(SandboxSite {
-            sandbox,
-            network: network.backend,
-            disks,
-        }),
-        backends: BackendChoices {
-            network: Some(network.to_string()),
-            disk,
-        },
-        mark: None,
-    })
+    let isolation = Isolation::Namespaces(sandbox, network.backend);
+    let network = Some(network.to_string());
+    Ok((
+        LocalSite { isolation, disks },
+        BackendChoices { network, disk },
+    ))
 }
 
 fn set_up_unprivileged(
     plan: &mut Plan,
     generated_for: Option<&dyn Target>,
     cleanup: impl FnOnce(),
-) -> Result<LocalSite, Failure> {
-    let guard = enter_unprivileged(cleanup).map_err(Failure::harness)?;
-    let has_disks = select_backends(plan, generated_for, |plan| {
+) -> Result<(LocalSite, BackendChoices), Failure> {
+    let mark = enter_unprivileged(cleanup).map_err(Failure::harness)?;
+    let disks = select_backends(plan, generated_for, |plan| {
         let needs = plan.faults().needs();
-        let has_disks = !needs.disk_fault_kinds().is_empty();
-        Ok((has_disks, examine_unprivileged(&guard, Some(&needs))))
+        let disks = needs.disk_fault_kinds().first().map(|_| DiskKind::Seccomp);
+        Ok((disks, examine_unprivileged(mark, Some(&needs))))
     })?;
-    let choice = |backend| format!("{backend}: needs no namespaces");
-    Ok(LocalSite {
-        backends: BackendChoices {
-            network: Some(choice("relay")),
-            disk: has_disks.then(|| choice("seccomp")),
-        },
-        mark: Some(guard.mark()),
-        site: Box::new(UnprivilegedSite { guard, has_disks }),
-    })
+    let choices = BackendChoices {
+        network: Some("relay: needs no namespaces".to_owned()),
+        disk: disks.map(|_| "seccomp: needs no namespaces".to_owned()),
+    };
+    let isolation = Isolation::Unprivileged(mark);
+    Ok((LocalSite { isolation, disks }, choices))
 }
 
 /// Returns the backends that `probe` selects for `plan`, once all its probes pass. If the faults

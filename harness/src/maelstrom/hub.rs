@@ -28,8 +28,8 @@ pub(super) struct Hub {
     pub(super) network: Network,
     /// The time that a node has to answer each greeting at the start of the run.
     init_timeout: Duration,
-    /// The address of each node, once the cluster has a network.
-    addresses: OnceLock<Vec<Ipv4Addr>>,
+    /// The address of the first node, once the cluster has a network.
+    first: OnceLock<Ipv4Addr>,
     state: Mutex<State>,
 }
 
@@ -65,14 +65,14 @@ impl Hub {
         Arc::new(Hub {
             network,
             init_timeout,
-            addresses: OnceLock::new(),
+            first: OnceLock::new(),
             state,
         })
     }
 
     /// Starts accepting the connections of the adapters at `addresses`.
     pub(super) fn listen(self: Arc<Self>, addresses: &[Ipv4Addr]) -> io::Result<()> {
-        let first = self.addresses.get_or_init(|| addresses.to_vec())[0];
+        let first = *self.first.get_or_init(|| addresses[0]);
         let listener = std::net::TcpListener::bind((address_near(first, None), PORT))?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
@@ -95,9 +95,7 @@ impl Hub {
     }
 
     pub(super) fn address_of(&self, node: Node) -> Option<IpAddr> {
-        Some(IpAddr::V4(
-            *self.addresses.get()?.get(usize::from(node.0) - 1)?,
-        ))
+        Some(address_near(*self.first.get()?, Some(node)).into())
     }
 
     pub(super) fn is_ready(&self, node: Node) -> bool {

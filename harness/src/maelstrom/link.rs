@@ -14,10 +14,8 @@ pub(super) const PORT: u16 = 7000;
 
 /// Returns the address of `node`, or of the hub for `None`, in the network that has `member`.
 pub(super) fn address_near(member: Ipv4Addr, node: Option<Node>) -> Ipv4Addr {
-    let ([a, b, c, _], [.., last]) = (
-        member.octets(),
-        node.map_or(CLIENT_ADDRESS, address).octets(),
-    );
+    let [a, b, c, _] = member.octets();
+    let [.., last] = node.map_or(CLIENT_ADDRESS, address).octets();
     Ipv4Addr::new(a, b, c, last)
 }
 

@@ -86,13 +86,8 @@ impl CampaignView<'_> {
         } else {
             title(self.summary.exit())
         };
-        let limit = match self
-            .summary
-            .runs
-            .iter()
-            .filter(|it| it.unprivileged)
-            .count()
-        {
+        let runs = self.summary.runs.iter();
+        let limit = match runs.filter(|it| it.unprivileged).count() {
             0 => String::new(),
             count => format!("; {count} had no namespaces, and so no power loss or file damage"),
         };

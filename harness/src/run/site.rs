@@ -3,11 +3,8 @@
 mod external;
 mod local;
 mod provided;
-mod sandbox;
-mod unprivileged;
 
 pub(crate) use external::ExternalSite;
+pub(crate) use local::{Isolation, LocalSite};
 pub(crate) use provided::ProvidedSite;
 pub use provided::{DeploymentRequest, Provider};
-pub(crate) use sandbox::SandboxSite;
-pub(crate) use unprivileged::UnprivilegedSite;

@@ -131,7 +131,7 @@ impl FuseDisks {
         };
         let mut all = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
         all.push(Box::new(Arc::clone(&disk.sync_calls)));
-        crate::intercept::try_intercept(command, all)
+        crate::intercept::filter(all, false).map(|it| it.install_before_exec(command))
     }
 
     fn disk(&self, node: Node) -> Result<&Disk, DiskError> {

@@ -40,7 +40,7 @@ use super::{
 };
 use crate::{
     clock::VdsoClocks,
-    intercept::{Interceptor, intercept},
+    intercept::{Interceptor, filter},
     node::Node,
     proof::{Damaged, Lost},
     sys,
@@ -118,7 +118,8 @@ impl SeccompDisks {
             return Ok(());
         };
         let clock = self.clocks.as_ref().and_then(|it| it.interceptor(node));
-        intercept(command, [disk].into_iter().chain(clock).collect())
+        let all = [disk].into_iter().chain(clock).collect();
+        filter(all, true).map(|it| it.install_before_exec(command))
     }
 
     /// Returns the handler for the disk calls of `node`.

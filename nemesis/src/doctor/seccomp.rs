@@ -10,10 +10,11 @@ use super::{Row, examine, probed_classes};
 use crate::{
     disk::{DiskBackend, DiskBackendPreference, DiskChoice, Disks, SeccompDisks},
     fault::{DiskFaultKind, FaultClass},
+    mark::Mark,
     network::{Network, Switch, SwitchOptions},
     probe::{N1, ProbeBudget, ProbeError, ProbeResult, command, probe_failure, with_retry},
     process::{Lifecycle, Prepare, Processes, State},
-    sandbox::{Sandbox, guard::Guard},
+    sandbox::Sandbox,
     schedule::FaultPlan,
     unprivileged::create_relay,
 };
@@ -101,10 +102,10 @@ pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
 }
 
 /// Probes the backend with the listener that it shares with the relay.
-pub(super) fn examine_with_relay(guard: &Guard) -> Row {
+pub(super) fn examine_with_relay(mark: Mark) -> Row {
     row(with_retry(|budget| {
         let disks = scratch_disks()?;
-        let relay = create_relay(guard, 1, Some(Arc::clone(&disks)), None)?;
+        let relay = create_relay(mark, 1, Some(Arc::clone(&disks)), None)?;
         attempt((&relay, None), &disks, budget)
     }))
 }

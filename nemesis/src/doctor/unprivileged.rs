@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::{Row, probe_class, probed_classes, seccomp};
 use crate::{
     fault::{FaultClass, PacketEffect, partition},
+    mark::Mark,
     network::{Network, Relay},
     probe::with_retry,
-    sandbox::guard::Guard,
     schedule::FaultPlan,
     unprivileged::{NEEDS_FUSE, create_relay},
 };
@@ -15,7 +15,7 @@ use crate::{
 const MECHANISM: &str = "relay on the loopback interface, with seccomp user notification";
 
 /// Probes the faults of `plan`, or all fault classes if there is none.
-pub fn examine_unprivileged(guard: &Guard, plan: Option<&FaultPlan>) -> Vec<Row> {
+pub fn examine_unprivileged(mark: Mark, plan: Option<&FaultPlan>) -> Vec<Row> {
     let classes = plan.map_or(FaultClass::ALL.into(), probed_classes);
     let effects = plan.map_or(Relay::EFFECTS.into(), FaultPlan::effects);
     // The probes act as a client, whose refused connections the relay resets.
@@ -24,11 +24,11 @@ pub fn examine_unprivileged(guard: &Guard, plan: Option<&FaultPlan>) -> Vec<Row>
         effect => effect,
     };
     let effects = BTreeSet::from_iter(effects.into_iter().map(as_client));
-    let relay = with_retry(|_| Ok(create_relay(guard, 1, None, None)?));
+    let relay = with_retry(|_| Ok(create_relay(mark, 1, None, None)?));
     let network = relay.as_ref().map(|it| it as &dyn Network);
     let examine = |class| {
         let mut row = match class {
-            FaultClass::Disk => return Some(seccomp::examine_with_relay(guard)),
+            FaultClass::Disk => return Some(seccomp::examine_with_relay(mark)),
             _ if class.needs_disk() => probe_class(class, None, Err(&NEEDS_FUSE.into()), &effects)?,
             _ => probe_class(class, None, network, &effects)?,
         };

@@ -5,6 +5,7 @@ use std::{
     fmt::Debug,
     fs::File,
     io,
+    net::SocketAddrV4,
     os::fd::OwnedFd,
     process::Command,
     sync::{Arc, Mutex, mpsc},
@@ -13,7 +14,7 @@ use std::{
 
 use nix::sched::{CloneFlags, setns, unshare};
 
-use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed};
+use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed, sockets::listening};
 use crate::{mark::Mark, node::Node, sync::lock, sys};
 
 thread_local! {
@@ -32,8 +33,8 @@ pub(super) trait StandIn: Debug + Send + Sync {
     /// Returns the mark of the node's processes.
     fn mark(&self) -> Mark;
 
-    /// Adapts the network to the node's current sockets. Returns true if one of them listens.
-    fn refresh(&self) -> bool;
+    /// Adapts the network to the node's current sockets. Returns those that listen.
+    fn refresh(&self) -> Vec<SocketAddrV4>;
 }
 
 /// An anonymous network namespace. It exists as long as a handle, process or thread refers to it.
@@ -162,9 +163,16 @@ impl Namespace {
         self.handle().stand_in.map(|it| it.mark())
     }
 
-    /// Tells a stand-in that the node's sockets have changed, and returns whether one listens.
-    pub(crate) fn refresh(&self) -> Option<bool> {
+    /// Tells a stand-in that the node's sockets have changed, and returns those that listen.
+    pub(crate) fn refresh(&self) -> Option<Vec<SocketAddrV4>> {
         self.handle().stand_in.map(|it| it.refresh())
+    }
+
+    /// Returns the listening TCP sockets. It lists them from inside, because `/proc/PID/net` is
+    /// unavailable once the main thread of a process has exited.
+    #[doc(hidden)]
+    pub fn listeners(&self) -> io::Result<Vec<SocketAddrV4>> {
+        self.refresh().map_or_else(|| self.run(listening)?, Ok)
     }
 
     /// Returns a name for the calling thread's view of the network, which its children inherit.

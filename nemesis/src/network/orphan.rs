@@ -13,7 +13,7 @@ use std::{
 use super::{
     Namespace, NetworkError, address,
     endpoint::failed,
-    resend::{self, ipv4},
+    sockets::{LISTENING, ipv4, table},
 };
 use crate::node::Node;
 
@@ -39,7 +39,7 @@ fn wait(own: Ipv4Addr) -> io::Result<()> {
     fs::write(RETRIES, "1")?;
     let began = Instant::now();
     let result = loop {
-        if !resend::sockets()?.lines().any(|line| is_open(line, own)) {
+        if !table("tcp")?.lines().any(|line| is_open(line, own)) {
             break Ok(());
         }
         if began.elapsed() > DEADLINE {
@@ -62,13 +62,12 @@ fn wait(own: Ipv4Addr) -> io::Result<()> {
 fn is_open(line: &str, own: Ipv4Addr) -> bool {
     const FIN_WAIT_2: &str = "05";
     const TIME_WAIT: &str = "06";
-    const LISTEN: &str = "0A";
     let mut fields = line.split_whitespace().skip(2);
     let (Some(remote), Some(state)) = (fields.next(), fields.next()) else {
         return false;
     };
     let elsewhere = ipv4(remote).is_some_and(|remote| remote != own && !remote.is_loopback());
-    elsewhere && ![FIN_WAIT_2, TIME_WAIT, LISTEN].contains(&state)
+    elsewhere && ![FIN_WAIT_2, TIME_WAIT, LISTENING].contains(&state)
 }
 
 #[cfg(test)]

@@ -14,61 +14,56 @@ mod argument;
 mod connection;
 mod datagrams;
 mod engine;
-mod entrances;
 mod gate;
-mod passage;
 mod redirect;
-mod sockets;
-mod token;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt, io,
+    io,
     net::Ipv4Addr,
     os::{
         linux::net::SocketAddrExt as _,
         unix::net::{SocketAddr, UnixDatagram},
     },
-    process::Command,
     sync::Arc,
-    thread::JoinHandle,
+    thread::{self, JoinHandle},
 };
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tokio::{runtime, sync::oneshot};
 
 use self::{
-    address::{BLOCKS, Block, number},
-    engine::{Engine, Remote},
+    address::{BLOCKS, Block},
+    engine::{Engine, Shared},
     redirect::Redirector,
-    sockets::direct_connections,
 };
 use super::{
-    NODES_MAX, Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
-    check_nodes, namespace::StandIn, switch::FaultTable, tap::Tap,
+    Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
+    sockets::{ESTABLISHED, read_table},
+    switch::FaultTable,
+    tap::Tap,
 };
 use crate::{
     grudge::Grudge,
-    intercept::{Interceptor, intercept, intercept_thread},
+    intercept::Interceptor,
     mark::Mark,
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
     shaping::{PacketEffect, Shaping},
+    sync::lock,
     sys,
 };
 
-/// The number of open files that the relay asks for. It needs two for each connection.
+/// The number of open files that the relay asks for. It needs four for each connection.
 const FILES_WANTED: u64 = 1 << 16;
 
-/// A function that returns the other handlers for the system calls of a node.
-pub(crate) type Interceptors = Arc<dyn Fn(Node) -> Vec<Box<dyn Interceptor>> + Send + Sync>;
-
 /// A network on the loopback interface, which a thread of this process forwards.
-#[derive(Debug)]
 pub struct Relay {
-    block: Block,
     namespaces: Vec<Namespace>,
-    engine: Remote,
-    thread: Option<JoinHandle<()>>,
+    block: Block,
+    engine: Shared,
+    /// The thread that runs the engine's tasks until the sender is dropped.
+    thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
     /// The socket whose name reserves `block` among all users of the loopback interface.
     _claim: UnixDatagram,
 }
@@ -80,99 +75,90 @@ impl Relay {
         [Delay, Reset, Refuse, Rate]
     };
 
-    /// Creates a network of `nodes` nodes for the run with this `mark`.
+    /// Creates a network of `nodes` nodes for the run with this `mark`. `others` returns the other
+    /// handlers for the system calls of a node.
     pub(crate) fn create(
         mark: Mark,
         nodes: u16,
-        others: &Interceptors,
+        others: impl Fn(Node) -> Vec<Box<dyn Interceptor>> + Clone + Send + Sync + 'static,
     ) -> Result<Self, NetworkError> {
-        if !(1..=NODES_MAX).contains(&nodes) {
-            return Err(NetworkError::Nodes(nodes));
-        }
-        if !sys::can_filter_calls() {
-            let source = io::Error::other("only x86_64 and aarch64 are supported");
-            return Err(failed("filter system calls")(source));
-        }
-        if let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
+        let faults = FaultTable::new(nodes)?;
+        let start = || {
+            if !sys::can_filter_calls() {
+                return Err(io::Error::other("only x86_64 and aarch64 are supported"));
+            }
+            let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+            let files = soft.max(hard.min(FILES_WANTED));
             // A small cluster also works with the usual limit.
-            let _ = setrlimit(
-                Resource::RLIMIT_NOFILE,
-                soft.max(hard.min(FILES_WANTED)),
-                hard,
-            );
-        }
-        let (block, claim) = claim().map_err(failed("reserve loopback addresses"))?;
-        let started = Engine::start(block, number(Node(nodes).into()));
-        let (engine, thread) = started.map_err(failed("start"))?;
-        let mut relay = Self {
-            block,
-            namespaces: Vec::new(),
-            engine,
-            thread: Some(thread),
-            _claim: claim,
-        };
-        for node in Node::first(nodes) {
-            let place = Place {
-                node,
+            let _ = setrlimit(Resource::RLIMIT_NOFILE, files, hard);
+            let (block, claim) = claim()?;
+            let tasks = runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            let engine = Engine::start(block, faults, tasks.handle());
+            let namespaces = Node::first(nodes).map(|node| {
+                let others = others.clone();
+                Namespace::standing_in(Arc::new(Redirector {
+                    node: node.into(),
+                    mark: mark.of_node(node),
+                    block,
+                    engine: Arc::clone(&engine),
+                    others: Arc::new(move || others(node)),
+                    sockets: BTreeMap::new(),
+                }))
+            });
+            let (stop, stopped) = oneshot::channel();
+            let thread = thread::Builder::new().name("relay".to_owned());
+            let thread = thread.spawn(move || drop(tasks.block_on(stopped)))?;
+            Ok(Self {
+                namespaces: namespaces.collect::<io::Result<_>>()?,
                 block,
-                mark: mark.of_node(node),
-                engine: relay.engine.clone(),
-                others: Arc::clone(others),
-            };
-            let namespace = Namespace::standing_in(Arc::new(place));
-            relay
-                .namespaces
-                .push(namespace.map_err(failed("open /proc"))?);
-        }
-        Ok(relay)
+                engine,
+                thread: Some((stop, thread)),
+                _claim: claim,
+            })
+        };
+        start().map_err(failed("start"))
     }
 
     /// Returns the reason why a node's system call was denied, if one was.
     pub fn denial(&self) -> Option<String> {
-        self.ask(|engine| engine.denial.clone())
+        lock(&self.engine).denial.clone()
     }
 
-    fn ask<T: Send + 'static>(&self, work: impl FnOnce(&mut Engine) -> T + Send + 'static) -> T {
-        let answer = self.engine.ask(work);
-        answer.expect("the thread runs until the relay is dropped")
+    fn change<T>(&self, change: impl FnOnce(&mut FaultTable) -> T) -> Result<T, NetworkError> {
+        let mut engine = lock(&self.engine);
+        let (changed, applied) = (change(&mut engine.faults), engine.apply_faults());
+        applied.map_err(failed("apply the faults to its sockets"))?;
+        Ok(changed)
     }
 
-    fn change<T: Send + 'static>(
-        &self,
-        change: impl FnOnce(&mut FaultTable) -> T + Send + 'static,
-    ) -> Result<T, NetworkError> {
-        let result = self.ask(|engine| engine.change(change));
-        result.map_err(failed("apply the faults to its sockets"))
-    }
-
-    /// Describes traffic that may have crossed one of the blocked `edges`, if there is any.
-    fn bypass(&self, edges: BTreeSet<Edge>) -> io::Result<Option<String>> {
-        let has_clients = edges
-            .iter()
-            .any(|it| [it.from, it.to].contains(&Endpoint::Clients));
-        let direct = has_clients.then(|| direct_connections(self.block));
-        let direct = direct.transpose()?.unwrap_or_default();
-        Ok(self.ask(move |engine| {
-            let foreign = direct
-                .iter()
-                .filter(|it| !engine.own_connections.contains(&it.1));
-            let mut direct = foreign.map(|it| Edge::new(Endpoint::Clients, Node(it.0.into())));
-            let direct = direct.find(|it| edges.contains(it) || edges.contains(&it.reversed()));
-            let crossed = engine.crossed.intersection(&edges).next().copied();
-            // Other partitions may block the same edge.
-            if engine.faults.cuts().is_empty() {
-                engine.crossed.clear();
-            }
-            let datagram = |it: Edge| {
-                format!(
-                    "{} received a datagram whose sender had already closed its unbound socket",
-                    it.to
-                )
-            };
-            let connection =
-                |it: Edge| format!("a client is connected to the real address of {}", it.to);
-            crossed.map(datagram).or(direct.map(connection))
-        }))
+    /// Describes traffic that may have crossed an edge of a healed partition, if there is any.
+    fn bypass(&self, dropped: &Dropped) -> io::Result<Option<String>> {
+        let is_cut = |edge: &Edge| dropped.packets.contains_key(edge);
+        let mut engine = lock(&self.engine);
+        let crossed = engine.datagrams.crossed.iter().copied().find(is_cut);
+        // Other partitions may block the same edge.
+        if engine.faults.cuts.is_empty() {
+            engine.datagrams.crossed.clear();
+        }
+        if let Some(Edge { to, .. }) = crossed {
+            let sender = "whose sender had already closed its unbound socket";
+            return Ok(Some(format!("{to} received a datagram {sender}")));
+        }
+        let is_cut_off = |node: &Endpoint| {
+            let edge = Edge::new(Endpoint::Clients, *node);
+            is_cut(&edge) || is_cut(&edge.reversed())
+        };
+        if !Node::first(self.nodes()).any(|node| is_cut_off(&node.into())) {
+            return Ok(None);
+        }
+        let mut direct = read_table("tcp", Some(ESTABLISHED))?;
+        direct.retain(|it| *it.local.ip() == Ipv4Addr::LOCALHOST);
+        direct.retain(|it| !engine.own_connections.contains(&it.inode));
+        let mut nodes = direct.iter().filter_map(|it| self.block.node_on(it.remote));
+        let describe = |node| format!("a client is connected to the real address of {node}");
+        Ok(nodes.find(is_cut_off).map(describe))
     }
 }
 
@@ -186,9 +172,7 @@ fn claim() -> io::Result<(Block, UnixDatagram)> {
             socket => return Ok((Block(block), socket?)),
         }
     }
-    Err(io::Error::other(format!(
-        "{BLOCKS} other runs use them all"
-    )))
+    Err(io::Error::other("other runs use all loopback addresses"))
 }
 
 fn failed(call: &'static str) -> impl Fn(io::Error) -> NetworkError {
@@ -205,12 +189,11 @@ impl Network for Relay {
     }
 
     fn address(&self, node: Node) -> Ipv4Addr {
-        self.block.public(number(node.into()))
+        self.block.public(node.into())
     }
 
     fn addresses_of(&self, to: Endpoint, seen_from: Endpoint) -> Vec<Ipv4Addr> {
-        let (from, to) = (number(seen_from), number(to));
-        vec![self.block.public(to), self.block.entrance(from, to)]
+        vec![self.block.public(to), self.block.entrance(seen_from, to)]
     }
 
     fn namespace(&self, node: Node) -> &Namespace {
@@ -227,38 +210,35 @@ impl Network for Relay {
     }
 
     fn lost_unasked(&self) -> Option<u64> {
-        Some(self.ask(|engine| engine.losses()))
+        let engine = lock(&self.engine);
+        let proxies = engine.datagrams.proxies.values();
+        let overflowed = proxies
+            .filter_map(|it| it.0.upgrade())
+            .map(sys::dropped_packets);
+        Some(overflowed.map(u64::from).sum::<u64>() + engine.failures)
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
-        check_nodes(grudge.edges(), self.nodes())?;
-        let (grudge, error) = (grudge.clone(), failed("block its sockets"));
-        self.ask(move |engine| {
-            let mut id = PartitionId(0);
-            let result = engine.change(|faults| id = faults.cut(&grudge));
-            if result.is_err() {
-                drop(engine.change(|faults| faults.heal(id)));
-            }
-            result.map(|()| id).map_err(error)
-        })
+        let cut = lock(&self.engine).faults.cut(grudge)?;
+        let undo = |_: &_| drop(self.change(|faults| faults.heal(cut)));
+        self.change(|_| cut).inspect_err(undo)
     }
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
-        let dropped = self.change(move |faults| faults.heal(cut))??.dropped();
-        let bypass = self.bypass(dropped.packets.keys().copied().collect());
+        let dropped = self.change(|faults| faults.heal(cut))??.dropped();
+        let bypass = self.bypass(&dropped);
         let bypass = bypass.unwrap_or_else(|error| Some(format!("cannot list sockets: {error}")));
         bypass.map_or(Ok(dropped), |why| Err(NetworkError::Bypassed(why)))
     }
 
     fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
-        self.ask(move |engine| {
-            engine.count_dropped();
-            engine.faults.dropped(cut)
-        })
+        let engine = lock(&self.engine);
+        engine.update_gates().map_err(failed("count packets"))?;
+        engine.faults.dropped(cut)
     }
 
     fn cuts(&self) -> Vec<PartitionId> {
-        self.ask(|engine| engine.faults.cuts())
+        Vec::from_iter(lock(&self.engine).faults.cuts.keys().copied())
     }
 
     fn shape(
@@ -267,91 +247,38 @@ impl Network for Relay {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Result<PacketFaultId, NetworkError> {
-        check_nodes(edges.iter().copied(), self.nodes())?;
         if let Some(effect) = shaping.effects().find(|it| !Self::EFFECTS.contains(it)) {
             let source = io::Error::other(format!("`{effect}` needs namespaces"));
             return Err(failed("apply a packet fault")(source));
         }
-        let (edges, shaping) = (edges.clone(), shaping.clone());
-        self.change(move |faults| faults.shape(&edges, &shaping, seed))
+        self.change(|faults| faults.shape(edges, shaping, seed))?
     }
 
     fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
-        Ok(self
-            .change(move |faults| faults.unshape(shaping))??
-            .shaped())
+        Ok(self.change(|faults| faults.unshape(shaping))??.shaped())
     }
 
     fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
-        self.ask(move |engine| engine.faults.shaped(shaping))
+        lock(&self.engine).faults.shaped(shaping)
     }
 
     fn shapings(&self) -> Vec<PacketFaultId> {
-        self.ask(|engine| engine.faults.shapings())
+        Vec::from_iter(lock(&self.engine).faults.shapings.keys().copied())
     }
 
     fn tap(&self, id: u32, tap: Arc<dyn Tap>) -> bool {
-        self.change(move |faults| faults.taps.insert(id, tap))
-            .is_ok()
+        self.change(|faults| faults.taps.insert(id, tap)).is_ok()
     }
 
     fn untap(&self, id: u32) {
         // The tap is gone in any case, and a failure concerns the sockets of a partition.
-        drop(self.change(move |faults| faults.taps.remove(&id)));
+        drop(self.change(|faults| faults.taps.remove(&id)));
     }
 }
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.engine.ask(|engine| engine.is_stopping = true);
-        drop(self.thread.take().map(JoinHandle::join));
-    }
-}
-
-/// What a node has in place of a network namespace.
-struct Place {
-    node: Node,
-    block: Block,
-    mark: Mark,
-    engine: Remote,
-    others: Interceptors,
-}
-
-impl Place {
-    fn redirector(&self) -> Box<dyn Interceptor> {
-        Box::new(Redirector {
-            node: number(self.node.into()),
-            block: self.block,
-            relay: self.engine.clone(),
-            sockets: BTreeMap::new(),
-        })
-    }
-}
-
-impl StandIn for Place {
-    fn enter(&self) -> io::Result<()> {
-        intercept_thread(self.redirector())
-    }
-
-    fn contain(&self, command: &mut Command) -> io::Result<()> {
-        sys::mark_before_exec(command, self.mark.number());
-        let mut all = (self.others)(self.node);
-        all.push(self.redirector());
-        intercept(command, all)
-    }
-
-    fn mark(&self) -> Mark {
-        self.mark
-    }
-
-    fn refresh(&self) -> bool {
-        let node = number(self.node.into());
-        self.engine.ask(move |engine| engine.is_listening(node)) == Some(true)
-    }
-}
-
-impl fmt::Debug for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} in {:?}", self.node, self.block)
+        let thread = self.thread.take().map(|(_stop, thread)| thread);
+        drop(thread.map(JoinHandle::join));
     }
 }

@@ -9,12 +9,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    io,
     net::Ipv4Addr,
     time::{Duration, Instant},
 };
 
-use super::{Network, NetworkError, endpoint::failed};
+use super::{
+    Network, NetworkError,
+    endpoint::failed,
+    sockets::{ESTABLISHED, ipv4, table},
+};
 use crate::node::{Edge, Endpoint, Node};
 
 /// The unit and resolution of `tm->when`.
@@ -57,28 +61,15 @@ pub(crate) fn last_attempt(
 
 /// Returns the latest upcoming retransmission to `peers` in the calling thread's namespace.
 fn read(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
-    let sockets = sockets()?;
+    let sockets = table("tcp")?;
     let now = Instant::now();
     let waits = sockets.lines().filter_map(|line| wait(line, peers));
     Ok(waits.max().map(|wait| now + wait))
 }
 
-/// Returns the TCP sockets of the calling thread's namespace, one per line.
-pub(crate) fn sockets() -> io::Result<String> {
-    let mut sockets = fs::read_to_string("/proc/thread-self/net/tcp")?;
-    // Servers that listen on `::` appear in this file, which a kernel without IPv6 lacks.
-    match fs::read_to_string("/proc/thread-self/net/tcp6") {
-        Ok(six) => sockets.push_str(&six),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => return Err(error),
-    }
-    Ok(sockets)
-}
-
 /// Returns the time until the connection in `line` retransmits, if it leads to one of `peers`, is
 /// not orphaned, and has already retransmitted.
 fn wait(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
-    const ESTABLISHED: &str = "01";
     const SYN_SENT: &str = "02";
     const CLOSE_WAIT: &str = "08";
     let fields: Vec<&str> = line.split_whitespace().collect();
@@ -98,15 +89,6 @@ fn wait(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
     };
     let ticks = u32::from_str_radix(when, 16).ok()?;
     (retries > 0).then(|| TICK * ticks.saturating_add(1))
-}
-
-/// Parses the address in `ADDRESS:PORT`, if it is an IPv4 or IPv4-mapped address.
-pub(super) fn ipv4(remote: &str) -> Option<Ipv4Addr> {
-    let (address, _) = remote.split_once(':')?;
-    let mapped = format!("{:016X}{:08X}", 0, u32::from_ne_bytes([0, 0, 0xFF, 0xFF]));
-    let word = address.strip_prefix(&mapped).unwrap_or(address);
-    let word = (word.len() == 8).then(|| u32::from_str_radix(word, 16).ok())??;
-    Some(Ipv4Addr::from(word.to_ne_bytes()))
 }
 
 #[cfg(test)]

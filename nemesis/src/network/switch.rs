@@ -18,7 +18,6 @@ mod link;
 mod matrix;
 mod packet;
 mod port;
-mod table;
 
 use std::{
     collections::BTreeSet,
@@ -33,13 +32,13 @@ use std::{
 
 use rustix::event::{EventfdFlags, eventfd};
 
+pub(super) use self::matrix::{FaultTable, Matrix, Stop};
 use self::{build::Wiring, carrier::Carrier, port::Port};
-pub(super) use self::{matrix::Matrix, table::FaultTable};
 use crate::{
     grudge::Grudge,
     network::{
-        NODES_MAX, Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
-        TcpBackoff, check_nodes, endpoint::failed, orphan, tap::Tap,
+        Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId, TcpBackoff,
+        check_nodes, endpoint::failed, orphan, tap::Tap,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -137,19 +136,22 @@ impl Switch {
         nodes: u16,
         options: &SwitchOptions,
     ) -> Result<Self, NetworkError> {
-        if !(1..=NODES_MAX).contains(&nodes) {
-            return Err(NetworkError::Nodes(nodes));
-        }
+        let faults = FaultTable::new(nodes)?;
         let mut options = options.clone();
         options.mtu = options.mtu.max(576);
         let (wiring, ports) = build::wire(nodes, &options)?;
-        Self::start(wiring, ports, options)
+        Self::start(wiring, ports, options, faults)
             .map_err(|source| failed(Endpoint::Clients, ("start the switch", source)))
     }
 
-    fn start(wiring: Wiring, ports: Vec<Port>, options: SwitchOptions) -> io::Result<Self> {
+    fn start(
+        wiring: Wiring,
+        ports: Vec<Port>,
+        options: SwitchOptions,
+        faults: FaultTable,
+    ) -> io::Result<Self> {
         let shared = Arc::new(SharedState {
-            matrix: Mutex::new(Matrix::open(ports.len())),
+            matrix: Mutex::new(faults.matrix()),
             quit: AtomicBool::new(false),
             wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             fresh: Mutex::default(),
@@ -162,7 +164,7 @@ impl Switch {
             .spawn(move || carrier.carry())?;
         Ok(Self {
             options,
-            faults: Mutex::default(),
+            faults: Mutex::new(faults),
             shared,
             thread: Some(thread),
             wiring,
@@ -187,7 +189,7 @@ impl Switch {
     fn change<T>(&self, change: impl FnOnce(&mut FaultTable) -> T) -> T {
         let mut faults = lock(&self.faults);
         let changed = change(&mut faults);
-        let mut matrix = faults.matrix(self.wiring.namespaces.len());
+        let mut matrix = faults.matrix();
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
         changed
     }
@@ -234,8 +236,7 @@ impl Network for Switch {
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
-        check_nodes(grudge.edges(), self.nodes())?;
-        Ok(self.change(|faults| faults.cut(grudge)))
+        self.change(|faults| faults.cut(grudge))
     }
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
@@ -247,7 +248,7 @@ impl Network for Switch {
     }
 
     fn cuts(&self) -> Vec<PartitionId> {
-        lock(&self.faults).cuts()
+        lock(&self.faults).cuts.keys().copied().collect()
     }
 
     fn shape(
@@ -256,8 +257,7 @@ impl Network for Switch {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Result<PacketFaultId, NetworkError> {
-        check_nodes(edges.iter().copied(), self.nodes())?;
-        Ok(self.change(|faults| faults.shape(edges, shaping, seed)))
+        self.change(|faults| faults.shape(edges, shaping, seed))
     }
 
     fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
@@ -271,7 +271,7 @@ impl Network for Switch {
     }
 
     fn shapings(&self) -> Vec<PacketFaultId> {
-        lock(&self.faults).shapings()
+        lock(&self.faults).shapings.keys().copied().collect()
     }
 
     fn tap(&self, id: u32, tap: Arc<dyn Tap>) -> bool {

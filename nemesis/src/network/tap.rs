@@ -4,6 +4,9 @@ use std::{fmt::Debug, time::Instant};
 
 use crate::node::Edge;
 
+/// The TCP flag that marks the end of one write.
+pub(super) const PSH: u8 = 8;
+
 /// A TCP segment or a UDP datagram.
 #[derive(Debug, Clone, Copy)]
 pub struct Segment<'a> {
@@ -19,9 +22,8 @@ pub struct Segment<'a> {
 }
 
 impl Segment<'_> {
-    /// Returns true if the segment ends the data of one system call. TCP marks that with PSH.
+    /// Returns true if the segment ends the data of one system call.
     pub(crate) fn ends_message(&self) -> bool {
-        const PSH: u8 = 8;
         self.payload > 0 && self.tcp.is_none_or(|(_, _, flags)| flags & PSH != 0)
     }
 }

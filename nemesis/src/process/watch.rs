@@ -8,6 +8,7 @@
 //! ```
 
 use std::{
+    io,
     os::{fd::AsFd, unix::process::ExitStatusExt},
     process::ExitStatus,
     thread,
@@ -17,7 +18,7 @@ use std::{
 use rustix::process::{Signal, WaitId, WaitIdOptions, waitid};
 
 use super::{
-    UnexpectedExit, log,
+    ProcessError, UnexpectedExit, log,
     supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
 use crate::process_tree::ProcessTree;
@@ -36,6 +37,17 @@ const REAP_INTERVAL: Duration = Duration::from_millis(200);
 const KILL_INTERVAL: Duration = Duration::from_micros(200);
 
 impl Supervisor {
+    /// Returns true if the node has a listening TCP socket, which it needs to serve clients.
+    pub(super) fn listens(&self) -> Result<bool, ProcessError> {
+        self.live_process("inspect", &mut self.lock())?;
+        let listens = self.is_listening();
+        listens.map_err(|source| self.call("read /proc", source))
+    }
+
+    fn is_listening(&self) -> io::Result<bool> {
+        Ok(!self.namespace.listeners()?.is_empty())
+    }
+
     /// Waits until all processes of the node have exited, reaps the root and records the outcome.
     pub(super) fn watch(&self, tree: &ProcessTree) {
         // Without a pid namespace, only a scan reaps the node's orphans.

@@ -14,30 +14,20 @@ use nix::{
 use super::{SandboxError, enter, enter_as};
 use crate::{mark::Mark, sys};
 
-/// A token proving that other processes will clean up after this one.
-#[derive(Debug)]
-pub struct Guard(Mark);
-
-impl Guard {
-    /// Returns the mark of this process and its descendants.
-    pub fn mark(&self) -> Mark {
-        self.0
-    }
-}
-
-/// Like [`enter_with_cleanup`](super::enter_with_cleanup), without namespaces.
+/// Like [`enter_with_cleanup`](super::enter_with_cleanup), without namespaces. Returns the mark
+/// of this process and its descendants.
 ///
 /// # Errors
 ///
 /// Fails if this process has several threads, or cannot fork.
-pub fn enter_unprivileged(cleanup: impl FnOnce()) -> Result<Guard, SandboxError> {
+pub fn enter_unprivileged(cleanup: impl FnOnce()) -> Result<Mark, SandboxError> {
     let mark = Mark::fresh();
     let cleanup = || {
         // This process may have other children.
         destroy(mark, None);
         cleanup();
     };
-    enter_as(Some(mark), cleanup).map(|_| Guard(mark))
+    enter_as(Some(mark), cleanup).map(|_| mark)
 }
 
 /// Returns the reason why a sandbox cannot be created, if it cannot. A child process tries it,
@@ -69,7 +59,7 @@ pub fn namespace_obstacle() -> io::Result<Option<String>> {
 /// has adopted.
 pub(super) fn destroy(mark: Mark, parent: Option<u32>) {
     // Nothing more can be done about a process that survives SIGKILL.
-    let _ = mark.destroy_with(parent);
+    let _ = mark.destroy(parent);
     let reap = || waitpid(None, Some(WaitPidFlag::WNOHANG));
     while reap().is_ok_and(|status| status != WaitStatus::StillAlive) {}
 }

@@ -4,6 +4,7 @@
 use std::{
     io::Write,
     os::fd::{AsFd, OwnedFd},
+    time::Duration,
 };
 
 use nix::{
@@ -57,7 +58,7 @@ fn become_pid_1(outer: &OwnedFd) -> Result<(), FailedCall> {
     set_pdeathsig(Signal::SIGKILL).map_err(|e| ("prctl PR_SET_PDEATHSIG", e))?;
     // Outer may have exited before the parent-death signal was set. The parent pid of pid 1 is
     // always 0, so check the pidfd instead. `supervise` keeps watching it.
-    if has_exited(outer) {
+    if sys::await_exit([outer], Some(Duration::ZERO)) {
         sys::exit_now(128 + Signal::SIGKILL as i32);
     }
     // Keep mounts made in the sandbox from propagating to the host.
@@ -107,7 +108,7 @@ fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> i32 {
         ];
         // If the poll is interrupted, the loop repeats it.
         let _ = poll(&mut fds, PollTimeout::NONE);
-        if has_exited(outer) {
+        if sys::await_exit([outer], Some(Duration::ZERO)) {
             return 128 + Signal::SIGKILL as i32;
         }
         while let Ok(Some(info)) = signals.read_signal() {
@@ -140,9 +141,4 @@ fn reap(harness: Pid) -> Option<i32> {
             _ => return None,
         }
     }
-}
-
-fn has_exited(process: &OwnedFd) -> bool {
-    let mut fds = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
-    matches!(poll(&mut fds, PollTimeout::ZERO), Ok(1..))
 }

@@ -96,38 +96,59 @@ pub(crate) enum SyscallReply {
 /// The system calls that replace the calling process's executable.
 pub(crate) const EXEC_CALLS: [i64; 2] = [libc::SYS_execve, libc::SYS_execveat];
 
-/// Configures `command` and its descendants to suspend `calls`, and to send the listener through
-/// `socket`. A process can have only one listener, so nothing is sent if another backend or a
-/// container runtime has already installed one.
-pub(crate) fn try_filter_before_exec(command: &mut Command, calls: &[CallRule], socket: OwnedFd) {
-    let filter = program(calls, &[]);
-    let try_install = move || match install(&filter) {
-        Ok(listener) => send(&socket, &listener),
-        Err(_) => Ok(()),
-    };
-    // SAFETY: between fork and exec, the closure calls only seccomp, sendmsg and close, on memory
-    // that was allocated earlier. It does not allocate or lock.
-    unsafe { command.pre_exec(try_install) };
+/// A filter, with the thread that waits for its listener.
+pub(crate) struct Filter {
+    steps: Vec<libc::sock_filter>,
+    is_required: bool,
+    /// The socket through which the filtered process sends the listener.
+    socket: OwnedFd,
 }
 
-/// Configures `command` to suspend `calls`, and to send the listener through `socket`. io_uring
-/// would bypass the filter, so its setup fails with ENOSYS.
-pub(crate) fn filter_before_exec(command: &mut Command, calls: &[CallRule], socket: OwnedFd) {
-    let filter = program(calls, &[libc::SYS_io_uring_setup]);
-    let install = move || install_unprivileged(&filter, &socket);
-    // SAFETY: between fork and exec, the closure calls only prctl, seccomp, sendmsg and close, on
-    // memory that was allocated earlier. It does not allocate or lock.
-    unsafe { command.pre_exec(install) };
-}
+impl Filter {
+    /// Prepares a filter that suspends `calls`, and starts a thread that passes its listener to
+    /// `serve`. A filter that `is_required` also fails the setup of io_uring, which would bypass
+    /// it. Any other is skipped in a process that already has a listener or cannot have one.
+    pub(crate) fn new(
+        calls: &[CallRule],
+        is_required: bool,
+        serve: impl FnOnce(&OwnedFd) + Send + 'static,
+    ) -> io::Result<Self> {
+        let (receiver, sender) = UnixStream::pair()?;
+        let thread = thread::Builder::new().name("system calls".to_owned());
+        thread.spawn(move || {
+            // No listener arrives if the filter is never installed.
+            if let Ok(Some(listener)) = receive_listener(&receiver.into()) {
+                wake_on_this_cpu(&listener);
+                serve(&listener);
+            }
+        })?;
+        let blocked = is_required.then_some(libc::SYS_io_uring_setup);
+        Ok(Self {
+            steps: program(calls, blocked.as_slice()),
+            is_required,
+            socket: sender.into(),
+        })
+    }
 
-/// Like [`filter_before_exec`], for the calling thread and whatever it starts.
-pub(crate) fn filter_this_thread(calls: &[CallRule], socket: &OwnedFd) -> io::Result<()> {
-    install_unprivileged(&program(calls, &[libc::SYS_io_uring_setup]), socket)
-}
+    /// Applies the filter to the calling thread and whatever it starts.
+    pub(crate) fn install(&self) -> io::Result<()> {
+        if self.is_required {
+            nix::sys::prctl::set_no_new_privs()?;
+        } else if !can_filter_calls() {
+            return Ok(());
+        }
+        match install(&self.steps) {
+            Err(_) if !self.is_required => Ok(()),
+            listener => send(&self.socket, &listener?),
+        }
+    }
 
-fn install_unprivileged(filter: &[libc::sock_filter], socket: &OwnedFd) -> io::Result<()> {
-    nix::sys::prctl::set_no_new_privs()?;
-    send(socket, &install(filter)?)
+    /// Applies the filter to `command` and its descendants.
+    pub(crate) fn install_before_exec(self, command: &mut Command) {
+        // SAFETY: between fork and exec, the closure calls only prctl, seccomp, sendmsg and close,
+        // on memory that was allocated earlier. It does not allocate or lock.
+        unsafe { command.pre_exec(move || self.install()) };
+    }
 }
 
 /// Builds a BPF program that suspends `calls`, fails `blocked` with ENOSYS, and allows everything
@@ -228,27 +249,6 @@ fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
     let data = [IoSlice::new(&[0])];
     sendmsg(socket, &data, &mut control, HANDOVER)?;
     Ok(())
-}
-
-/// Starts a thread that receives a command's listener and passes it to `serve`. Returns the socket
-/// through which the command must send the listener.
-///
-/// Call it before spawning the command, whose calls between installing the filter and exec can
-/// already be suspended.
-pub(crate) fn spawn_listener(
-    name: String,
-    serve: impl FnOnce(&OwnedFd) + Send + 'static,
-) -> io::Result<OwnedFd> {
-    let (receiver, sender) = UnixStream::pair()?;
-    let receiver = OwnedFd::from(receiver);
-    thread::Builder::new().name(name).spawn(move || {
-        // No listener arrives if the command is never spawned.
-        if let Ok(Some(listener)) = receive_listener(&receiver) {
-            wake_on_this_cpu(&listener);
-            serve(&listener);
-        }
-    })?;
-    Ok(sender.into())
 }
 
 /// Makes the caller and the listener hand their CPU to each other, which is several times faster

@@ -9,7 +9,7 @@ use std::{
 
 use ordeal_nemesis::{
     Edge, Endpoint, Node,
-    internal::{Guard, Relay, create_relay},
+    internal::{Mark, Relay, create_relay},
     network::{Network, NetworkError, PacketSeed, PartitionId},
 };
 use rustix::net::{AddressFamily, SocketType, sockopt::set_tcp_user_timeout};
@@ -37,8 +37,8 @@ pub(crate) fn cases() -> Vec<Case> {
 /// The time for which something must not happen.
 const SILENCE: Duration = Duration::from_millis(100);
 
-fn relay(guard: &Guard) -> Relay {
-    create_relay(guard, 2, None, None).unwrap()
+fn relay(mark: Mark) -> Relay {
+    create_relay(mark, 2, None, None).unwrap()
 }
 
 fn until(mut condition: impl FnMut() -> bool) {
@@ -82,9 +82,9 @@ fn read(mut stream: &TcpStream, wait: Duration) -> Result<Vec<u8>, ErrorKind> {
     Ok(buffer[..length].to_vec())
 }
 
-fn stream_arrives_whole_from_the_usual_address(guard: &Guard) {
+fn stream_arrives_whole_from_the_usual_address(mark: Mark) {
     // The second network uses the same port at the same time.
-    let [relay, other] = [relay(guard), relay(guard)];
+    let [relay, other] = [relay(mark), relay(mark)];
     assert_ne!(relay.address(N1), other.address(N1));
     let _same_port = listen(&other, N2, "0.0.0.0");
     for wildcard in ["0.0.0.0", "::"] {
@@ -118,8 +118,8 @@ fn stream_arrives_whole_from_the_usual_address(guard: &Guard) {
     assert_eq!(relay.lost_unasked(), Some(0));
 }
 
-fn local_addresses_stay_within_their_node(guard: &Guard) {
-    let relay = relay(guard);
+fn local_addresses_stay_within_their_node(mark: Mark) {
+    let relay = relay(mark);
     let ips = ["127.0.0.1", "::1"];
     let listeners = [N1, N2].map(|node| ips.map(|ip| listen(&relay, node, ip)));
     for (node, listeners) in [N1, N2].into_iter().zip(&listeners) {
@@ -144,8 +144,8 @@ fn local_addresses_stay_within_their_node(guard: &Guard) {
     assert_eq!(foreign.unwrap_err().kind(), ErrorKind::AddrNotAvailable);
 }
 
-fn closed_port_refuses_nodes_and_clients(guard: &Guard) {
-    let relay = relay(guard);
+fn closed_port_refuses_nodes_and_clients(mark: Mark) {
+    let relay = relay(mark);
     let (ip, listener) = (relay.address(N2).to_string(), listen(&relay, N2, "0.0.0.0"));
     let _open = [Endpoint::Clients, N1.into()].map(|from| connect(&relay, from, &listener));
     drop(listener);
@@ -159,8 +159,8 @@ fn closed_port_refuses_nodes_and_clients(guard: &Guard) {
     assert_eq!(attempt.unwrap_err(), ErrorKind::TimedOut);
 }
 
-fn cut_connection_stalls_and_resumes(guard: &Guard) {
-    let relay = relay(guard);
+fn cut_connection_stalls_and_resumes(mark: Mark) {
+    let relay = relay(mark);
     let (ip, listener) = (relay.address(N2).to_string(), listen(&relay, N2, "0.0.0.0"));
     for [from, other] in [
         [N1.into(), Endpoint::Clients],
@@ -186,8 +186,8 @@ fn cut_connection_stalls_and_resumes(guard: &Guard) {
     }
 }
 
-fn cut_connection_times_out_at_both_ends(guard: &Guard) {
-    let relay = relay(guard);
+fn cut_connection_times_out_at_both_ends(mark: Mark) {
+    let relay = relay(mark);
     let [mut near, far] = connect(&relay, N1.into(), &listen(&relay, N2, "0.0.0.0"));
     set_tcp_user_timeout(&near, 100).unwrap();
     let id = cut(&relay, &[Edge::new(N1, N2), Edge::new(N2, N1)]);
@@ -198,8 +198,8 @@ fn cut_connection_times_out_at_both_ends(guard: &Guard) {
     assert_eq!(read(&far, TIMEOUT), Err(ErrorKind::ConnectionReset));
 }
 
-fn one_way_cut_delivers_the_other_direction(guard: &Guard) {
-    let relay = relay(guard);
+fn one_way_cut_delivers_the_other_direction(mark: Mark) {
+    let relay = relay(mark);
     let [mut near, mut far] = connect(&relay, N1.into(), &listen(&relay, N2, "0.0.0.0"));
     cut(&relay, &[Edge::new(N1, N2)]);
     near.write_all(b"blocked").unwrap();
@@ -208,8 +208,8 @@ fn one_way_cut_delivers_the_other_direction(guard: &Guard) {
     assert_eq!(read(&far, SILENCE), Err(ErrorKind::WouldBlock));
 }
 
-fn packet_effects_apply_to_streams(guard: &Guard) {
-    let relay = relay(guard);
+fn packet_effects_apply_to_streams(mark: Mark) {
+    let relay = relay(mark);
     let (ip, listener) = (relay.address(N2).to_string(), listen(&relay, N2, "0.0.0.0"));
     let [mut near, mut far] = connect(&relay, N1.into(), &listener);
     let (edges, seed) = ([Edge::new(N1, N2)].into(), PacketSeed { seed: 1, fault: 1 });
@@ -286,8 +286,8 @@ fn real_address(socket: &UdpSocket) -> Ipv4Addr {
         .unwrap()
 }
 
-fn datagrams_are_forwarded_and_cut(guard: &Guard) {
-    let relay = relay(guard);
+fn datagrams_are_forwarded_and_cut(mark: Mark) {
+    let relay = relay(mark);
     let [first, second] = datagram_sockets(&relay);
     // A node may learn the real address of another from what that one advertises.
     for ip in [relay.address(N2), real_address(&second)] {
@@ -308,8 +308,8 @@ fn datagrams_are_forwarded_and_cut(guard: &Guard) {
     assert_eq!(receive(&client).0, "response");
 }
 
-fn traffic_around_the_relay_voids_a_partition(guard: &Guard) {
-    let relay = relay(guard);
+fn traffic_around_the_relay_voids_a_partition(mark: Mark) {
+    let relay = relay(mark);
     let is_void = |id| matches!(relay.heal(id), Err(NetworkError::Bypassed(_)));
     let [_, second] = datagram_sockets(&relay);
     // The relay attributes a socket that is not bound, as long as it is open.

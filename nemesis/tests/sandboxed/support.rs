@@ -20,7 +20,7 @@ use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::{
     Node,
     disk::{Directories, DiskError, FuseDisks},
-    internal::{Guard, enter_unprivileged},
+    internal::{Mark, enter_unprivileged},
     network::{Network, Switch, SwitchOptions},
     process::NodeCommand,
     sandbox::{self, Sandbox, SandboxError},
@@ -70,7 +70,7 @@ pub(crate) fn inside(test: impl FnOnce(&Sandbox)) {
     }
 }
 
-pub(crate) fn guarded(test: fn(&Guard)) {
+pub(crate) fn guarded(test: fn(Mark)) {
     let none = rustix::thread::CapabilitySet::empty();
     let sets = rustix::thread::CapabilitySets {
         effective: none,
@@ -78,7 +78,7 @@ pub(crate) fn guarded(test: fn(&Guard)) {
         inheritable: none,
     };
     rustix::thread::set_capabilities(None, sets).unwrap();
-    test(&enter_unprivileged(|| ()).unwrap());
+    test(enter_unprivileged(|| ()).unwrap());
 }
 
 pub(crate) fn on_disks(test: fn(&Sandbox)) {

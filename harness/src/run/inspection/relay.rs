@@ -11,7 +11,6 @@
 use ordeal_nemesis::Node;
 use ordeal_nemesis::network::{Namespace, Network};
 use std::collections::BTreeSet;
-use std::fs;
 use std::io;
 use std::net::{self, SocketAddr};
 use std::sync::Arc;
@@ -217,10 +216,12 @@ async fn forward(
 pub(super) fn listening_addresses(network: &dyn Network) -> io::Result<BTreeSet<SocketAddr>> {
     let mut all = BTreeSet::new();
     for node in Node::first(network.nodes()) {
-        let reader = network.namespace(node).spawn("ports", ports)?;
-        let ports = reader.join().expect("reading a file does not panic")?;
-        let address = network.address(node);
-        all.extend(ports.iter().map(|port| SocketAddr::from((address, *port))));
+        let (address, listeners) = (network.address(node), network.namespace(node).listeners()?);
+        all.extend(
+            listeners
+                .iter()
+                .map(|it| SocketAddr::from((address, it.port()))),
+        );
     }
     Ok(all)
 }
@@ -236,28 +237,6 @@ pub(super) fn listeners(
     let bind = move || addresses.into_iter().map(net::TcpListener::bind).collect();
     let bound = namespace.spawn("listeners", bind)?.join();
     bound.expect("opening sockets does not panic")
-}
-
-/// Returns the listening TCP ports in this thread's network namespace.
-fn ports() -> io::Result<BTreeSet<u16>> {
-    let mut all = listening_ports(&fs::read_to_string("/proc/thread-self/net/tcp")?);
-    // This file is absent without IPv6. A JVM accepts IPv4 connections on IPv6 sockets.
-    let ipv6 = fs::read_to_string("/proc/thread-self/net/tcp6").unwrap_or_default();
-    all.extend(listening_ports(&ipv6));
-    Ok(all)
-}
-
-/// Returns the listening ports in a socket table of `proc_pid_net(5)`. Its first columns are the
-/// slot, the local address, the remote address and the state.
-fn listening_ports(table: &str) -> BTreeSet<u16> {
-    const LISTEN: &str = "0A";
-    let port = |line: &str| {
-        let mut fields = line.split_whitespace().skip(1);
-        let (local, _, state) = (fields.next()?, fields.next()?, fields.next()?);
-        let port = u16::from_str_radix(local.rsplit_once(':')?.1, 16).ok()?;
-        (state == LISTEN).then_some(port)
-    };
-    table.lines().filter_map(port).collect()
 }
 
 #[cfg(test)]
@@ -280,19 +259,10 @@ mod tests {
     }
 
     #[test]
-    fn parses_listening_ports_from_the_socket_table() {
-        let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when\n\
-             \x20  0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000\n\
-             \x20  1: 0100007F:1F90 0100007F:C350 01 00000000:00000000 00:00000000\n\
-             \x20  2: 00000000000000000000000000000000:0885 00000000000000000000000000000000:0000 \
-             0A 00000000:00000000\n";
-        assert_eq!(listening_ports(table), [8080, 0x885].into());
-    }
-
-    #[test]
     fn finds_a_listening_socket() {
         let socket = net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = socket.local_addr().unwrap().port();
-        assert!(ports().unwrap().contains(&port));
+        let listeners = Namespace::of_this_process().unwrap().listeners().unwrap();
+        assert!(listeners.iter().any(|it| it.port() == port));
     }
 }

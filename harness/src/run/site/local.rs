@@ -1,35 +1,137 @@
-//! The parts of a deployment on this machine that do not depend on namespaces.
+//! Deploys a cluster on this machine, in namespaces or on its loopback interface.
 
 use crate::plan::Plan;
 use crate::run::backoff;
-use crate::run::deployment::{Backends, Deployment, ExitHandler, Fact};
-use crate::run::disks::DiskKind;
+use crate::run::deployment::{Backends, Deployment, Fact, addresses};
+use crate::run::disks::{DiskKind, seccomp_disks};
 use crate::run::error::RunError;
 use crate::run::guard::disk_full_error;
-use crate::run::setting::RunSetting;
-use crate::target::NodeSpec;
+use crate::run::load_monitor::{CpuMeter, meter_of};
+use crate::run::setting::{RunSetting, Site, Watchers};
+use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
+use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskError, Disks};
-use ordeal_nemesis::network::Network;
-use ordeal_nemesis::process::{NodeCommand, Processes, UnexpectedExit};
+use ordeal_nemesis::internal::{Mark, create_relay};
+use ordeal_nemesis::network::{Backend, Network};
+use ordeal_nemesis::process::{NodeCommand, Processes, SpawnOptions, UnexpectedExit};
+use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::seed;
 use rand::Rng;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 /// The time that a node has to stop gracefully before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// What contains this process and the nodes.
+pub(crate) enum Isolation {
+    /// Namespaces, with the network backend that was selected in them.
+    Namespaces(Sandbox, Backend),
+    /// The mark of the run's processes.
+    Unprivileged(Mark),
+}
+
+/// This machine, and the backends that were selected on it.
+pub(crate) struct LocalSite {
+    pub(crate) isolation: Isolation,
+    /// The disk backend, if the plan has disk faults or asks for a real file system.
+    pub(crate) disks: Option<DiskKind>,
+}
+
+impl LocalSite {
+    /// Returns the mark of the run's processes, if no pid namespace contains them.
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        match &self.isolation {
+            Isolation::Namespaces(..) => None,
+            Isolation::Unprivileged(mark) => Some(*mark),
+        }
+    }
+}
+
+impl Site for LocalSite {
+    fn deploy(
+        &self,
+        plan: &Plan,
+        setting: &RunSetting,
+        watchers: Watchers,
+    ) -> Result<Box<dyn Deployment>, RunError> {
+        let (nodes, kind, directory) = (plan.processes(), self.disks, setting.directory.clone());
+        // Without clock faults, no code is injected into the nodes.
+        let clocks = || Arc::new(VdsoClocks::new(Node::first(nodes)));
+        let clocks = plan.sets_clocks().then(clocks);
+        let (mut disks, mut prepare, mut relay) = (None, None, None);
+        let network: Arc<dyn Network> = match &self.isolation {
+            Isolation::Namespaces(sandbox, backend) => {
+                backend.create(sandbox, nodes, plan.tcp_backoff)?.into()
+            }
+            Isolation::Unprivileged(mark) => {
+                let seccomp = kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
+                let seccomp = seccomp.transpose()?;
+                disks = seccomp.clone().map(|it| it as Arc<dyn Disks>);
+                let created = create_relay(*mark, nodes, seccomp, clocks.clone())?;
+                relay.insert(Arc::new(created)).clone()
+            }
+        };
+        let addresses = addresses(&*network);
+        prepare_files(plan, setting, &addresses)?;
+        let mut commands = commands(plan, setting, &addresses)?;
+        if let Isolation::Namespaces(sandbox, _) = &self.isolation {
+            let create = |kind: DiskKind| kind.create(plan, sandbox, &directory, clocks.clone());
+            (disks, prepare) = kind.map(create).transpose()?.unzip();
+        } else {
+            for (command, ip) in commands.values_mut().zip(addresses) {
+                check_port(setting.parts.driver.address(ip)).map_err(RunError::Unfit)?;
+                command.env = vec![(NODE_IP_VARIABLE.into(), ip.to_string().into())];
+            }
+        }
+        let options = SpawnOptions {
+            prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
+            clocks: clocks.clone(),
+        };
+        let on_exit = move |mut exit: UnexpectedExit| {
+            exit.panic = relay.as_ref().and_then(|it| it.denial()).or(exit.panic);
+            if let Some(full) = disk_full_error(&exit, kind, &directory) {
+                directory.alarm().raise(full);
+            }
+            (watchers.on_exit)(exit);
+        };
+        let processes = Processes::with_options(&*network, commands, on_exit, &options);
+        Ok(Box::new(LocalMachines {
+            facts: facts(plan, &*network, kind),
+            processes: Arc::new(processes),
+            network,
+            disks,
+            clocks,
+        }))
+    }
+
+    fn cpu_meter(&self) -> CpuMeter {
+        // In a pid namespace, only the processes of the run are visible.
+        let mark = self.mark();
+        meter_of(move |pid| mark.is_none_or(|mark| mark.includes(pid)))
+    }
+
+    fn has_local_nodes(&self) -> bool {
+        true
+    }
+
+    fn has_private_namespaces(&self) -> bool {
+        self.mark().is_none()
+    }
+}
+
 /// The network of the nodes, and their processes.
-pub(super) struct LocalMachines {
-    pub(super) processes: Arc<Processes>,
-    pub(super) network: Arc<dyn Network>,
-    pub(super) disks: Option<Arc<dyn Disks>>,
-    pub(super) clocks: Option<Arc<VdsoClocks>>,
-    pub(super) facts: Vec<Fact>,
+struct LocalMachines {
+    processes: Arc<Processes>,
+    network: Arc<dyn Network>,
+    disks: Option<Arc<dyn Disks>>,
+    clocks: Option<Arc<VdsoClocks>>,
+    facts: Vec<Fact>,
 }
 
 impl Deployment for LocalMachines {
@@ -66,24 +168,8 @@ impl Deployment for LocalMachines {
     }
 }
 
-/// Returns a handler that aborts the run if a node exited for lack of real disk space, and then
-/// calls `on_exit`.
-pub(super) fn watch_disk_space(
-    setting: &RunSetting,
-    disks: Option<DiskKind>,
-    on_exit: ExitHandler,
-) -> impl Fn(UnexpectedExit) + Send + Sync + use<> {
-    let directory = setting.directory.clone();
-    move |death| {
-        if let Some(full) = disk_full_error(&death, disks, &directory) {
-            directory.alarm().raise(full);
-        }
-        on_exit(death);
-    }
-}
-
 /// Returns the entries that describe the backends in reports.
-pub(super) fn facts(plan: &Plan, network: &dyn Network, disks: Option<DiskKind>) -> Vec<Fact> {
+fn facts(plan: &Plan, network: &dyn Network, disks: Option<DiskKind>) -> Vec<Fact> {
     let backoff = if network.bounds_tcp_backoff() {
         let bound = backoff::bound_for(plan).as_secs();
         format!("at most {bound} s on every node")
@@ -105,14 +191,48 @@ pub(super) fn facts(plan: &Plan, network: &dyn Network, disks: Option<DiskKind>)
     ]
 }
 
-/// Creates the clock fault backend, if the plan has clock faults. Otherwise, no code is injected
-/// into the nodes.
-pub(super) fn clocks(plan: &Plan) -> Option<Arc<VdsoClocks>> {
-    plan.sets_clocks()
-        .then(|| Arc::new(VdsoClocks::new(Node::first(plan.processes()))))
+/// Writes the target's files and the host names into the run directory.
+fn prepare_files(
+    plan: &Plan,
+    setting: &RunSetting,
+    addresses: &[Ipv4Addr],
+) -> Result<(), RunError> {
+    let programs = &setting.parts.programs;
+    let prepared = programs.begin(setting.directory.path(), addresses, plan.nodes);
+    prepared.map_err(RunError::Unfit)?;
+    if plan.capabilities().needs_host_names {
+        name_hosts(setting, addresses).map_err(RunError::Hosts)?;
+    }
+    Ok(())
 }
 
-pub(super) fn commands(
+/// Adds the nodes' names to `/etc/hosts`, within the sandbox's mount namespace only.
+fn name_hosts(setting: &RunSetting, addresses: &[Ipv4Addr]) -> io::Result<()> {
+    let (hosts, path) = ("/etc/hosts", setting.directory.file("hosts"));
+    let lines = (1..)
+        .zip(addresses)
+        .map(|(id, ip)| format!("{ip} {}\n", Node(id)));
+    fs::write(
+        &path,
+        [lines.collect::<String>().into_bytes(), fs::read(hosts)?].concat(),
+    )?;
+    let none = None::<&str>;
+    Ok(mount(Some(&path), hosts, none, MsFlags::MS_BIND, none)?)
+}
+
+/// Fails if another program listens on the port of `address` on all interfaces. It would receive
+/// the clients' requests.
+fn check_port(address: SocketAddr) -> Result<(), ClientError> {
+    TcpListener::bind(address).map(drop).map_err(|error| {
+        ClientError::new(format!(
+            "cannot use port {}: {error}; without namespaces, the nodes share this machine's \
+             ports, so choose another one, or stop the program that listens on all addresses",
+            address.port()
+        ))
+    })
+}
+
+fn commands(
     plan: &Plan,
     setting: &RunSetting,
     addresses: &[Ipv4Addr],

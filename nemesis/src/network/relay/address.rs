@@ -7,21 +7,16 @@
 //!   sender i, receiver j    the relay's entrance for the connections of node i to node j
 //!   sender j, receiver j    the address on which node j really listens
 //! ```
-//!
-//! An endpoint is a number here: 0 for the clients, and otherwise that of a node.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use crate::node::{Endpoint, NODES_MAX, Node};
 
 /// The number of runs that can have addresses at the same time.
 pub(super) const BLOCKS: u32 = 640;
 
-/// The endpoint of the clients.
-pub(super) const CLIENTS: u8 = 0;
-
 /// The receiver from which nodes get the datagrams of clients.
-pub(super) const STAND_IN: u8 = 253;
+const CLIENT_PROXY: u8 = 253;
 /// The receiver that stands for the clients.
 const CLIENT_HOST: u8 = 254;
 
@@ -43,55 +38,70 @@ pub(super) enum Destination {
     /// The node itself, on the first of these addresses that has a socket.
     Own(Vec<Ipv4Addr>),
     /// Another endpoint.
-    Peer(u8),
+    Peer(Endpoint),
     /// An address that does not belong to the run.
     Foreign,
 }
 
 impl Block {
-    pub(super) fn at(self, sender: u8, receiver: u8) -> Ipv4Addr {
+    fn at(self, sender: Endpoint, receiver: u8) -> Ipv4Addr {
+        let sender = sender.node().map_or(0, |_| host(sender));
         let first = u32::from_be_bytes([127, 64, sender, receiver]);
         Ipv4Addr::from(first + (self.0 << 14))
     }
 
     /// Returns the sender and the receiver of `address`, if it is in this block.
     pub(super) fn split(self, address: Ipv4Addr) -> Option<(u8, u8)> {
-        let offset = u32::from(address).checked_sub(self.at(0, 0).into())?;
+        let offset = u32::from(address).checked_sub(self.at(Endpoint::Clients, 0).into())?;
         let [_, _, sender, receiver] = offset.to_be_bytes();
         (offset < 1 << 14).then_some((sender, receiver))
     }
 
     /// Returns the address to which `from` connects in order to reach `to`.
-    pub(super) fn entrance(self, from: u8, to: u8) -> Ipv4Addr {
-        self.at(from, if to == CLIENTS { CLIENT_HOST } else { to })
+    pub(super) fn entrance(self, from: Endpoint, to: Endpoint) -> Ipv4Addr {
+        self.at(from, host(to))
     }
 
     /// Returns the address by which `endpoint` is known.
-    pub(super) fn public(self, endpoint: u8) -> Ipv4Addr {
-        self.entrance(CLIENTS, endpoint)
+    pub(super) fn public(self, endpoint: Endpoint) -> Ipv4Addr {
+        self.entrance(Endpoint::Clients, endpoint)
     }
 
     /// Returns the addresses on which `endpoint` may have bound a socket that others can reach.
-    pub(super) fn reachable(self, endpoint: u8) -> [Ipv4Addr; 2] {
+    pub(super) fn reachable(self, endpoint: Endpoint) -> [Ipv4Addr; 2] {
         [self.entrance(endpoint, endpoint), self.at(endpoint, ANY_V6)]
     }
 
     /// Returns the endpoint to which `address` leads. A program can learn any address of the block
     /// from its sockets, and pass it on.
-    pub(super) fn owner(self, address: Ipv4Addr) -> Option<u8> {
-        match self.split(address)? {
-            (_, CLIENT_HOST) => Some(CLIENTS),
-            (node, ANY_V6..=LOCAL_V6) => Some(node),
-            (_, node) => (1..=NODES_MAX).contains(&node.into()).then_some(node),
+    pub(super) fn owner(self, address: Ipv4Addr) -> Option<Endpoint> {
+        let node = match self.split(address)? {
+            (_, CLIENT_HOST) => return Some(Endpoint::Clients),
+            (node, ANY_V6..=LOCAL_V6) | (_, node) => node.into(),
+        };
+        (1..=NODES_MAX).contains(&node).then_some(Node(node).into())
+    }
+
+    /// Returns the node for which `address` is a [reachable](Self::reachable) one.
+    pub(super) fn node_on(self, address: Ipv4Addr) -> Option<Endpoint> {
+        let node = self.owner(address)?.node()?.into();
+        self.reachable(node).contains(&address).then_some(node)
+    }
+
+    /// Returns the address for the proxy of the UDP socket of `owner` at `real`.
+    pub(super) fn proxy(self, owner: Endpoint, real: SocketAddrV4) -> (Ipv4Addr, u16) {
+        match (owner, self.split(*real.ip())) {
+            (Endpoint::Clients, _) => (self.at(owner, CLIENT_PROXY), 0),
+            (_, bound) => (self.public(owner), bound.map_or(0, |_| real.port())),
         }
     }
 
     /// Returns the address that `node` binds in place of `address`, if that is one of its own.
-    pub(super) fn bound(self, node: u8, address: IpAddr) -> Option<Ipv4Addr> {
+    pub(super) fn bound(self, node: Endpoint, address: IpAddr) -> Option<Ipv4Addr> {
         let receiver = match address.to_canonical() {
             IpAddr::V6(ip) if ip.is_unspecified() => ANY_V6,
             IpAddr::V6(ip) => ip.is_loopback().then_some(LOCAL_V6)?,
-            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => node,
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => host(node),
             IpAddr::V4(Ipv4Addr::LOCALHOST | HOST_NAME) => LOCAL_V4,
             IpAddr::V4(ip) if self.owner(ip) == Some(node) => self.split(ip)?.1,
             IpAddr::V4(_) => return None,
@@ -100,13 +110,13 @@ impl Block {
     }
 
     /// Returns the place that `node` means by `address`.
-    pub(super) fn destination(self, node: u8, address: IpAddr) -> Destination {
+    pub(super) fn destination(self, node: Endpoint, address: IpAddr) -> Destination {
         let own = |all: &[u8]| Destination::Own(all.iter().map(|it| self.at(node, *it)).collect());
         match address.to_canonical() {
             IpAddr::V6(ip) if ip.is_unspecified() || ip.is_loopback() => own(&[LOCAL_V6, ANY_V6]),
             IpAddr::V6(_) => Destination::Foreign,
             IpAddr::V4(Ipv4Addr::UNSPECIFIED | Ipv4Addr::LOCALHOST | HOST_NAME) => {
-                own(&[LOCAL_V4, node, ANY_V6])
+                own(&[LOCAL_V4, host(node), ANY_V6])
             }
             IpAddr::V4(ip) => match self.owner(ip) {
                 Some(owner) if owner == node => own(&[ip.octets()[3], ANY_V6]),
@@ -116,40 +126,41 @@ impl Block {
     }
 }
 
-/// Returns the number of `endpoint`.
-pub(super) fn number(endpoint: Endpoint) -> u8 {
-    let node = endpoint.node().map_or(0, |node| node.0);
-    u8::try_from(node).expect("there are at most NODES_MAX nodes")
-}
-
-/// Returns the endpoint with this `number`.
-pub(super) fn endpoint(number: u8) -> Endpoint {
-    match number {
-        CLIENTS => Endpoint::Clients,
-        node => Node(node.into()).into(),
-    }
+/// Returns the receiver that stands for `endpoint`.
+fn host(endpoint: Endpoint) -> u8 {
+    let number = |node: Node| u8::try_from(node.0).expect("there are at most NODES_MAX nodes");
+    endpoint.node().map_or(CLIENT_HOST, number)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const CLIENTS: Endpoint = Endpoint::Clients;
+
+    fn n(number: u16) -> Endpoint {
+        Node(number).into()
+    }
+
     #[test]
     fn blocks_are_disjoint_and_on_loopback() {
         let [first, second, last] = [0, 1, BLOCKS - 1].map(Block);
-        assert_eq!(first.public(2), Ipv4Addr::new(127, 64, 0, 2));
-        assert_eq!(second.entrance(3, CLIENTS), Ipv4Addr::new(127, 64, 67, 254));
-        assert!(last.at(63, 255).is_loopback());
-        assert_eq!(first.split(first.at(63, 255)), Some((63, 255)));
-        assert_eq!(first.split(second.at(0, 0)), None);
-        assert_eq!(second.split(first.at(63, 255)), None);
+        assert_eq!(first.public(n(2)), Ipv4Addr::new(127, 64, 0, 2));
+        assert_eq!(
+            second.entrance(n(3), CLIENTS),
+            Ipv4Addr::new(127, 64, 67, 254)
+        );
+        assert!(last.at(n(63), 255).is_loopback());
+        assert_eq!(first.split(first.at(n(63), 255)), Some((63, 255)));
+        assert_eq!(first.split(second.at(CLIENTS, 0)), None);
+        assert_eq!(second.split(first.at(n(63), 255)), None);
     }
 
     #[test]
     fn node_binds_only_its_own_addresses() {
-        let bound = |text: &str| Block(0).bound(2, text.parse().unwrap());
+        let bound = |text: &str| Block(0).bound(n(2), text.parse().unwrap());
         let own = ["0.0.0.0", "127.64.0.2", "::ffff:127.64.0.2", "127.64.2.2"];
-        assert_eq!(own.map(bound), [Some(Block(0).at(2, 2)); 4]);
+        assert_eq!(own.map(bound), [Some(Block(0).at(n(2), 2)); 4]);
         let distinct = ["0.0.0.0", "::", "127.0.0.1", "::1"].map(|it| bound(it).unwrap());
         assert_eq!(std::collections::BTreeSet::from(distinct).len(), 4);
         // A program may use its rewritten address again.
@@ -160,9 +171,9 @@ mod tests {
 
     #[test]
     fn every_address_of_a_peer_leads_to_it() {
-        let destination = |text: &str| Block(0).destination(2, text.parse().unwrap());
+        let destination = |text: &str| Block(0).destination(n(2), text.parse().unwrap());
         for peer in ["127.64.0.1", "127.64.1.1", "127.64.3.1", "127.64.1.100"] {
-            assert_eq!(destination(peer), Destination::Peer(1), "{peer}");
+            assert_eq!(destination(peer), Destination::Peer(n(1)), "{peer}");
         }
         assert_eq!(destination("127.64.0.254"), Destination::Peer(CLIENTS));
         for own in ["127.0.0.1", "::1", "0.0.0.0", "127.64.0.2", "127.64.1.2"] {

@@ -1,222 +1,160 @@
 //! Forwards UDP datagrams.
 //!
-//! For each port that a node has bound, the relay binds the same port on the node's usual address.
-//! A datagram arrives at the receiver's such socket, and leaves through the sender's. The source
-//! address identifies the sender. A client's socket, or a node's unbound one, is a guest: it gets a
-//! port of the relay's choice instead.
+//! Each UDP socket has a proxy in the relay. A datagram arrives at the receiver's proxy, and leaves
+//! through the sender's. A socket that a node has bound has its proxy on the same port of the
+//! node's usual address. That of a client's socket, or of a node's unbound one, has a free port.
 
 use std::{
-    collections::{BTreeMap, VecDeque, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet},
     io,
-    net::{SocketAddr, SocketAddrV4, UdpSocket},
-    os::fd::OwnedFd,
-    time::Instant,
+    net::{Ipv4Addr, SocketAddr, SocketAddrV4},
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
 };
 
-use rustix::{
-    event::epoll::{self, EventFlags},
-    net::sockopt::set_socket_recv_buffer_size,
+use rustix::net::{SendFlags, sendto, sockopt::set_socket_recv_buffer_size};
+use tokio::{net::UdpSocket, task::AbortHandle, time::sleep};
+
+use super::engine::{Engine, Shared};
+use crate::{
+    network::sockets::{Protocol::Udp, read_table},
+    node::{Edge, Endpoint, NODES_MAX, Node},
+    sync::lock,
 };
 
-use super::{
-    address::{Block, CLIENTS, STAND_IN},
-    passage::{Packet, Passage},
-    sockets::{Listeners, Protocol, udp_inodes},
-    token::Token,
-};
-use crate::{network::switch::Matrix, sys};
-
-/// The number of guests that can receive replies. The oldest one is forgotten first.
-const GUESTS_MAX: usize = 256;
 /// The size of a receive buffer, if the kernel permits it.
 const BUFFER_BYTES: usize = 16 << 20;
 
-/// The receiver and the port of a socket of the relay.
-type Key = (u8, u16);
+/// A UDP socket and its endpoint.
+type Owned = (Endpoint, SocketAddrV4);
+
+#[derive(Default)]
+pub(super) struct Datagrams {
+    /// Each proxy with its task and its socket's address, by that socket's endpoint and port.
+    pub(super) proxies: BTreeMap<(Endpoint, u16), (Weak<UdpSocket>, AbortHandle, Ipv4Addr)>,
+    /// The node of each unbound socket that has sent, by inode.
+    pub(super) unbound: BTreeMap<u64, Endpoint>,
+    /// The blocked edges that a datagram of an unknown sender may have crossed.
+    pub(super) crossed: BTreeSet<Edge>,
+}
 
 struct Datagram {
-    endpoints: [u8; 2],
-    through: Key,
+    due: Instant,
+    edge: Edge,
+    through: Arc<UdpSocket>,
     target: SocketAddrV4,
     bytes: Vec<u8>,
 }
 
-#[derive(Clone, Copy)]
-struct Guest {
-    address: SocketAddrV4,
-    endpoint: u8,
-    /// The socket that stands in for it.
-    key: Key,
-}
+impl Engine {
+    /// Opens and closes proxies, so that they match the sockets that exist.
+    pub(super) fn update_proxies(&mut self) -> io::Result<()> {
+        let proxies = &mut self.datagrams.proxies;
+        let unused = proxies.extract_if(.., |(owner, port), (proxy, _, real)| {
+            let [four, six] = self.block.reachable(*owner);
+            let addresses = [four, six, *real, Ipv4Addr::UNSPECIFIED];
+            // Delayed datagrams keep the proxy of their sender.
+            proxy.strong_count() <= 1 && self.listeners.find(Udp, &addresses, *port).is_none()
+        });
+        unused.for_each(|(_, (_, task, _))| task.abort());
+        let bound = self.reachable(Udp).into_iter();
+        let results = bound.map(|it| self.proxy(it).map(drop));
+        results.fold(Ok(()), io::Result::and)
+    }
 
-pub(super) struct Datagrams {
-    block: Block,
-    sockets: BTreeMap<Key, UdpSocket>,
-    guests: VecDeque<Guest>,
-    /// The node of each unbound socket that has sent, by inode.
-    pub(super) unbound: BTreeMap<u64, u8>,
-    /// The delayed datagrams, by due time and sequence number.
-    delayed: BTreeMap<(Instant, u64), Datagram>,
-    sequence: u64,
-}
-
-impl Datagrams {
-    pub(super) fn new(block: Block) -> Self {
-        Self {
-            block,
-            sockets: BTreeMap::new(),
-            guests: VecDeque::new(),
-            unbound: BTreeMap::new(),
-            delayed: BTreeMap::new(),
-            sequence: 0,
+    /// Returns the proxy of a socket, and opens it if necessary.
+    fn proxy(&mut self, (owner, real): Owned) -> io::Result<Arc<UdpSocket>> {
+        let (key, _context) = ((owner, real.port()), self.runtime.enter());
+        if let Some(proxy) = self
+            .datagrams
+            .proxies
+            .get(&key)
+            .and_then(|it| it.0.upgrade())
+        {
+            return Ok(proxy);
         }
-    }
-
-    /// Opens and closes sockets, so that they match those of the nodes.
-    pub(super) fn update(&mut self, listeners: &Listeners, events: &OwnedFd) -> io::Result<()> {
-        let ports = listeners.ports(self.block, Protocol::Udp);
-        self.sockets
-            .retain(|key, _| ports.contains(key) || self.guests.iter().any(|it| it.key == *key));
-        let opened = ports
-            .into_iter()
-            .map(|key| self.open(key, events).map(drop));
-        opened.fold(Ok(()), io::Result::and)
-    }
-
-    /// Returns the number of datagrams that overflowed a receive buffer.
-    pub(super) fn overflowed(&self) -> u64 {
-        let counts = self.sockets.values().map(sys::dropped_packets);
-        counts.map(u64::from).sum()
-    }
-
-    /// Opens the socket `key` unless it exists, and returns its key. Port 0 selects a free one.
-    fn open(&mut self, key: Key, events: &OwnedFd) -> io::Result<Key> {
-        if self.sockets.contains_key(&key) {
-            return Ok(key);
-        }
-        let socket = UdpSocket::bind((self.block.at(CLIENTS, key.0), key.1))?;
-        let key = (key.0, socket.local_addr()?.port());
+        let socket = std::net::UdpSocket::bind(self.block.proxy(owner, real))?;
         socket.set_nonblocking(true)?;
         set_socket_recv_buffer_size(&socket, BUFFER_BYTES)?;
-        if let Entry::Vacant(entry) = self.sockets.entry(key) {
-            let token = Token::Datagrams(key.0, key.1).into();
-            epoll::add(events, entry.insert(socket), token, EventFlags::IN)?;
+        let proxy = Arc::new(UdpSocket::from_std(socket)?);
+        let task = tokio::spawn(serve(self.shared(), Arc::clone(&proxy), (owner, real)));
+        let entry = (Arc::downgrade(&proxy), task.abort_handle(), *real.ip());
+        self.datagrams.proxies.insert(key, entry);
+        Ok(proxy)
+    }
+
+    /// Applies the faults to a datagram, and returns it unless it is dropped.
+    fn receive(
+        &mut self,
+        source: SocketAddrV4,
+        (to, real): Owned,
+        bytes: &[u8],
+    ) -> io::Result<Option<Datagram>> {
+        let (sender, matrix) = (self.sender(source)?, self.matrix.borrow());
+        let edge = Edge::new(sender.unwrap_or(Endpoint::Clients), to);
+        let cross = || matrix.cross(edge, [source.port(), real.port()], None, bytes.len());
+        let Some(Ok([_, due])) = matrix.on(edge).passes().then(cross) else {
+            return Ok(None);
+        };
+        if sender.is_none() {
+            let edges = Node::first(NODES_MAX).map(|from| Edge::new(from, to));
+            let blocked = edges.filter(|it| !matrix.on(*it).cuts.is_empty());
+            self.datagrams.crossed.extend(blocked);
         }
-        Ok(key)
+        drop(matrix);
+        let bound = self
+            .listeners
+            .find(Udp, &self.block.reachable(to), real.port());
+        Ok(Some(Datagram {
+            due,
+            edge,
+            through: self.proxy((edge.from, source))?,
+            target: SocketAddrV4::new(bound.unwrap_or(*real.ip()), real.port()),
+            bytes: bytes.to_vec(),
+        }))
     }
 
     /// Returns the endpoint of the socket `source`, unless it has been closed and may be a node's.
-    fn sender(&self, source: SocketAddrV4) -> io::Result<Option<u8>> {
-        let owner = self.block.owner(*source.ip());
-        if owner.is_some() || self.unbound.is_empty() {
-            return Ok(owner.or(Some(CLIENTS)));
+    fn sender(&self, source: SocketAddrV4) -> io::Result<Option<Endpoint>> {
+        let (owner, unbound) = (self.block.owner(*source.ip()), &self.datagrams.unbound);
+        if owner.is_some() || unbound.is_empty() {
+            return Ok(owner.or(Some(Endpoint::Clients)));
         }
-        let inodes = udp_inodes(source.port())?;
-        let node = inodes.iter().find_map(|inode| self.unbound.get(inode));
-        Ok((!inodes.is_empty()).then(|| node.copied().unwrap_or(CLIENTS)))
-    }
-
-    /// Returns the socket through which the datagrams of the guest at `address` leave.
-    fn host(&mut self, address: SocketAddrV4, endpoint: u8, events: &OwnedFd) -> io::Result<Key> {
-        let is_same = |it: &&Guest| (it.address, it.endpoint) == (address, endpoint);
-        if let Some(guest) = self.guests.iter().find(is_same) {
-            return Ok(guest.key);
-        }
-        if self.guests.len() == GUESTS_MAX {
-            self.guests.pop_front();
-        }
-        let receiver = if endpoint == CLIENTS {
-            STAND_IN
-        } else {
-            endpoint
-        };
-        let key = self.open((receiver, 0), events)?;
-        self.guests.push_back(Guest {
-            address,
-            endpoint,
-            key,
-        });
-        Ok(key)
-    }
-
-    /// Takes one datagram from the socket `key`, and queues it. Returns its receiver if its sender
-    /// is unknown.
-    pub(super) fn receive(
-        &mut self,
-        key: Key,
-        (listeners, matrix, events): (&mut Listeners, &Matrix, &OwnedFd),
-        buffer: &mut [u8],
-    ) -> io::Result<Option<u8>> {
-        let received = self.sockets.get(&key).map(|it| it.recv_from(buffer));
-        let Some(Ok((payload, SocketAddr::V4(source)))) = received else {
-            return Ok(None);
-        };
-        let bound = listeners.find(Protocol::Udp, &self.block.reachable(key.0), key.1);
-        let guest = self.guests.iter().find(|it| it.key == key);
-        let guest = guest.map(|it| (it.endpoint, it.address));
-        let Some((to, target)) = guest.or(bound.map(|it| (key.0, it))) else {
-            return Ok(None);
-        };
-        let sender = self.sender(source)?;
-        let from = sender.unwrap_or(CLIENTS);
-        let packet = Packet {
-            endpoints: [from, to],
-            ports: [source.port(), key.1],
-            sequence: None,
-            payload,
-        };
-        if matrix.has(from.into())
-            && matrix.passes(from.into(), to.into())
-            && let Passage::Arrives { due, .. } = packet.cross(matrix, Instant::now())
-        {
-            let through = if from != CLIENTS && self.block.split(*source.ip()).is_some() {
-                // The reply can come before the next listing.
-                listeners.add_sender(source);
-                self.open((from, source.port()), events)?
-            } else {
-                self.host(source, from, events)?
-            };
-            let datagram = Datagram {
-                endpoints: packet.endpoints,
-                through,
-                target,
-                bytes: buffer[..payload].to_vec(),
-            };
-            self.sequence += 1;
-            self.delayed.insert((due, self.sequence), datagram);
-            return Ok(sender.is_none().then_some(to));
-        }
-        Ok(None)
-    }
-
-    /// Sends the datagrams that are due. Returns the time at which the next one is.
-    pub(super) fn deliver(&mut self, matrix: &Matrix, now: Instant) -> Option<Instant> {
-        while let Some(entry) = self.delayed.first_entry().filter(|it| it.key().0 <= now) {
-            send(&self.sockets, matrix, &entry.remove());
-        }
-        self.delayed.keys().next().map(|key| key.0)
-    }
-
-    /// Sends the datagrams whose edge has no packet fault any more.
-    pub(super) fn flush(&mut self, matrix: &Matrix) {
-        self.delayed.retain(|_, datagram| {
-            let [from, to] = datagram.endpoints.map(usize::from);
-            let is_healed = matrix.links(from, to).is_empty();
-            if is_healed {
-                send(&self.sockets, matrix, datagram);
-            }
-            !is_healed
-        });
+        let mut rows = read_table("udp", None)?;
+        rows.retain(|it| it.local.port() == source.port());
+        let node = rows.iter().find_map(|it| unbound.get(&it.inode));
+        Ok((!rows.is_empty()).then(|| node.copied().unwrap_or(Endpoint::Clients)))
     }
 }
 
-fn send(sockets: &BTreeMap<Key, UdpSocket>, matrix: &Matrix, datagram: &Datagram) {
-    let [from, to] = datagram.endpoints.map(usize::from);
-    if let Some(socket) = sockets
-        .get(&datagram.through)
-        .filter(|_| matrix.passes(from, to))
-    {
-        // A datagram may be lost, as it is if its sender's socket has been closed.
-        let _ = socket.send_to(&datagram.bytes, datagram.target);
+/// Forwards the datagrams that arrive at `proxy` to `socket`.
+async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: Owned) {
+    let (mut changes, mut buffer) = (lock(&engine).matrix.subscribe(), vec![0; 1 << 16]);
+    // The delayed datagrams, by due time and sequence number.
+    let mut delayed = BTreeMap::<(Instant, u64), Datagram>::new();
+    for number in 0.. {
+        let first = delayed.keys().next().map(|it| it.0 - Instant::now());
+        let mut horizon = Duration::ZERO;
+        tokio::select! {
+            received = proxy.recv_from(&mut buffer) => {
+                let Ok((size, SocketAddr::V4(source))) = received else { continue };
+                let mut engine = lock(&engine);
+                match engine.receive(source, socket, &buffer[..size]) {
+                    Ok(datagram) => delayed.extend(datagram.map(|it| ((it.due, number), it))),
+                    Err(_) => engine.failures += 1,
+                }
+            }
+            () = sleep(first.unwrap_or_default()), if first.is_some() => {}
+            // The end of a packet fault releases datagrams however long their delay is.
+            _ = changes.changed() => horizon = Duration::from_secs(u32::MAX.into()),
+        }
+        let (now, matrix) = (Instant::now(), changes.borrow());
+        let is_due = |it: &Datagram| it.due <= now || matrix.on(it.edge).links.is_empty();
+        for (_, it) in delayed.extract_if(..(now + horizon, u64::MAX), |_, it| is_due(it)) {
+            if matrix.on(it.edge).passes() {
+                // A datagram may be lost.
+                let _ = sendto(&it.through, &it.bytes, SendFlags::empty(), &it.target);
+            }
+        }
     }
 }

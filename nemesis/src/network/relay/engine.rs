@@ -1,320 +1,292 @@
-//! The relay's thread. It owns all sockets and faults, and other threads send it requests.
+//! The state that the relay's tasks share with the threads that inject faults or redirect calls.
 //!
-//! They cannot do the work themselves: the sockets of a thread that stands inside a node would be
-//! redirected.
+//! The relay has an entrance, a listening socket, for each sender and each port of a node. It
+//! exists only while the node listens, so that the kernel refuses connections to a dead one. During
+//! a partition it exists in any case, and drops every attempt.
+//!
+//! The tasks own all sockets, so those close with the runtime. A thread that stands inside a node
+//! must not use the engine, because the sockets that it opens would be redirected.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    net::{Ipv4Addr, SocketAddrV4},
-    os::fd::OwnedFd,
-    sync::{Arc, mpsc},
-    thread,
-    time::{Duration, Instant},
+    net::{Ipv4Addr, SocketAddr, SocketAddrV4},
+    os::fd::AsFd,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
 };
 
-use rustix::{
-    buffer::spare_capacity,
-    event::{
-        EventfdFlags, Timespec,
-        epoll::{self, EventFlags},
-        eventfd,
-    },
+use rustix::net::{Shutdown, shutdown, sockopt::set_socket_linger};
+use tokio::{
+    net::{TcpListener, TcpSocket, TcpStream},
+    runtime::Handle,
+    sync::{Notify, watch},
+    time::{sleep, timeout},
 };
 
 use super::{
-    address::{Block, CLIENTS, endpoint},
+    address::Block,
     connection::{Closed, Connection},
     datagrams::Datagrams,
-    entrances::{Entrances, Route},
-    sockets::{Listeners, Protocol},
-    token::Token,
+    gate::Gate,
 };
 use crate::{
-    network::switch::{FaultTable, Matrix},
-    node::Edge,
+    network::{
+        sockets::{Listeners, Protocol},
+        switch::{FaultTable, Matrix},
+    },
+    node::{
+        Edge,
+        Endpoint::{self, Clients},
+    },
+    sync::lock,
 };
 
 /// The interval at which the nodes' sockets are listed.
 const SCAN_INTERVAL: Duration = Duration::from_millis(128);
 /// The first interval after a node has begun to open a socket. It then doubles.
-const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(1);
+const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(2);
 
-type Request = Box<dyn FnOnce(&mut Engine) + Send>;
+pub(super) type Shared = Arc<Mutex<Engine>>;
 
-/// A handle for sending requests to the relay's thread.
-#[derive(Debug, Clone)]
-pub(super) struct Remote {
-    requests: mpsc::Sender<Request>,
-    wake: Arc<OwnedFd>,
-}
-
-impl Remote {
-    /// Runs `work` on the relay's thread. Returns `None` if that has ended.
-    pub(super) fn ask<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut Engine) -> T + Send + 'static,
-    ) -> Option<T> {
-        let (reply, answer) = mpsc::sync_channel(1);
-        let request = move |engine: &mut Engine| drop(reply.send(work(engine)));
-        self.tell(request);
-        answer.recv().ok()
-    }
-
-    /// Like [`Remote::ask`], without waiting.
-    pub(super) fn tell(&self, work: impl FnOnce(&mut Engine) + Send + 'static) {
-        if self.requests.send(Box::new(work)).is_ok() {
-            // The write fails only if the eventfd's 64-bit counter overflows.
-            let _ = rustix::io::write(&*self.wake, &1_u64.to_ne_bytes());
-        }
-    }
-}
+/// The way from one endpoint to a port of another.
+type Route = (Edge, u16);
 
 pub(super) struct Engine {
-    block: Block,
-    nodes: u8,
-    events: OwnedFd,
+    pub(super) this: Weak<Mutex<Self>>,
+    pub(super) block: Block,
+    pub(super) runtime: Handle,
+    pub(super) matrix: watch::Sender<Matrix>,
     pub(super) faults: FaultTable,
-    matrix: Matrix,
-    listeners: Listeners,
-    /// The time of the next listing of the nodes' sockets, and the interval before it.
-    next_scan: (Instant, Duration),
-    entrances: Entrances,
+    pub(super) listeners: Listeners,
+    scan_interval: Duration,
+    scan_soon: Arc<Notify>,
+    gates: Vec<Weak<Gate>>,
+    /// The routes that have been used or offered, each with its entrance while that is open.
+    entrances: BTreeMap<Route, Weak<Gate>>,
     pub(super) datagrams: Datagrams,
-    connections: BTreeMap<u32, Connection>,
-    last_id: u32,
-    timers: BTreeSet<(Instant, u32)>,
-    buffer: Vec<u8>,
     /// The inodes of the sockets by which nodes have connected to themselves.
     pub(super) own_connections: BTreeSet<u64>,
-    /// The blocked edges that a datagram of an unknown sender may have crossed.
-    pub(super) crossed: BTreeSet<Edge>,
     /// The reason why a node's system call was denied, if one was.
     pub(super) denial: Option<String>,
     /// The number of the relay's own system calls that have failed.
-    failures: u64,
-    pub(super) is_stopping: bool,
+    pub(super) failures: u64,
 }
 
 impl Engine {
-    /// Starts the thread of a relay for `nodes` nodes.
-    pub(super) fn start(block: Block, nodes: u8) -> io::Result<(Remote, thread::JoinHandle<()>)> {
-        let events = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        let wake = Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?);
-        epoll::add(&events, &*wake, Token::Requests.into(), EventFlags::IN)?;
-        let faults = FaultTable::default();
-        let engine = Self {
-            block,
-            nodes,
-            events,
-            matrix: faults.matrix(nodes.into()),
-            faults,
-            listeners: Listeners::read(block)?,
-            next_scan: (Instant::now(), SCAN_INTERVAL),
-            entrances: Entrances::default(),
-            datagrams: Datagrams::new(block),
-            connections: BTreeMap::new(),
-            last_id: 0,
-            timers: BTreeSet::new(),
-            buffer: vec![0; 1 << 16],
-            own_connections: BTreeSet::new(),
-            crossed: BTreeSet::new(),
-            denial: None,
-            failures: 0,
-            is_stopping: false,
-        };
-        let ((requests, received), woken) = (mpsc::channel(), Arc::clone(&wake));
-        let thread = thread::Builder::new().name("relay".to_owned());
-        let thread = thread.spawn(move || engine.run(&received, &woken))?;
-        Ok((Remote { requests, wake }, thread))
+    /// Creates the engine, whose tasks run on `runtime`.
+    pub(super) fn start(block: Block, faults: FaultTable, runtime: &Handle) -> Shared {
+        let scan_soon = Arc::new(Notify::new());
+        let engine = Arc::new_cyclic(|this| {
+            Mutex::new(Self {
+                this: this.clone(),
+                block,
+                runtime: runtime.clone(),
+                matrix: watch::Sender::new(faults.matrix()),
+                faults,
+                listeners: Listeners::default(),
+                scan_interval: SCAN_INTERVAL,
+                scan_soon: Arc::clone(&scan_soon),
+                gates: Vec::new(),
+                entrances: BTreeMap::new(),
+                datagrams: Datagrams::default(),
+                own_connections: BTreeSet::new(),
+                denial: None,
+                failures: 0,
+            })
+        });
+        runtime.spawn(keep_scanning(Arc::clone(&engine), scan_soon));
+        engine
     }
 
-    fn run(mut self, requests: &mpsc::Receiver<Request>, wake: &OwnedFd) {
-        let mut events = Vec::with_capacity(64);
-        while !self.is_stopping {
-            let wait = self.do_due_work().saturating_duration_since(Instant::now());
-            let timeout = Timespec::try_from(wait).ok();
-            // If the wait is interrupted, the loop repeats it.
-            let _ = epoll::wait(&self.events, spare_capacity(&mut events), timeout.as_ref());
-            for event in events.drain(..) {
-                match event.data.into() {
-                    Token::Requests => {
-                        let _ = rustix::io::read(wake, &mut [0; 8]);
-                        requests.try_iter().for_each(|request| request(&mut self));
-                    }
-                    Token::Entrance(route) => {
-                        let result = self.accept(route);
-                        // Without free descriptors, the same event would return at once.
-                        if self.note(result).is_none() {
-                            thread::sleep(SCAN_INTERVAL_MIN);
-                        }
-                    }
-                    Token::Datagrams(receiver, port) => self.receive((receiver, port)),
-                    Token::Connection(id, side) => {
-                        if let Some(connection) = self.connections.get_mut(&id) {
-                            connection.0[usize::from(side)].notice(event.flags);
-                            self.advance(id);
-                        }
-                    }
-                }
-            }
-        }
-    }
-
-    /// Does what is due, and returns the time at which the next thing is.
-    fn do_due_work(&mut self) -> Instant {
-        let now = Instant::now();
-        if self.next_scan.0 <= now {
-            self.scan();
-            let interval = (2 * self.next_scan.1).min(SCAN_INTERVAL);
-            self.next_scan = (now + interval, interval);
-        }
-        let later = self.timers.split_off(&(now, u32::MAX));
-        for (_, id) in std::mem::replace(&mut self.timers, later) {
-            self.advance(id);
-        }
-        let times = [
-            self.timers.first().map(|it| it.0),
-            self.datagrams.deliver(&self.matrix, now),
-        ];
-        times
-            .into_iter()
-            .flatten()
-            .fold(self.next_scan.0, Instant::min)
-    }
-
-    fn note<T>(&mut self, result: io::Result<T>) -> Option<T> {
-        self.failures += u64::from(result.is_err());
-        result.ok()
-    }
-
-    /// Returns the number of connections and datagrams that were lost without a fault.
-    pub(super) fn losses(&self) -> u64 {
-        self.failures + self.datagrams.overflowed()
-    }
-
-    /// Lists the nodes' sockets, and makes the relay's own match them.
-    pub(super) fn scan(&mut self) {
-        if let Some(listeners) = self.note(Listeners::read(self.block)) {
-            self.listeners = listeners;
-        }
-        let result = self.datagrams.update(&self.listeners, &self.events);
-        let result = self.update_entrances().and(result);
-        self.note(result);
+    pub(super) fn shared(&self) -> Shared {
+        self.this.upgrade().expect("the caller has a reference")
     }
 
     /// Lists the nodes' sockets soon and often, because one is about to be opened.
     pub(super) fn expect_socket(&mut self) {
-        let soon = Instant::now() + SCAN_INTERVAL_MIN;
-        self.next_scan = (soon.min(self.next_scan.0), SCAN_INTERVAL_MIN);
+        self.scan_interval = SCAN_INTERVAL_MIN;
+        self.scan_soon.notify_one();
     }
 
-    fn update_entrances(&mut self) -> io::Result<()> {
-        let sockets = (self.block, &self.listeners);
-        self.entrances.update(sockets, &self.matrix, &self.events)
+    /// Lists the nodes' sockets, and makes the relay's own match them.
+    pub(super) fn scan(&mut self) {
+        let listed = Listeners::read().map(|it| self.listeners = it);
+        self.gates.retain(|gate| gate.strong_count() > 0);
+        let updated = self.update_proxies().and(self.update_entrances());
+        self.failures += u64::from(listed.and(updated).is_err());
     }
 
-    /// Returns true if `node` listens for connections from other endpoints.
-    pub(super) fn is_listening(&mut self, node: u8) -> bool {
-        self.scan();
-        let ports = self.listeners.ports(self.block, Protocol::Tcp);
-        ports.iter().any(|it| it.0 == node)
+    /// Returns each socket of a node that other endpoints can reach.
+    pub(super) fn reachable(&self, kind: Protocol) -> Vec<(Endpoint, SocketAddrV4)> {
+        let sockets = self.listeners.0.iter().filter(|it| it.0 == kind);
+        Vec::from_iter(sockets.filter_map(|(_, it)| Some((self.block.node_on(*it.ip())?, *it))))
     }
 
-    /// Returns the first of a node's own `addresses` that has a socket on `port`.
-    pub(super) fn find(
-        &mut self,
-        protocol: Protocol,
-        addresses: &[Ipv4Addr],
-        port: u16,
-    ) -> Option<SocketAddrV4> {
-        let found = self.listeners.find(protocol, addresses, port);
-        if found.is_some() || self.next_scan.1 == SCAN_INTERVAL {
-            return found;
+    /// Returns the first of a node's `own` addresses that has a socket on `port`.
+    pub(super) fn find(&mut self, kind: Protocol, own: &[Ipv4Addr], port: u16) -> Option<Ipv4Addr> {
+        if self.listeners.find(kind, own, port).is_none() && self.scan_interval < SCAN_INTERVAL {
+            self.scan();
         }
-        self.scan();
-        self.listeners.find(protocol, addresses, port)
+        self.listeners.find(kind, own, port)
+    }
+
+    /// Applies the faults to all sockets.
+    pub(super) fn apply_faults(&mut self) -> io::Result<()> {
+        let counted = self.update_gates();
+        self.matrix.send_replace(self.faults.matrix());
+        // The entrance of a dead node must be gone before its gate opens.
+        let updated = counted.and(self.update_entrances());
+        updated.and(self.update_gates())
+    }
+
+    /// Closes and opens the gates, and adds the packets that they have dropped to the counters.
+    pub(super) fn update_gates(&self) -> io::Result<()> {
+        let (gates, matrix) = (self.gates.iter(), self.matrix.borrow());
+        let results = gates.filter_map(Weak::upgrade).map(|it| it.apply(&matrix));
+        results.fold(Ok(()), io::Result::and)
     }
 
     /// Prepares for a node's connection on `route`. Returns false if it must be refused.
-    pub(super) fn admit(&mut self, route: Route) -> bool {
-        if route.to > self.nodes || route.is_refused(&self.matrix) {
+    pub(super) fn admit(&mut self, route @ (edge, _): Route) -> bool {
+        if self.refuses(edge) {
             return false;
         }
-        self.entrances.add(route);
+        self.entrances.entry(route).or_default();
         // Nothing announces that a socket was closed, or that the clients have opened one.
-        let was_listening = route.target(self.block, &self.listeners).is_some();
-        if was_listening || route.to == CLIENTS || self.next_scan.1 < SCAN_INTERVAL {
+        let may_be_stale = self.target(route).is_some() || edge.to == Clients;
+        if may_be_stale || self.scan_interval < SCAN_INTERVAL {
             self.scan();
         } else {
-            let result = self.update_entrances();
-            self.note(result);
+            self.failures += u64::from(self.update_entrance(route).is_err());
         }
-        self.entrances.is_open(route)
+        self.entrances[&route].strong_count() > 0
     }
 
-    /// Adds the packets that the kernel has dropped to the counters of the partitions.
-    pub(super) fn count_dropped(&mut self) {
-        self.entrances.count_dropped(&self.matrix);
-        let connections = self.connections.values_mut();
-        connections.for_each(|it| it.count_dropped(&self.matrix));
+    /// Opens and closes the entrances. After a failure, it continues with the others.
+    fn update_entrances(&mut self) -> io::Result<()> {
+        // Nothing announces the connections of clients.
+        for (to, address) in self.reachable(Protocol::Tcp) {
+            let route = (Edge::new(Clients, to), address.port());
+            self.entrances.entry(route).or_default();
+        }
+        let routes = Vec::from_iter(self.entrances.keys().copied());
+        let results = routes.into_iter().map(|it| self.update_entrance(it));
+        results.fold(Ok(()), io::Result::and)
     }
 
-    /// Applies `change` to the faults, and the faults to all sockets.
-    pub(super) fn change<T>(&mut self, change: impl FnOnce(&mut FaultTable) -> T) -> io::Result<T> {
-        self.count_dropped();
-        let changed = change(&mut self.faults);
-        self.matrix = self.faults.matrix(self.nodes.into());
-        self.datagrams.flush(&self.matrix);
-        let (mut result, now) = (self.update_entrances(), Instant::now());
-        for (id, connection) in &mut self.connections {
-            result = result.and(connection.apply(&self.matrix));
-            self.timers.insert((now, *id));
+    fn update_entrance(&mut self, route @ (edge, port): Route) -> io::Result<()> {
+        let is_wanted = self.target(route).is_some() || self.blocks(edge);
+        match self.entrances[&route].upgrade() {
+            Some(gate) if !is_wanted => {
+                self.entrances.insert(route, Weak::new());
+                // This stops listening at once, and ends the task.
+                shutdown(&gate.socket, Shutdown::Read)?;
+            }
+            None if is_wanted => {
+                let socket = bind(self.block.entrance(edge.from, edge.to), port)?;
+                let gate = self.gate(&socket, &[edge, edge.reversed()])?;
+                let _context = self.runtime.enter();
+                let listener = socket.listen(libc::SOMAXCONN.unsigned_abs())?;
+                self.entrances.insert(route, Arc::downgrade(&gate));
+                tokio::spawn(accept(self.shared(), route, listener, gate));
+            }
+            _ => {}
         }
-        result.map(|()| changed)
-    }
-
-    fn accept(&mut self, route: Route) -> io::Result<()> {
-        let sockets = (self.block, &self.listeners);
-        let Some(mut connection) = self.entrances.accept(route, sockets, &self.matrix)? else {
-            return Ok(());
-        };
-        connection.apply(&self.matrix)?;
-        self.last_id = self.last_id.wrapping_add(1);
-        let flags = EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::ET;
-        for (side, end) in (0..).zip(&connection.0) {
-            let token = Token::Connection(self.last_id, side).into();
-            epoll::add(&self.events, &end.gate.socket, token, flags)?;
-        }
-        self.connections.insert(self.last_id, connection);
         Ok(())
     }
 
-    fn advance(&mut self, id: u32) {
-        let Some(connection) = self.connections.get_mut(&id) else {
-            return;
-        };
-        match connection.advance(&self.matrix, &mut self.buffer) {
-            Ok(next) => self.timers.extend(next.map(|time| (time, id))),
-            Err(closed) => {
-                connection.count_dropped(&self.matrix);
-                if matches!(closed, Closed::Reset) {
-                    connection.0.iter().for_each(|end| end.gate.abort());
-                    // The node may have stopped listening.
-                    self.next_scan.0 = self.next_scan.0.min(Instant::now() + 4 * SCAN_INTERVAL_MIN);
-                }
-                self.connections.remove(&id);
-            }
-        }
+    /// Puts `socket` under the partitions of `edges`.
+    fn gate(&mut self, socket: impl AsFd, edges: &[Edge]) -> io::Result<Arc<Gate>> {
+        let gate = Arc::new(Gate::new(socket, edges)?);
+        self.gates.push(Arc::downgrade(&gate));
+        gate.apply(&self.matrix.borrow()).map(|()| gate)
     }
 
-    fn receive(&mut self, key: (u8, u16)) {
-        let state = (&mut self.listeners, &self.matrix, &self.events);
-        let result = self.datagrams.receive(key, state, &mut self.buffer);
-        if let Some(to) = self.note(result).flatten() {
-            let cut = (1..=self.nodes).filter(|from| self.matrix.is_cut((*from).into(), to.into()));
-            self.crossed
-                .extend(cut.map(|from| Edge::new(endpoint(from), endpoint(to))));
+    /// Returns the address at which a route ends, if a socket listens there.
+    fn target(&self, (edge, port): Route) -> Option<Ipv4Addr> {
+        let addresses = self.block.reachable(edge.to);
+        self.listeners.find(Protocol::Tcp, &addresses, port)
+    }
+
+    /// Returns true if a partition blocks a handshake in either direction.
+    fn blocks(&self, edge: Edge) -> bool {
+        let matrix = self.matrix.borrow();
+        !(matrix.on(edge).cuts.is_empty() && matrix.on(edge.reversed()).cuts.is_empty())
+    }
+
+    /// Returns true if a packet fault refuses the next connection.
+    fn refuses(&self, edge: Edge) -> bool {
+        let links = self.matrix.borrow().on(edge).links.clone();
+        !self.blocks(edge) && links.iter().any(|link| lock(link).refuses())
+    }
+
+    /// Continues an accepted connection to the node, which sees the sender's usual address.
+    fn connect(&mut self, route: Route, accepted: (TcpStream, SocketAddr)) -> io::Result<()> {
+        let ((edge, port), (mut near, source)) = (route, accepted);
+        // A node's attempt has already had its chance, in the system call.
+        let is_refused = edge.from == Clients && self.refuses(edge);
+        let Some(target) = self.target(route).filter(|_| !is_refused) else {
+            return near.set_zero_linger();
+        };
+        let (far, back) = (bind(self.block.public(edge.from), 0)?, edge.reversed());
+        let gates = [self.gate(&near, &[edge])?, self.gate(&far, &[back])?];
+        let scan_soon = Arc::clone(&self.scan_soon);
+        let connection = Connection {
+            matrix: self.matrix.clone(),
+            is_broken: false.into(),
+            is_half_closed: false.into(),
+        };
+        tokio::spawn(async move {
+            if let Ok(mut far) = far.connect((target, port).into()).await {
+                let (near, far) = (near.split(), far.split());
+                let onward =
+                    connection.forward((edge, [source.port(), port]), near.0, far.1.as_ref());
+                let back =
+                    connection.forward((back, [port, source.port()]), far.0, near.1.as_ref());
+                if let Err(Closed::InOrder) = tokio::try_join!(onward, back) {
+                    return;
+                }
+            }
+            // Without lingering, the sockets reset their connections.
+            let _ = gates.map(|gate| set_socket_linger(&gate.socket, Some(Duration::ZERO)));
+            // The node may have stopped listening.
+            scan_soon.notify_one();
+        });
+        Ok(())
+    }
+}
+
+async fn keep_scanning(engine: Shared, scan_soon: Arc<Notify>) {
+    loop {
+        let interval = lock(&engine).scan_interval;
+        if timeout(interval, scan_soon.notified()).await.is_ok() {
+            sleep(SCAN_INTERVAL_MIN).await;
+        }
+        let mut engine = lock(&engine);
+        engine.scan();
+        engine.scan_interval = SCAN_INTERVAL.min(2 * engine.scan_interval);
+    }
+}
+
+async fn accept(engine: Shared, route: Route, entrance: TcpListener, _gate: Arc<Gate>) {
+    loop {
+        let result = match entrance.accept().await {
+            Err(closed) if closed.kind() == io::ErrorKind::InvalidInput => return,
+            accepted => accepted.and_then(|it| lock(&engine).connect(route, it)),
+        };
+        if result.is_err() {
+            lock(&engine).failures += 1;
+            // Without free descriptors, the same error would return at once.
+            sleep(SCAN_INTERVAL_MIN).await;
         }
     }
+}
+
+fn bind(ip: Ipv4Addr, port: u16) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    // Accepted sockets inherit this.
+    socket.set_nodelay(true)?;
+    socket.bind((ip, port).into()).map(|()| socket)
 }

@@ -3,68 +3,72 @@
 //! The sender gets no acknowledgments, so it retransmits, backs off and times out as on a real
 //! network. Merely not reading would answer its keepalives, and accept its new connections.
 
-use std::{io, net::SocketAddrV4, os::fd::OwnedFd, time::Duration};
+use std::{
+    io,
+    os::fd::{AsFd, OwnedFd},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
-use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
+use rustix::net::sockopt;
 
-use crate::sys;
-
-/// The flags of every socket of the relay.
-pub(super) const FLAGS: SocketFlags = SocketFlags::NONBLOCK.union(SocketFlags::CLOEXEC);
+use crate::{network::switch::Matrix, node::Edge, sync::lock, sys};
 
 /// The idle time after which a healed connection checks whether its peer has given up meanwhile.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
 pub(super) struct Gate {
+    /// A second descriptor of the socket.
     pub(super) socket: OwnedFd,
-    /// While the gate is closed, the socket's count of dropped packets at the last look.
-    counted: Option<u32>,
+    /// The edges on which a partition closes the gate.
+    edges: Vec<Edge>,
+    /// The counters of the partitions that keep it closed, and the socket's own at the last look.
+    counters: Mutex<(Vec<Arc<AtomicU64>>, u32)>,
 }
 
 impl Gate {
-    pub(super) fn new(socket: OwnedFd) -> io::Result<Self> {
-        sockopt::set_tcp_nodelay(&socket, true)?;
+    /// Creates an open gate.
+    pub(super) fn new(socket: impl AsFd, edges: &[Edge]) -> io::Result<Self> {
         // An accepted socket inherits the state of its listener.
         sys::drop_packets(&socket, false)?;
-        let counted = None;
-        Ok(Self { socket, counted })
+        Ok(Self {
+            socket: socket.as_fd().try_clone_to_owned()?,
+            edges: edges.into(),
+            counters: Mutex::default(),
+        })
     }
 
-    /// Creates a socket that is bound to `address`.
-    pub(super) fn bind(address: SocketAddrV4) -> io::Result<Self> {
-        let socket = socket_with(AddressFamily::INET, SocketType::STREAM, FLAGS, None)?;
-        sockopt::set_socket_reuseaddr(&socket, true)?;
-        bind(&socket, &address)?;
-        Self::new(socket)
+    /// Counts the packets that were dropped since the last call, and closes or opens the gate.
+    pub(super) fn apply(&self, matrix: &Matrix) -> io::Result<()> {
+        let mut cuts = self.edges.iter().map(|edge| &matrix.on(*edge).cuts[..]);
+        self.close_for(cuts.find(|it| !it.is_empty()).unwrap_or_default())
     }
 
-    pub(super) fn is_closed(&self) -> bool {
-        self.counted.is_some()
-    }
-
-    pub(super) fn set_closed(&mut self, is_closed: bool) -> io::Result<()> {
-        if is_closed != self.is_closed() {
-            sys::drop_packets(&self.socket, is_closed)?;
-            self.counted = is_closed.then(|| sys::dropped_packets(&self.socket));
-            sockopt::set_tcp_keepidle(&self.socket, KEEPALIVE)?;
-            sockopt::set_socket_keepalive(&self.socket, !is_closed)?;
+    fn close_for(&self, cuts: &[Arc<AtomicU64>]) -> io::Result<()> {
+        let (socket, (counters, counted)) = (&self.socket, &mut *lock(&self.counters));
+        let (was_closed, is_closed) = (!counters.is_empty(), !cuts.is_empty());
+        if was_closed || is_closed {
+            let total = sys::dropped_packets(socket);
+            for counter in std::mem::replace(counters, cuts.to_vec()) {
+                counter.fetch_add(total.wrapping_sub(*counted).into(), Relaxed);
+            }
+            *counted = total;
+        }
+        if was_closed != is_closed {
+            sys::drop_packets(socket, is_closed)?;
+            sockopt::set_tcp_keepidle(socket, KEEPALIVE)?;
+            sockopt::set_socket_keepalive(socket, !is_closed)?;
         }
         Ok(())
     }
+}
 
-    /// Returns the number of packets that the closed gate has dropped since the last call.
-    pub(super) fn take_dropped(&mut self) -> u64 {
-        let Some(counted) = &mut self.counted else {
-            return 0;
-        };
-        let total = sys::dropped_packets(&self.socket);
-        total.wrapping_sub(std::mem::replace(counted, total)).into()
-    }
-
-    /// Makes dropping the socket reset its connection.
-    pub(super) fn abort(&self) {
-        // This fails only for a descriptor that is no socket.
-        let _ = sockopt::set_socket_linger(&self.socket, Some(Duration::ZERO));
+impl Drop for Gate {
+    fn drop(&mut self) {
+        // Only the count matters now.
+        let _ = self.close_for(&[]);
     }
 }

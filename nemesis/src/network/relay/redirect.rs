@@ -5,42 +5,79 @@
 
 use std::{
     collections::BTreeMap,
+    fmt,
     fs::{self, File},
     io,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, SocketAddrV4},
     os::{fd::OwnedFd, unix::fs::MetadataExt as _},
+    process::Command,
+    sync::Arc,
 };
 
 use super::{
     address::{Block, Destination},
     argument::{Argument, answer},
-    engine::{Engine, Remote},
-    entrances::Route,
-    sockets::Protocol,
+    engine::Shared,
 };
 use crate::{
-    intercept::Interceptor,
+    intercept::{Interceptor, filter},
+    mark::Mark,
+    network::{namespace::StandIn, sockets::Protocol},
+    node::{Edge, Endpoint},
+    sync::lock,
     sys::{self, CallRule, Syscall, SyscallReply},
 };
 
-/// The handler for the socket calls of one node, or of a thread that stands inside it.
+/// What a node has in place of a network namespace. A copy handles the socket calls of each of its
+/// process trees, and of each thread that stands inside it.
+#[derive(Clone)]
 pub(super) struct Redirector {
-    pub(super) node: u8,
+    pub(super) node: Endpoint,
+    pub(super) mark: Mark,
     pub(super) block: Block,
-    pub(super) relay: Remote,
-    /// The sockets that have been bound or connected, by inode.
-    pub(super) sockets: BTreeMap<u64, KnownSocket>,
+    pub(super) engine: Shared,
+    /// Returns the other handlers for the system calls of the node.
+    pub(super) others: Arc<dyn Fn() -> Vec<Box<dyn Interceptor>> + Send + Sync>,
+    /// The sockets that have been bound or connected, by inode. Each has its answer to
+    /// `getsockname`, unless the kernel gives that.
+    pub(super) sockets: BTreeMap<u64, Option<SocketAddr>>,
 }
 
 /// The number of sockets that are remembered. Nothing announces that one has been closed.
 const SOCKETS_MAX: usize = 1 << 16;
 
-/// What is known about a socket of the node.
-#[derive(Default)]
-pub(super) struct KnownSocket {
-    is_bound: bool,
-    /// The answer to `getsockname`, unless the kernel gives it.
-    local: Option<SocketAddr>,
+impl StandIn for Redirector {
+    fn enter(&self) -> io::Result<()> {
+        match filter(vec![Box::new(self.clone())], true)?.install() {
+            // The thread has inherited the node's listener.
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Ok(()),
+            result => result,
+        }
+    }
+
+    fn contain(&self, command: &mut Command) -> io::Result<()> {
+        sys::mark_before_exec(command, self.mark.number());
+        let mut all = (self.others)();
+        all.push(Box::new(self.clone()));
+        filter(all, true).map(|it| it.install_before_exec(command))
+    }
+
+    fn mark(&self) -> Mark {
+        self.mark
+    }
+
+    fn refresh(&self) -> Vec<SocketAddrV4> {
+        let mut engine = lock(&self.engine);
+        engine.scan();
+        let all = engine.reachable(Protocol::Tcp).into_iter();
+        Vec::from_iter(all.filter(|it| it.0 == self.node).map(|it| it.1))
+    }
+}
+
+impl fmt::Debug for Redirector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} in {:?}", self.node, self.block)
+    }
 }
 
 impl Interceptor for Redirector {
@@ -66,19 +103,19 @@ impl Interceptor for Redirector {
             // A call that cannot be redirected must not bypass the relay.
             if error.kind() == io::ErrorKind::PermissionDenied {
                 let denial = format!(
-                    "ordeal denied a socket call of n{}, because it cannot access the process \
+                    "ordeal denied a socket call of {}, because it cannot access the process \
                      ({error}); without namespaces, a node must keep its user and stay dumpable",
                     self.node
                 );
-                self.relay.ask(|engine| engine.denial = Some(denial));
+                lock(&self.engine).denial = Some(denial);
             }
             SyscallReply::Errno(libc::EPERM)
         });
+        if [libc::SYS_bind, libc::SYS_listen].contains(&call.number) {
+            lock(&self.engine).expect_socket();
+        }
         // The reply fails only if the caller has exited.
         let _ = sys::reply_to_syscall(listener, call.id, reply);
-        if [libc::SYS_bind, libc::SYS_listen].contains(&call.number) {
-            self.relay.tell(Engine::expect_socket);
-        }
     }
 }
 
@@ -88,29 +125,23 @@ impl Redirector {
         let int = |argument: u64| argument & u64::from(u32::MAX);
         if call.number == libc::SYS_setsockopt {
             // Every address becomes an IPv4 address, which an IPv6-only socket could not use.
-            let is_ipv6 = int(second) == u64::from(libc::IPPROTO_IPV6.unsigned_abs());
-            return Ok(if is_ipv6 {
-                SyscallReply::FakeSuccess
-            } else {
-                SyscallReply::Continue
+            return Ok(match int(second).try_into() {
+                Ok(libc::IPPROTO_IPV6) => SyscallReply::FakeSuccess,
+                _ => SyscallReply::Continue,
             });
         }
         let path = format!("/proc/{}/mem", call.thread);
         let memory = &File::options().read(true).write(true).open(path)?;
         let (arguments, flags) = match call.number {
-            libc::SYS_listen | libc::SYS_getsockname => {
-                return Ok(self.inspect(memory, call));
-            }
+            libc::SYS_listen | libc::SYS_getsockname => return Ok(self.inspect(memory, call)),
             libc::SYS_sendto => (vec![Argument::read(memory, fifth, sixth)], fourth),
             libc::SYS_sendmsg => (vec![Argument::of_message(memory, second)], third),
             libc::SYS_sendmmsg => {
                 let count = int(third).min(libc::UIO_MAXIOV.unsigned_abs().into());
                 let size = size_of::<libc::mmsghdr>() as u64;
                 let headers = (0..count).map(|index| second.wrapping_add(index * size));
-                (
-                    headers.map(|it| Argument::of_message(memory, it)).collect(),
-                    fourth,
-                )
+                let arguments = headers.map(|it| Argument::of_message(memory, it));
+                (arguments.collect(), fourth)
             }
             number => {
                 let argument = Argument::read(memory, second, third);
@@ -141,7 +172,7 @@ impl Redirector {
             (libc::SYS_listen, Some((Protocol::Tcp, _))) if known.is_none() => {
                 return SyscallReply::Errno(libc::EDESTADDRREQ);
             }
-            (libc::SYS_getsockname, _) => known.and_then(|it| it.local),
+            (libc::SYS_getsockname, _) => known.copied().flatten(),
             _ => None,
         };
         match address.map(|it| answer(memory, [call.args[1], call.args[2]], it)) {
@@ -150,77 +181,71 @@ impl Redirector {
         }
     }
 
-    fn remember(&mut self, inode: u64) -> &mut KnownSocket {
+    fn remember(&mut self, inode: u64, local: Option<SocketAddr>) {
         if self.sockets.len() >= SOCKETS_MAX {
             self.sockets.pop_first();
         }
-        self.sockets.entry(inode).or_default()
+        self.sockets.insert(inode, local);
     }
 
     fn bind(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let Some(ip) = self.block.bound(self.node, argument.address.ip()) else {
             return Ok(SyscallReply::Errno(libc::EADDRNOTAVAIL));
         };
-        let socket = self.remember(inode);
         // The kernel has yet to choose a port for 0.
-        (socket.is_bound, socket.local) = (true, Some(argument.address).filter(|it| it.port() > 0));
+        self.remember(inode, Some(argument.address).filter(|it| it.port() > 0));
         argument.replace(ip)
     }
 
     fn connect(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
-        let (from, port, block) = (self.node, argument.address.port(), self.block);
-        let ip = match block.destination(from, argument.address.ip()) {
+        let (port, block) = (argument.address.port(), self.block);
+        let ip = match block.destination(self.node, argument.address.ip()) {
             Destination::Foreign => return Ok(SyscallReply::Continue),
-            Destination::Own(addresses) => self.relay.ask(move |engine| {
-                engine.own_connections.insert(inode);
-                Some(*engine.find(Protocol::Tcp, &addresses, port)?.ip())
-            }),
+            Destination::Own(addresses) => {
+                lock(&self.engine).own_connections.insert(inode);
+                lock(&self.engine).find(Protocol::Tcp, &addresses, port)
+            }
             Destination::Peer(to) => {
                 self.show_own_address(inode, argument.address);
-                self.relay.ask(move |engine| {
-                    let is_admitted = engine.admit(Route { from, to, port });
-                    is_admitted.then(|| block.entrance(from, to))
-                })
+                let is_admitted = lock(&self.engine).admit((Edge::new(self.node, to), port));
+                is_admitted.then(|| block.entrance(self.node, to))
             }
         };
         // The kernel would pass the connection to any program that listens on all addresses.
         let refusal = Ok(SyscallReply::Errno(libc::ECONNREFUSED));
-        ip.flatten().map_or(refusal, |ip| argument.replace(ip))
+        ip.map_or(refusal, |ip| argument.replace(ip))
     }
 
     /// Makes a connection to `peer` appear to come from the node's address, which a program may
     /// announce. The real one is 127.0.0.1, with a port that the kernel has yet to choose.
     fn show_own_address(&mut self, inode: u64, peer: SocketAddr) {
         let own = self.block.public(self.node);
-        let ip = if peer.is_ipv4() {
-            IpAddr::V4(own)
-        } else {
-            own.to_ipv6_mapped().into()
+        let ip = match peer {
+            SocketAddr::V4(_) => IpAddr::V4(own),
+            SocketAddr::V6(_) => own.to_ipv6_mapped().into(),
         };
         let [low, high, ..] = inode.to_le_bytes();
-        let socket = self.remember(inode);
-        let invented = (!socket.is_bound).then(|| u16::from_le_bytes([low, high | 0x80]));
-        let port = socket.local.map(|it| it.port()).or(invented);
-        socket.local = port.map(|port| SocketAddr::new(ip, port));
+        let invented = SocketAddr::new(ip, u16::from_le_bytes([low, high | 0x80]));
+        let bound = self.sockets.get(&inode).copied().unwrap_or(Some(invented));
+        self.remember(inode, bound.map(|it| SocketAddr::new(ip, it.port())));
     }
 
     /// Redirects a datagram. Programs compare the addresses of their peers, so those stay the same.
     fn send(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         if !self.sockets.contains_key(&inode) {
             // The source address of an unbound socket does not name its node.
-            let node = self.node;
-            self.remember(inode);
-            self.relay
-                .ask(move |engine| engine.datagrams.unbound.insert(inode, node));
+            self.remember(inode, None);
+            lock(&self.engine)
+                .datagrams
+                .unbound
+                .insert(inode, self.node);
         }
-        let (ip, port) = (argument.address.ip(), argument.address.port());
-        match self.block.destination(self.node, ip) {
-            Destination::Peer(to) => argument.replace(self.block.public(to)),
-            Destination::Own(addresses) if ip.to_canonical() != self.block.public(self.node) => {
-                let first = addresses[0];
-                let find = move |engine: &mut Engine| engine.find(Protocol::Udp, &addresses, port);
-                let found = self.relay.ask(find).flatten();
-                argument.replace(found.map_or(first, |it| *it.ip()))
+        let (address, block) = (argument.address, self.block);
+        match block.destination(self.node, address.ip()) {
+            Destination::Peer(to) => argument.replace(block.public(to)),
+            Destination::Own(own) if address.ip().to_canonical() != block.public(self.node) => {
+                let found = lock(&self.engine).find(Protocol::Udp, &own, address.port());
+                argument.replace(found.unwrap_or(own[0]))
             }
             Destination::Own(_) | Destination::Foreign => Ok(SyscallReply::Continue),
         }

@@ -220,7 +220,7 @@ impl Carrier {
                 Some(TapVerdict::Withhold) => is_withheld = true,
             }
         }
-        match (is_withheld, matrix.links(from, to)) {
+        match (is_withheld, &matrix.edges[from][to].links[..]) {
             (true, _) => {}
             (false, []) => self.deliver(to, packet),
             (false, _) => self.carry_shaped(matrix, from, to, packet),
@@ -268,7 +268,7 @@ impl Carrier {
         mut output: LinkOutput,
         due: Instant,
     ) -> Vec<Vec<u8>> {
-        for link in matrix.links(from, to) {
+        for link in &matrix.edges[from][to].links {
             let mut link = lock(link);
             for packet in std::mem::take(&mut output.onward) {
                 link.carry(packet, &mut output);
@@ -308,7 +308,7 @@ impl Carrier {
             return;
         }
         self.released = matrix.healed;
-        let is_shaped = |from, to| !matrix.links(from, to).is_empty();
+        let is_shaped = |from: usize, to: usize| !matrix.edges[from][to].links.is_empty();
         for packet in self.delayed.release(is_shaped) {
             self.deliver_unless_cut(matrix, packet.from, packet.to, &packet.bytes);
         }
@@ -322,7 +322,7 @@ impl Carrier {
 
     /// Returns true if no partition blocks the edge, and otherwise counts a dropped packet.
     fn passes(&self, matrix: &Matrix, from: usize, to: usize) -> bool {
-        let passes = matrix.passes(from, to);
+        let passes = matrix.edges[from][to].passes();
         if !passes {
             self.shared.counters.cut.fetch_add(1, Relaxed);
         }

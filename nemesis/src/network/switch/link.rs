@@ -101,8 +101,7 @@ impl ShapedLink {
     /// Applies the fault to `packet`, which enters this link at `packet.due`, and adds the results
     /// to `output`.
     pub(super) fn carry(&mut self, mut packet: PacketInFlight, output: &mut LinkOutput) {
-        self.counts.packets += 1;
-        let disposition = PacketDisposition::sample(&self.shaping, &mut self.rng);
+        let disposition = self.sample();
         if disposition.lost {
             self.count(PacketEffect::Loss);
             return;
@@ -131,7 +130,7 @@ impl ShapedLink {
             self.count(PacketEffect::Corrupt);
         }
         let sent = packet.due;
-        let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), QUEUE_DELAY_MAX) else {
+        let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), true) else {
             return;
         };
         let duplicate = disposition.duplicated.then(|| packet.bytes.clone());
@@ -159,46 +158,43 @@ impl ShapedLink {
     pub(crate) fn carry_data(
         &mut self,
         sent: Instant,
-        bytes: usize,
+        payload: usize,
         is_stream: bool,
-    ) -> Option<(Instant, Instant)> {
-        self.counts.packets += 1;
-        let disposition = PacketDisposition::sample(&self.shaping, &mut self.rng);
+    ) -> Option<[Instant; 2]> {
+        let disposition = self.sample();
         if disposition.reset && is_stream {
             self.count(PacketEffect::Reset);
             return None;
         }
-        let wait_max = if is_stream {
-            Duration::MAX
-        } else {
-            QUEUE_DELAY_MAX
-        };
-        let transmitted = self.transmitted(sent, bytes, wait_max)?;
-        Some((
-            transmitted,
-            self.due(sent, transmitted, disposition.delays[0], false),
-        ))
+        // The rate limit counts the IP and UDP headers.
+        let transmitted = self.transmitted(sent, payload + 28, !is_stream)?;
+        let due = self.due(sent, transmitted, disposition.delays[0], false);
+        Some([transmitted, due])
     }
 
     /// Returns true if the fault refuses an attempt to connect.
     pub(crate) fn refuses(&mut self) -> bool {
-        self.counts.packets += 1;
-        let is_refused = PacketDisposition::sample(&self.shaping, &mut self.rng).refused;
+        let is_refused = self.sample().refused;
         if is_refused {
             self.count(PacketEffect::Refuse);
         }
         is_refused
     }
 
+    fn sample(&mut self) -> PacketDisposition {
+        self.counts.packets += 1;
+        PacketDisposition::sample(&self.shaping, &mut self.rng)
+    }
+
     /// Returns the time at which a packet of `bytes` bytes has been transmitted under the rate
-    /// limit, or `None` if it would wait longer than `wait_max`.
-    fn transmitted(&mut self, sent: Instant, bytes: usize, wait_max: Duration) -> Option<Instant> {
+    /// limit, or `None` if it `may_drop` and would wait too long.
+    fn transmitted(&mut self, sent: Instant, bytes: usize, may_drop: bool) -> Option<Instant> {
         let Some(takes) = self.shaping.transmission_time(bytes) else {
             return Some(sent);
         };
         self.count(PacketEffect::Rate);
         let begins = self.busy_until.map_or(sent, |free| free.max(sent));
-        if begins.saturating_duration_since(sent) > wait_max {
+        if may_drop && begins.saturating_duration_since(sent) > QUEUE_DELAY_MAX {
             return None;
         }
         let ends = begins + takes;

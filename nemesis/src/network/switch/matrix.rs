@@ -1,17 +1,22 @@
-//! The table of active faults for each directed edge, which the switch consults for every packet.
+//! The faults of a network that forwards its own traffic: by id, and by directed edge.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    time::Instant,
 };
 
 use super::{link::ShapedLink, lock};
 use crate::{
     grudge::Grudge,
-    network::{PacketSeed, tap::Tap, veth::endpoint_index},
+    network::{
+        NODES_MAX, NetworkError, PacketFaultId, PacketSeed, PartitionId, check_nodes,
+        tap::{PSH, Segment, Tap, TapVerdict},
+        veth::endpoint_index,
+    },
     node::Edge,
     proof::{Dropped, Shaped},
     shaping::Shaping,
@@ -22,10 +27,6 @@ use crate::{
 pub(crate) struct CutCounters(BTreeMap<Edge, Arc<AtomicU64>>);
 
 impl CutCounters {
-    pub(super) fn new(grudge: &Grudge) -> Self {
-        Self(grudge.edges().map(|edge| (edge, Arc::default())).collect())
-    }
-
     pub(crate) fn dropped(&self) -> Dropped {
         let read = |(edge, counter): (&Edge, &Arc<AtomicU64>)| (*edge, counter.load(Relaxed));
         Dropped {
@@ -40,15 +41,6 @@ impl CutCounters {
 pub(crate) struct ShapedLinks(BTreeMap<Edge, Arc<Mutex<ShapedLink>>>);
 
 impl ShapedLinks {
-    pub(super) fn new(
-        edges: impl IntoIterator<Item = Edge>,
-        shaping: &Shaping,
-        seed: PacketSeed,
-    ) -> Self {
-        let link = |edge| Arc::new(Mutex::new(ShapedLink::new(edge, shaping, seed)));
-        Self(edges.into_iter().map(|edge| (edge, link(edge))).collect())
-    }
-
     pub(crate) fn shaped(&self) -> Shaped {
         let counts = |(edge, link): (&Edge, &Arc<Mutex<ShapedLink>>)| (*edge, lock(link).counts());
         Shaped {
@@ -57,13 +49,97 @@ impl ShapedLinks {
     }
 }
 
+/// The faults by id. Its methods correspond to those of [`Network`](crate::network::Network).
+#[derive(Debug, Default)]
+pub(crate) struct FaultTable {
+    nodes: u16,
+    pub(crate) cuts: BTreeMap<PartitionId, CutCounters>,
+    pub(crate) shapings: BTreeMap<PacketFaultId, ShapedLinks>,
+    pub(crate) taps: BTreeMap<u32, Arc<dyn Tap>>,
+    next: u64,
+    healed: u64,
+}
+
+impl FaultTable {
+    pub(crate) fn new(nodes: u16) -> Result<Self, NetworkError> {
+        if !(1..=NODES_MAX).contains(&nodes) {
+            return Err(NetworkError::Nodes(nodes));
+        }
+        Ok(Self {
+            nodes,
+            ..Self::default()
+        })
+    }
+
+    /// Builds the matrix that blocks the union of the cuts and applies the packet faults in order.
+    pub(crate) fn matrix(&self) -> Matrix {
+        let ports = usize::from(self.nodes) + 1;
+        let mut edges = vec![vec![EdgeFaults::default(); ports]; ports];
+        for (edge, counter) in self.cuts.values().flat_map(|cut| &cut.0) {
+            let [from, to] = ports_of(*edge);
+            edges[from][to].cuts.push(Arc::clone(counter));
+        }
+        for (edge, link) in self.shapings.values().flat_map(|links| &links.0) {
+            let [from, to] = ports_of(*edge);
+            edges[from][to].links.push(Arc::clone(link));
+        }
+        Matrix {
+            edges,
+            healed: self.healed,
+            taps: self.taps.values().cloned().collect(),
+        }
+    }
+
+    pub(crate) fn cut(&mut self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
+        check_nodes(grudge.edges(), self.nodes)?;
+        self.next += 1;
+        let counters = CutCounters(grudge.edges().map(|it| (it, Arc::default())).collect());
+        self.cuts.insert(PartitionId(self.next), counters);
+        Ok(PartitionId(self.next))
+    }
+
+    /// Returns the counters, which may still grow until the matrix has been replaced.
+    pub(crate) fn heal(&mut self, cut: PartitionId) -> Result<CutCounters, NetworkError> {
+        self.cuts.remove(&cut).ok_or(NetworkError::NoSuchCut(cut))
+    }
+
+    pub(crate) fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
+        let installed = self.cuts.get(&cut);
+        Ok(installed.ok_or(NetworkError::NoSuchCut(cut))?.dropped())
+    }
+
+    pub(crate) fn shape(
+        &mut self,
+        edges: &BTreeSet<Edge>,
+        shaping: &Shaping,
+        seed: PacketSeed,
+    ) -> Result<PacketFaultId, NetworkError> {
+        check_nodes(edges.iter().copied(), self.nodes)?;
+        self.next += 1;
+        let link = |edge| Arc::new(Mutex::new(ShapedLink::new(edge, shaping, seed)));
+        let links = ShapedLinks(edges.iter().map(|edge| (*edge, link(*edge))).collect());
+        self.shapings.insert(PacketFaultId(self.next), links);
+        Ok(PacketFaultId(self.next))
+    }
+
+    pub(crate) fn unshape(&mut self, id: PacketFaultId) -> Result<ShapedLinks, NetworkError> {
+        self.healed += 1;
+        let healed = self.shapings.remove(&id);
+        healed.ok_or(NetworkError::NoSuchShaping(id))
+    }
+
+    pub(crate) fn shaped(&self, id: PacketFaultId) -> Result<Shaped, NetworkError> {
+        let installed = self.shapings.get(&id);
+        Ok(installed.ok_or(NetworkError::NoSuchShaping(id))?.shaped())
+    }
+}
+
 /// The active faults, by edge. A matrix is immutable and is replaced as a whole, so no packet sees
 /// a partially installed partition.
 #[derive(Debug)]
 pub(crate) struct Matrix {
-    ports: usize,
-    /// The faults of each edge, at index `from * ports + to`.
-    edges: Vec<EdgeFaults>,
+    /// The faults of each edge, by the ports of its sender and its receiver.
+    pub(super) edges: Vec<Vec<EdgeFaults>>,
     /// The number of packet faults removed so far. When it changes, the forwarding thread delivers
     /// the delayed packets of edges that no longer have a packet fault.
     pub(super) healed: u64,
@@ -71,72 +147,82 @@ pub(crate) struct Matrix {
     pub(crate) taps: Vec<Arc<dyn Tap>>,
 }
 
-#[derive(Debug, Clone, Default)]
-struct EdgeFaults {
-    /// The counters of the partitions that block the edge.
-    cuts: Vec<Arc<AtomicU64>>,
-    /// The links that a packet passes in order. Without any, it is delivered immediately.
-    links: Vec<Arc<Mutex<ShapedLink>>>,
+impl Matrix {
+    /// Returns the faults of `edge`. It has none if it leaves the network.
+    pub(crate) fn on(&self, edge: Edge) -> &EdgeFaults {
+        static NONE: EdgeFaults = EdgeFaults {
+            cuts: Vec::new(),
+            links: Vec::new(),
+        };
+        let [from, to] = ports_of(edge);
+        let faults = self.edges.get(from).and_then(|row| row.get(to));
+        faults.unwrap_or(&NONE)
+    }
+
+    /// Applies the taps and the packet faults of `edge` to a datagram, or to the piece of a stream
+    /// with this `number`. Returns the times at which it has left a slow link, and arrives.
+    pub(crate) fn cross(
+        &self,
+        edge: Edge,
+        ports: [u16; 2],
+        number: Option<u32>,
+        payload: usize,
+    ) -> Result<[Instant; 2], Stop> {
+        let segment = Segment {
+            edge,
+            ports,
+            tcp: number.map(|it| (it, 0, PSH)),
+            payload,
+            // The caller keeps what is withheld.
+            bytes: &[],
+        };
+        let verdicts = Vec::from_iter(self.taps.iter().map(|tap| tap.inspect(&segment)));
+        let (now, mut links) = (Instant::now(), self.on(edge).links.iter());
+        let passage = if verdicts.contains(&TapVerdict::Withhold) {
+            Err(Stop::Withheld)
+        } else {
+            links.try_fold([now; 2], |[transmitted, due], link| {
+                let carried = lock(link).carry_data(due, payload, number.is_some());
+                let [left, arrived] = carried.ok_or(Stop::Lost)?;
+                Ok([transmitted + (left - due), arrived])
+            })
+        };
+        for (tap, verdict) in self.taps.iter().zip(verdicts) {
+            if verdict == TapVerdict::Track {
+                tap.delivers_at(passage.as_ref().map_or(now, |[_, due]| *due));
+            }
+        }
+        passage
+    }
 }
 
-impl Matrix {
-    /// Returns a matrix with no faults.
-    pub(super) fn open(ports: usize) -> Self {
-        Self {
-            ports,
-            edges: vec![EdgeFaults::default(); ports * ports],
-            healed: 0,
-            taps: Vec::new(),
+/// The reason why data goes no further.
+pub(crate) enum Stop {
+    /// A tap has withheld it.
+    Withheld,
+    /// A datagram has overflowed a slow link, or a stream has been reset.
+    Lost,
+}
+
+fn ports_of(Edge { from, to }: Edge) -> [usize; 2] {
+    [endpoint_index(from).into(), endpoint_index(to).into()]
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct EdgeFaults {
+    /// The counters of the partitions that block the edge.
+    pub(crate) cuts: Vec<Arc<AtomicU64>>,
+    /// The links that a packet passes in order. Without any, it is delivered immediately.
+    pub(crate) links: Vec<Arc<Mutex<ShapedLink>>>,
+}
+
+impl EdgeFaults {
+    /// Returns true if no partition blocks the edge. Otherwise counts the packet in every partition
+    /// that does.
+    pub(crate) fn passes(&self) -> bool {
+        for counter in &self.cuts {
+            counter.fetch_add(1, Relaxed);
         }
-    }
-
-    /// Builds the matrix that blocks the union of `cuts` and applies `shapings` in order.
-    pub(super) fn of<'a>(
-        ports: usize,
-        cuts: impl IntoIterator<Item = &'a CutCounters>,
-        shapings: impl IntoIterator<Item = &'a ShapedLinks>,
-    ) -> Self {
-        let mut matrix = Self::open(ports);
-        for (edge, counter) in cuts.into_iter().flat_map(|cut| &cut.0) {
-            matrix.edge(*edge).cuts.push(Arc::clone(counter));
-        }
-        for (edge, link) in shapings.into_iter().flat_map(|links| &links.0) {
-            matrix.edge(*edge).links.push(Arc::clone(link));
-        }
-        matrix
-    }
-
-    fn edge(&mut self, edge: Edge) -> &mut EdgeFaults {
-        let [from, to] = [edge.from, edge.to].map(|end| usize::from(endpoint_index(end)));
-        &mut self.edges[from * self.ports + to]
-    }
-
-    /// Returns the links on the edge from port `from` to port `to`.
-    pub(crate) fn links(&self, from: usize, to: usize) -> &[Arc<Mutex<ShapedLink>>] {
-        &self.edges[from * self.ports + to].links
-    }
-
-    /// Returns true if no partition blocks the edge from port `from` to port `to`. Otherwise counts
-    /// the packet in every partition that does.
-    pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
-        self.count(from, to, 1);
-        !self.is_cut(from, to)
-    }
-
-    /// Returns true if a partition blocks the edge from port `from` to port `to`.
-    pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
-        !self.edges[from * self.ports + to].cuts.is_empty()
-    }
-
-    /// Counts `packets` in every partition that blocks the edge from port `from` to port `to`.
-    pub(crate) fn count(&self, from: usize, to: usize, packets: u64) {
-        for counter in &self.edges[from * self.ports + to].cuts {
-            counter.fetch_add(packets, Relaxed);
-        }
-    }
-
-    /// Returns true if the network has the port `port`.
-    pub(crate) fn has(&self, port: usize) -> bool {
-        port < self.ports
+        self.cuts.is_empty()
     }
 }
