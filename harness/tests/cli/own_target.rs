@@ -127,7 +127,7 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
         "print(\"ready\", flush=True)",
         "import time; time.sleep(60)",
         70,
-        "8s",
+        "20s",
     ),
     (
         "print(\"ready\"",
@@ -145,7 +145,7 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
         "    print(json.dumps({\"id\": request[\"id\"], **answer(request)}), flush=True)",
         "    pass",
         70,
-        "1s",
+        "\"timeout_ms\":1000",
     ),
     (
         "**answer(request)}",
@@ -226,11 +226,6 @@ fn check_detects_faulty_clients_and_leaves_nothing_behind() {
 /// Checks a modified client. Returns the first failed check, if any, with numbers masked.
 fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option<String> {
     let starter = StarterTarget::with_plain_client();
-    starter.change(
-        "target.toml",
-        "[client]",
-        "[timeouts]\nstartup = \"8s\"\n[client]",
-    );
     starter.change("client.py", from, to);
     let message = starter.checked(&[], exit_code);
     assert!(message.contains(value), "{to}: {message}");
