@@ -3,7 +3,7 @@
 
 use crate::custom::OperationKinds;
 use crate::store::{RunDirectory, StoreError};
-use ordeal_checker::history::{Event, EventKind};
+use ordeal_checker::history::{Event, EventKind, Time};
 use ordeal_nemesis::Node;
 use ordeal_workloads::Kind;
 use parking_lot::Mutex;
@@ -222,6 +222,8 @@ pub(crate) struct HistoryRecorder {
     pub(super) counters: Arc<Counters>,
     /// The live checker, which receives every event immediately.
     pub(super) watch: Option<Sender<Event>>,
+    /// The time of the latest event that the live checker has received.
+    watched: Arc<Mutex<Time>>,
 }
 
 impl HistoryRecorder {
@@ -234,12 +236,20 @@ impl HistoryRecorder {
                 ..Counters::default()
             }),
             watch: None,
+            watched: Arc::new(Mutex::new(Time(0))),
         }
     }
 
-    pub(crate) fn record(&self, event: Event) {
+    /// Records an invocation before its request is sent, or a completion after its response.
+    ///
+    /// The live checker needs events in time order, but another thread may overtake this one after
+    /// it has read the clock. The event then gets the other's time, which is as true as its own.
+    pub(crate) fn record(&self, mut event: Event) {
         self.counters.count(&event);
         if let Some(watch) = &self.watch {
+            let mut watched = self.watched.lock();
+            event.time = event.time.max(*watched);
+            *watched = event.time;
             // The live checker exits after the first violation.
             let _ = watch.send(event.clone());
         }
@@ -274,6 +284,22 @@ mod tests {
         let mut written = [event(EventKind::Invoke), event(EventKind::Ok)];
         written[1].index = 1;
         assert_eq!(read, written);
+    }
+
+    #[test]
+    fn overtaken_event_reaches_the_live_checker_in_time_order() {
+        let ((lines, stored), (watch, watched)) = (channel(), channel());
+        let mut recorder = HistoryRecorder::new(Recorder { lines }, OperationKinds::default());
+        recorder.watch = Some(watch);
+        for time in [5, 3, 7].map(Time) {
+            recorder.clone().record(Event {
+                time,
+                ..event(EventKind::Invoke)
+            });
+        }
+        for events in [stored, watched] {
+            assert!(events.try_iter().map(|it| it.time.0).eq([5, 5, 7]));
+        }
     }
 
     #[test]
