@@ -4,8 +4,10 @@ use super::error::RunError;
 use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
 use super::scenario::ScenarioRunner;
+use crate::clock::nanos;
 use crate::evidence::FaultLine;
 use crate::facts::LostFiles;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
 use ordeal_nemesis::internal::{FaultDriver, FaultKind, FaultUpdate, PacedRun, Pacing};
 use std::time::{Duration, Instant};
@@ -45,6 +47,13 @@ impl InjectionContext {
         }
     }
 
+    /// Returns the part of the last `time` in which threads did not wait for a CPU.
+    fn worked(&self, time: Duration) -> Duration {
+        let now = self.clock.now();
+        let from = Time(now.0.saturating_sub(nanos(time)));
+        self.load.lock().worked(from, now)
+    }
+
     /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
@@ -71,6 +80,7 @@ impl InjectionContext {
             model: &plan.model(),
             declared: Some(&*self.nodes),
             stop_timeout: self.times.stop,
+            worked: &|time| self.worked(time),
             spares: self.cluster.node_count() - plan.nodes,
             backends: &self.backends,
             observer: &*self.cluster,

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 tests! {
     default_run_finishes_its_episodes_at_any_speed,
+    late_restart_counts_only_on_a_busy_machine,
     target_without_a_leader_gets_every_required_theme,
     single_node_gets_rounds_that_count,
     short_run_gives_every_workload_something_to_check,
@@ -73,6 +74,22 @@ fn default_run_finishes_its_episodes_at_any_speed() {
         verdict["timing"]["main_ms"].as_u64().unwrap()
     });
     assert!(fast_ms < slow_ms, "{fast_ms} ms, {slow_ms} ms");
+}
+
+fn late_restart_counts_only_on_a_busy_machine() {
+    for (is_overloaded, counted) in [(true, 1), (false, 0)] {
+        let behavior = Behavior {
+            start_time: Duration::from_secs(12),
+            is_overloaded,
+            ..Behavior::default()
+        };
+        let plan = "nodes = 3\nworkload = 'set'\nconcurrency = 3\nrate = 30\n\
+                    [[episode]]\ntheme = 'crash'\n\
+                    round = [{ steps = ['inject kill n1', 'wait ok 2', 'heal all'] }]";
+        let results = Results::new();
+        let printed = stdout(&results.simulate_plan(behavior, plan));
+        assert_eq!(episodes(&results)[0]["counted"], counted, "{printed}");
+    }
 }
 
 fn target_without_a_leader_gets_every_required_theme() {

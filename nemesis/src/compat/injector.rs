@@ -144,6 +144,7 @@ impl Injector<'_> {
             seed: self.seed,
             timeouts: &self.patience,
             stop_timeout: FaultDriver::STOP_TIMEOUT,
+            worked: &|time| time,
         })
     }
 }

@@ -86,7 +86,7 @@ impl<'a> Injection<'a> {
                 ));
             }
             let timeout = self.driver.timeouts.serving;
-            if started.elapsed() > timeout {
+            if self.driver.is_overdue(started, timeout) {
                 return Err(format!(
                     "{node} did not recover from fault {fault} within {} ms",
                     timeout.as_millis()

@@ -196,8 +196,9 @@ impl Injection<'_> {
         admin: &dyn Admin,
         may_hold: &dyn Fn(Node) -> bool,
     ) -> Result<Members, String> {
-        let until = Instant::now() + self.driver.timeouts.members;
-        let is_hopeless = || Instant::now() >= until || self.driver.observer.is_dead();
+        let (driver, start) = (self.driver, Instant::now());
+        let is_hopeless =
+            || driver.is_overdue(start, driver.timeouts.members) || driver.observer.is_dead();
         self.change_to(admin, &self.original_members(), may_hold, &is_hopeless)
             .map_err(|change| format!("failed to restore the original members: {}", change.reason))
     }

@@ -1,6 +1,6 @@
 //! Everything that an injection needs from its environment.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::FaultUpdate;
 use crate::{
@@ -55,10 +55,17 @@ pub struct FaultDriver<'a> {
     pub timeouts: &'a Timeouts,
     /// The time that a node has to exit after its stop signal.
     pub stop_timeout: Duration,
+    /// Returns the part of the given time before now in which threads did not wait for a CPU.
+    pub worked: &'a (dyn Fn(Duration) -> Duration + Sync),
 }
 
 impl FaultDriver<'_> {
     /// The default stop timeout, which is that of `docker stop`. An etcd leader may spend 7 s
     /// trying to transfer its leadership.
     pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+    /// Returns true if the nodes have had `timeout` since `start`. A busy machine extends it.
+    pub(crate) fn is_overdue(&self, start: Instant, timeout: Duration) -> bool {
+        start.elapsed() > timeout && (self.worked)(start.elapsed()) > timeout
+    }
 }

@@ -91,7 +91,7 @@ impl Injection<'_> {
                 let last = last.unwrap_or_default();
                 return Err(format!("{node} (pid {pid}) exited after its restart{last}"));
             }
-            if started.elapsed() > timeout {
+            if self.driver.is_overdue(started, timeout) {
                 let waited = timeout.as_millis();
                 return Err(format!(
                     "{node} (pid {pid}) did not serve within {waited} ms"
