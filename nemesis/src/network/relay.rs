@@ -146,6 +146,12 @@ impl Relay {
             let sender = "whose sender had already closed its unbound socket";
             return Ok(Some(format!("{to} received a datagram {sender}")));
         }
+        engine.scan();
+        if let Some(Edge { from, to }) = engine.datagrams.direct.iter().copied().find(is_cut) {
+            return Ok(Some(format!(
+                "{from} sends to an unbound UDP socket of {to}"
+            )));
+        }
         let is_cut_off = |node: &Endpoint| {
             let edge = Edge::new(Endpoint::Clients, *node);
             is_cut(&edge) || is_cut(&edge.reversed())

@@ -29,6 +29,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Unprivileged cut_connection_times_out_at_both_ends: 3,
         Unprivileged one_way_cut_delivers_the_other_direction,
         Unprivileged packet_effects_apply_to_streams,
+        Unprivileged delayed_reply_survives_a_failed_write,
         Unprivileged datagrams_are_forwarded_and_cut,
         Unprivileged traffic_around_the_relay_voids_a_partition,
     ]
@@ -248,6 +249,27 @@ fn packet_effects_apply_to_streams(mark: Mark) {
     assert!(shape("loss 5%").unwrap_err().to_string().contains("loss"));
 }
 
+fn delayed_reply_survives_a_failed_write(mark: Mark) {
+    let relay = relay(mark);
+    let [mut near, mut far] = connect(&relay, N1.into(), &listen(&relay, N2, "0.0.0.0"));
+    let (edges, seed) = ([Edge::new(N2, N1)].into(), PacketSeed { seed: 1, fault: 1 });
+    let id = relay
+        .shape(&edges, &"delay 60s".parse().unwrap(), seed)
+        .unwrap();
+    far.write_all(b"reply").unwrap();
+    drop(far);
+    until(|| relay.shaped(id).unwrap().missing().is_empty());
+    // The first write provokes a reset, and the second fails in the relay.
+    for _ in 0..2 {
+        near.write_all(b"request").unwrap();
+        assert_eq!(read(&near, SILENCE), Err(ErrorKind::WouldBlock));
+    }
+    near.shutdown(Shutdown::Write).unwrap();
+    assert_eq!(read(&near, SILENCE), Err(ErrorKind::WouldBlock));
+    relay.unshape(id).unwrap();
+    assert_eq!(read(&near, TIMEOUT).unwrap(), b"reply");
+}
+
 /// Returns a socket of each node on the usual port, once the relay forwards their datagrams.
 fn datagram_sockets(relay: &Relay) -> [UdpSocket; 2] {
     let bind = || UdpSocket::bind(("0.0.0.0", PORT)).unwrap();
@@ -346,4 +368,10 @@ fn traffic_around_the_relay_voids_a_partition(mark: Mark) {
     let _direct = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     assert!(is_void(cut(&relay, &of_clients)));
     assert!(!is_void(cut(&relay, &[Edge::new(N2, N1)])));
+
+    // A node may announce the real port of its unbound socket.
+    let announced = (relay.address(N1), unbound.local_addr().unwrap().port());
+    in_node(&relay, N2, move || second.send_to(b"direct", announced)).unwrap();
+    assert_eq!(receive(&unbound).0, "direct");
+    assert!(is_void(cut(&relay, &[Edge::new(N2, N1)])));
 }

@@ -43,8 +43,8 @@ pub(super) enum Closed {
 /// What the two directions of a connection share.
 pub(super) struct Connection {
     pub(super) matrix: watch::Sender<Matrix>,
-    /// Whether a write has failed, so that the end of a stream is a reset.
-    pub(super) is_broken: AtomicBool,
+    /// For each socket, whether a write to it has failed, so that the end of its stream is a reset.
+    pub(super) is_broken: [AtomicBool; 2],
     /// Whether the end of one stream has been delivered.
     pub(super) is_half_closed: AtomicBool,
 }
@@ -75,7 +75,7 @@ impl Connection {
                 };
                 let is_next = window.available_permits() == WINDOW && due <= Instant::now();
                 if is_next && changes.borrow().on(edge).cuts.is_empty() {
-                    self.deliver(piece, to).await?;
+                    self.deliver(edge, piece, to).await?;
                     continue;
                 }
                 let share = window.acquire_many(u32::try_from(size + 1).expect("reads are short"));
@@ -93,11 +93,16 @@ impl Connection {
                 self.wait(edge, due).await;
                 // A partition also stops what is still on its way.
                 drop(changes.wait_for(|it| it.on(edge).passes()).await);
-                self.deliver(piece, to).await?;
+                self.deliver(edge, piece, to).await?;
             }
             Ok(())
         };
         tokio::try_join!(receive, deliver)
+    }
+
+    /// Returns the flag of the socket from which the direction `edge` reads.
+    fn is_broken(&self, edge: Edge) -> &AtomicBool {
+        &self.is_broken[usize::from(edge.from < edge.to)]
     }
 
     /// Waits until `time`, unless the packet faults of `edge` are healed earlier.
@@ -119,10 +124,10 @@ impl Connection {
         let is_shaped = !self.matrix.borrow().on(edge).links.is_empty();
         let mut bytes = Vec::with_capacity(if is_shaped { SHAPED_READ } else { 1 << 16 });
         let size = from.read_buf(&mut bytes).await.ok()?;
-        (size > 0 || !self.is_broken.load(Relaxed)).then(|| bytes.into())
+        (size > 0 || !self.is_broken(edge).load(Relaxed)).then(|| bytes.into())
     }
 
-    async fn deliver(&self, piece: Piece, to: &TcpStream) -> Result<(), Closed> {
+    async fn deliver(&self, edge: Edge, piece: Piece, to: &TcpStream) -> Result<(), Closed> {
         let mut rest = piece.as_deref().ok_or(Closed::Reset)?;
         if rest.is_empty() {
             // If the connection has failed, the other direction reads that.
@@ -135,7 +140,8 @@ impl Connection {
             let write = || Ok(send(to, rest, SendFlags::NOSIGNAL)?);
             let sent = to.async_io(Interest::WRITABLE, write).await;
             // The write has consumed the error. The other direction may still have data to read.
-            self.is_broken.fetch_or(sent.is_err(), Relaxed);
+            self.is_broken(edge.reversed())
+                .fetch_or(sent.is_err(), Relaxed);
             if sent.is_err() && self.is_half_closed.load(Relaxed) {
                 return Err(Closed::Reset);
             }

@@ -36,6 +36,10 @@ pub(super) struct Datagrams {
     pub(super) unbound: BTreeMap<u64, Endpoint>,
     /// The blocked edges that a datagram of an unknown sender may have crossed.
     pub(super) crossed: BTreeSet<Edge>,
+    /// The edges and ports to which nodes have sent since the sockets were listed.
+    pub(super) addressed: BTreeSet<(Edge, u16)>,
+    /// The edges on which a node sends to the real port of an unbound socket, which has no proxy.
+    pub(super) direct: BTreeSet<Edge>,
 }
 
 struct Datagram {
@@ -49,6 +53,10 @@ struct Datagram {
 impl Engine {
     /// Opens and closes proxies, so that they match the sockets that exist.
     pub(super) fn update_proxies(&mut self) -> io::Result<()> {
+        for (edge, port) in std::mem::take(&mut self.datagrams.addressed) {
+            let wildcard = self.listeners.find(Udp, &[Ipv4Addr::UNSPECIFIED], port);
+            self.datagrams.direct.extend(wildcard.map(|_| edge));
+        }
         let proxies = &mut self.datagrams.proxies;
         let unused = proxies.extract_if(.., |(owner, port), (proxy, _, real)| {
             let [four, six] = self.block.reachable(*owner);

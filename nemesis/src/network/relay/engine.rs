@@ -234,7 +234,7 @@ impl Engine {
         let scan_soon = Arc::clone(&self.scan_soon);
         let connection = Connection {
             matrix: self.matrix.clone(),
-            is_broken: false.into(),
+            is_broken: Default::default(),
             is_half_closed: false.into(),
         };
         tokio::spawn(async move {

@@ -242,7 +242,11 @@ impl Redirector {
         }
         let (address, block) = (argument.address, self.block);
         match block.destination(self.node, address.ip()) {
-            Destination::Peer(to) => argument.replace(block.public(to)),
+            Destination::Peer(to) => {
+                let route = (Edge::new(self.node, to), address.port());
+                lock(&self.engine).datagrams.addressed.insert(route);
+                argument.replace(block.public(to))
+            }
             Destination::Own(own) if address.ip().to_canonical() != block.public(self.node) => {
                 let found = lock(&self.engine).find(Protocol::Udp, &own, address.port());
                 argument.replace(found.unwrap_or(own[0]))
