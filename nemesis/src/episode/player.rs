@@ -200,10 +200,14 @@ impl Player<'_> {
         for (number, round) in (1..).zip(&episode.rounds) {
             if result.is_ok() {
                 result = self.round(number, &round.steps);
+                if number == episode.rounds.len() {
+                    result = result.and_then(|()| self.judge_open_faults());
+                }
+                self.record.end_ns = self.cluster.now().time_ns;
                 record.rounds.push(std::mem::take(&mut self.record));
             }
         }
-        match result.and_then(|()| self.judge_open_faults()) {
+        match result {
             Err(Break::Run(halt)) => record.halt = Some(halt),
             Err(Break::Episode(outage)) => record.outage = Some(outage),
             Ok(()) | Err(Break::Round) => {}
@@ -229,7 +233,6 @@ impl Player<'_> {
         (self.round, self.record) = (number, RoundRecord::default());
         self.stand_ins.clear();
         let result = steps.iter().try_for_each(|step| self.step(step));
-        self.record.end_ns = self.cluster.now().time_ns;
         if matches!(result, Err(Break::Round)) {
             self.set_held(false)?;
             self.judge_open_faults()?;

@@ -190,14 +190,22 @@ impl RoundStep {
     }
 }
 
-/// Returns true if `steps` wait last for a leader, so that the next round can remove it before it
-/// has acknowledged a write. That round, or the end of the episode, then demands the service.
+/// Returns true if `steps` end by demanding a leader, so that the next round can remove it before
+/// it has acknowledged a write. That round, or the end of the episode, then demands the service.
 pub(super) fn hands_on_leader(steps: &[RoundStep]) -> bool {
     use Condition::{Leader, LeaderIs, LeaderIsNot};
-    let last = steps.iter().rfind(|it| matches!(it, RoundStep::Until(..)));
+    let last = steps.iter().rfind(|it| {
+        matches!(
+            it,
+            RoundStep::Until(..) | RoundStep::Act(Step::Inject { .. } | Step::Admin(_))
+        )
+    });
     matches!(
         last,
-        Some(RoundStep::Until(Leader | LeaderIs(_) | LeaderIsNot(_), _))
+        Some(RoundStep::Until(
+            Leader | LeaderIs(_) | LeaderIsNot(_),
+            None
+        ))
     )
 }
 

@@ -66,7 +66,7 @@ impl Cluster for Fake {
     fn inject(&mut self, request: FaultRequest) {
         self.injected.push(request.fault.to_string());
         self.back_at = request.lasts.map(|_| self.now + RESTART);
-        self.serves_at = self.back_at.unwrap_or_default();
+        self.serves_at = self.back_at.unwrap_or(self.serves_at);
     }
 
     fn perform(&mut self, action: Action) {
@@ -144,6 +144,8 @@ fn only_a_wait_for_a_leader_leaves_the_demand_to_the_next_round() {
         (&["inject kill n2"][..], &[1][..]),
         (&["inject kill n2", "wait ok 1 or 100ms"], &[1]),
         (&["inject kill n2", "let $no = $one except $all"], &[1]),
+        (&["inject kill n2", "wait leader or 100ms"], &[1]),
+        (&["wait leader", "inject kill n2"], &[1]),
         (&["inject kill n2", "wait leader"], &[1, 2]),
     ] {
         let mut cluster = Fake {
@@ -152,6 +154,21 @@ fn only_a_wait_for_a_leader_leaves_the_demand_to_the_next_round() {
         };
         let record = play_rounds(&mut cluster, &[steps, steps]);
         assert_eq!(record.outage.unwrap().faults, held, "{steps:?}");
+    }
+}
+
+#[test]
+fn round_includes_the_service_that_its_end_demands() {
+    for wait in ["wait ok 1 or 20ms", "wait leader"] {
+        let mut cluster = Fake {
+            serves_at: BOUND / 2,
+            ..Fake::default()
+        };
+        let record = play_round(&mut cluster, &["inject kill n2", wait]);
+        assert!(
+            Duration::from_nanos(record.rounds[0].end_ns) >= BOUND / 2,
+            "{wait}"
+        );
     }
 }
 
