@@ -49,6 +49,15 @@ fn round_needs_a_confirmed_fault() {
 }
 
 #[test]
+fn unanswered_rounds_are_reported_once() {
+    play(UNCOVERED, ["", ""], |run| {
+        for episode in &mut run.record().episodes {
+            episode.rounds[0].end_ns = episode.rounds[0].start_ns + 1;
+        }
+    });
+}
+
+#[test]
 fn round_needs_all_of_its_own_faults() {
     for (outcome, confirmed, missed) in [
         (UNCOVERED, "disk n1: slow-fsync 20ms", "pause n2"),
