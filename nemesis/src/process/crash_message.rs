@@ -123,9 +123,10 @@ fn truncate(mut message: String) -> String {
 }
 
 /// Returns true if `line` reports a failure to allocate heap memory or a thread stack. Recognizes
-/// the messages of Rust, Go, the C and C++ libraries, the JVM, Erlang, Lua, Python and shells.
+/// the messages of Rust, Go, the C and C++ libraries, the dynamic loader, the JVM, Erlang, Lua,
+/// Python and shells.
 pub(super) fn is_out_of_memory(line: &str) -> bool {
-    const PHRASES: [&str; 19] = [
+    const PHRASES: [&str; 21] = [
         "memory allocation of ",
         "out of memory",
         "outofmemory",
@@ -137,6 +138,8 @@ pub(super) fn is_out_of_memory(line: &str) -> bool {
         "could not allocate",
         "failed to allocate",
         "unable to allocate",
+        "cannot map zero-fill pages",
+        "failed to map segment",
         "bad_alloc",
         "memoryerror",
         "memory exhausted",
@@ -229,6 +232,8 @@ mod tests {
             "PANIC: unprotected error in call to Lua API (not enough memory)",
             "sh: 1: Out of space",
             "mmap: Cannot allocate memory",
+            "Error: failed libjvm.so, because libjvm.so: cannot map zero-fill pages",
+            "kv: libz.so: failed to map segment from shared object",
             "OS can't spawn worker thread: Resource temporarily unavailable (os error 11)",
             "n4 stops: cannot start a thread: Resource temporarily unavailable (os error 11)",
         ] {
