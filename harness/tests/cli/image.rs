@@ -4,7 +4,7 @@ pub(crate) mod builder;
 pub(crate) mod sources;
 
 use crate::rootless::Rootless;
-use crate::script::assert_contains;
+use crate::script::{assert_contains, script};
 use crate::{Finish, Results, finding, ordeal, prerequisite, transcript, words};
 use builder::{Image, Layer};
 use serde_json::{Value, json};
@@ -299,19 +299,22 @@ fn write_etcd_target(user: &User) {
 
 fn etcd_survives_one_fault_of_each_class(user: &User) {
     write_etcd_target(user);
-    let faults = [
-        (0, 500, "kill n1"),
-        (1000, 1000, "pause n2"),
-        (2000, 1000, "isolate n3"),
-        (3000, 1000, "packets all: delay 10ms"),
-        (4000, 4000, "clock n1: +3600s"),
-        (5000, 500, "power-loss n1"),
-        (8000, 1500, "disk n2: fsync-error"),
-        (11000, 3000, "kill n3 after fsync var_lib_etcd/member/wal/*"),
-        (15000, 500, "stop n2"),
+    let steps = [
+        ("kill n1", "down n1"),
+        ("pause n2", "silent n2"),
+        ("isolate n3", "ok 10"),
+        ("packets all: delay 10ms", "ok 10"),
+        ("clock n1: +3600s", "4s"),
+        ("power-loss n1", "down n1"),
+        ("disk n2: fsync-error", "down n2"),
+        ("kill n3 after fsync var_lib_etcd/member/wal/*", "ok 10"),
+        ("stop n2", "down n2"),
     ];
-    let keys = "nodes = 3\ntime = '30s'\nrate = 40\nconcurrency = 6\nawait_recovery = true";
-    user.write_plan(keys, &faults);
+    let steps = steps.map(|(fault, effect)| {
+        format!("inject = '{fault}'\nwait = '{effect}'\nheal = 'all'\nwait = 'serves $all'\n")
+    });
+    let keys = "seed = 1\nnodes = 3\nrate = 40\nconcurrency = 6";
+    user.write("plan.toml", &script(keys, &steps.concat()));
     user.expect(0, "run plan.toml --results . --target .");
     let verdict = user.results().verdict();
     assert_eq!(
