@@ -17,7 +17,7 @@ tests! {
     invalid_flags_are_usage_errors,
     every_flag_of_maelstrom_is_accepted,
     plan_of_every_challenge_can_be_read_again,
-    every_challenge_passes_and_fails_at_full_size: SlowAlone("takes 12 min"),
+    every_challenge_passes_and_fails_at_full_size: SlowAlone("takes 6 min"),
     violation_can_be_replayed_and_shrunk: Slow("takes about twenty runs"),
 }
 
@@ -367,13 +367,14 @@ fn plan_of_every_challenge_can_be_read_again() {
 }
 
 fn every_challenge_passes_and_fails_at_full_size() {
-    let results = Results::new();
     for (flags, defect) in challenges() {
         let workload = flags.split(' ').nth(1).unwrap();
         let line = format!("maelstrom test {flags} --bin NODE {workload}");
-        exits(&results, &line, 0);
         let code = if defect == "refuse" { 3 } else { 1 };
-        exits(&results, &format!("{line} {defect}"), code);
+        std::thread::scope(|scope| {
+            scope.spawn(|| exits(&Results::new(), &format!("{line} {defect}"), code));
+            exits(&Results::new(), &line, 0);
+        });
     }
 }
 
