@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"flag"
+	"fmt"
 	"log"
 	"net"
 	"net/http"
@@ -45,6 +46,21 @@ type serialTransport struct{ *raft.NetworkTransport }
 
 func (serialTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
+// newTransport listens on `addr`. `heartbeats` selects serialTransport or the library's fast path.
+func newTransport(addr raft.ServerAddress, heartbeats string) (raft.Transport, error) {
+	if heartbeats != "serial" && heartbeats != "fast-path" {
+		return nil, fmt.Errorf("--heartbeats must be serial or fast-path, got %q", heartbeats)
+	}
+	transport, err := raft.NewTCPTransport(string(addr), nil, 3, 2*time.Second, os.Stderr)
+	if err != nil {
+		return nil, err
+	}
+	if heartbeats == "serial" {
+		return serialTransport{transport}, nil
+	}
+	return transport, nil
+}
+
 // runServer runs a node until it receives SIGTERM or SIGINT.
 func runServer(args []string) error {
 	s := &server{fsm: &fsm{state: newState()}, reads: make(chan chan confirmation, 256)}
@@ -54,6 +70,7 @@ func runServer(args []string) error {
 	ip := flags.String("ip", "127.0.0.1", "address to listen on")
 	dir := flags.String("data", ".", "data directory")
 	founders := flags.String("bootstrap", "", "create a cluster of these voters: NAME=IP,...")
+	heartbeats := flags.String("heartbeats", "serial", "handling of heartbeats: serial or fast-path")
 	flags.StringVar(&s.apiPort, "port", "8080", "HTTP port")
 	flags.StringVar(&s.raftPort, "raft-port", "7000", "Raft port")
 	flags.Uint64Var(&config.SnapshotThreshold, "snapshot-threshold", 100, "log entries between snapshots")
@@ -78,7 +95,7 @@ func runServer(args []string) error {
 	if err != nil {
 		return err
 	}
-	transport, err := raft.NewTCPTransport(string(s.raftAddr(*ip)), nil, 3, 2*time.Second, os.Stderr)
+	transport, err := newTransport(s.raftAddr(*ip), *heartbeats)
 	if err != nil {
 		return err
 	}
@@ -96,7 +113,7 @@ func runServer(args []string) error {
 	if stored, _ := snapshots.List(); len(stored) > 0 {
 		s.startupRestores = 1
 	}
-	if s.raft, err = raft.NewRaft(config, s.fsm, s.store, s.store, snapshots, serialTransport{transport}); err != nil {
+	if s.raft, err = raft.NewRaft(config, s.fsm, s.store, s.store, snapshots, transport); err != nil {
 		return err
 	}
 	go s.confirmReads()
