@@ -1,0 +1,61 @@
+"""A job: the smallest piece of work that the journal records."""
+
+import hashlib
+import json
+from dataclasses import astuple, dataclass
+from enum import Enum, auto
+from functools import cached_property
+
+from .procedures import Procedure
+
+
+class Violations(Enum):
+    """The treatment of a job's runs that are not valid."""
+
+    EXPECTED = auto()
+    # Their directories are kept.
+    KEPT = auto()
+    # They are kept, and the figures wait until attributions.toml has the cause of each violation.
+    ATTRIBUTED = auto()
+
+
+@dataclass(frozen=True)
+class Cost:
+    """An estimate, in seconds."""
+
+    cpu: float
+    wall: float
+    # Whether the job fills the machine, or measures a time that other jobs would change.
+    is_exclusive: bool = False
+
+
+@dataclass(frozen=True)
+class Job:
+    # `SERIES/NUMBER`. The jobs of a series have similar costs.
+    name: str
+    procedure: Procedure
+    cost: Cost
+    # The installed directories whose programs it uses, in the order of PATH. In the procedure,
+    # `{uses}` is the path of the last one.
+    uses: tuple[str, ...] = ()
+    # A hash of the files that it reads, other than the product's.
+    inputs: str = ""
+    violations: Violations = Violations.EXPECTED
+    # The key of a job that must finish first, because its outcome can make this one unnecessary.
+    after: str = ""
+    refuses_root: bool = False
+
+    @cached_property
+    def key(self) -> str:
+        """Identifies the job in the journal, so that an edited command or plan is run again."""
+        definition = json.dumps([astuple(self.procedure), self.uses, self.inputs])
+        return f"{self.name}@{hashlib.sha256(definition.encode()).hexdigest()[:6]}"
+
+    def directory(self, product: str) -> str:
+        """Returns the name of the directory for its files."""
+        return f"{self.key.replace('/', '-').replace('@', '-')}-{product}"
+
+
+def series(name: str) -> str:
+    """Returns the series of a job, given its name or key."""
+    return name.rpartition("/")[0]

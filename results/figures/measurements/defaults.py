@@ -1,0 +1,155 @@
+"""Default runs of the built-in systems in their safe configurations, and their false alarms."""
+
+import statistics
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from ..attributions import FALSE_ALARM, UNKNOWN, Cause
+from ..job import Cost, Job, Violations
+from ..markdown import BENCHMARK, TRACK_RECORD, enumeration, fraction, headline, section, table
+from ..outcome import UNDECIDED, VALID
+from ..results import Block, Measurement, Results
+from .seeds import SEEDS, installed, runs
+
+LABELS = "The causes are model-labelled."
+
+
+@dataclass(frozen=True)
+class System:
+    name: str
+    title: str
+    # The arguments that select it.
+    flags: str
+    uses: tuple[str, ...]
+    # The estimated cost of a default run.
+    cost: Cost
+
+    def jobs(self, seeds: int = SEEDS) -> list[Job]:
+        return runs(
+            f"default/{self.name}",
+            f"run {self.flags}",
+            self.cost,
+            seeds=seeds,
+            uses=self.uses,
+            violations=Violations.ATTRIBUTED,
+        )
+
+
+def third_party(target: str, title: str, cpu: int, version: str = "", option: str = "") -> System:
+    flags = f"--target {target} --option {option}" if option else f"--target {target}"
+    return System(target, title, flags, installed(version), Cost(cpu, max(300, 1.5 * cpu)))
+
+
+BUNDLED = System("raft", "the bundled node", "--target raft", (), Cost(25, 150))
+# No known bug of this version shows in default runs, unlike the newest one's stream timeout.
+DEBIAN_ETCD = System("etcd-debian", "etcd", "--target etcd", installed(), Cost(90, 200))
+POSTGRES = third_party("postgres", "PostgreSQL", 40)
+# The newest version of each that `install` provides.
+THIRD_PARTY = (
+    third_party("consul", "Consul", 90, "consul-1.7"),
+    third_party("etcd", "etcd", 90, "etcd-unstable"),
+    third_party("galera", "MariaDB Galera", 200),
+    third_party("mongodb", "MongoDB", 250, "mongodb-8.3"),
+    third_party("mongodb-sharded", "sharded MongoDB", 400, "mongodb-8.3"),
+    third_party("nats", "NATS", 50, "nats-2.15", "sync=always"),
+    third_party("patroni", "Patroni", 150),
+    POSTGRES,
+    third_party("rabbitmq", "RabbitMQ", 200, "rabbitmq-4.2"),
+    third_party("redis", "Redis", 30),
+    third_party("valkey", "Valkey", 40, "valkey-9.1"),
+    third_party("zookeeper", "ZooKeeper", 220, "zookeeper-unstable"),
+)
+
+
+def versioned(title: str, results: Results, jobs: Sequence[Job]) -> str:
+    """Returns `title` with the versions that the runs reported."""
+    versions = sorted({it.version for it in results.outcomes(jobs) if it.version})
+    return f"{title} {', '.join(versions)}".strip()
+
+
+def other_seeds(
+    results: Results, jobs: Sequence[Job], causes: Mapping[str, Cause], prefix: str = ""
+) -> str:
+    """Lists the seeds that were not valid, by their cause."""
+    seeds = defaultdict(list)
+    for seed, job in enumerate(jobs, 1):
+        for cause in results.causes(job):
+            seeds[causes[cause].link(prefix)].append(seed)
+        if results[job].outcome.exit == UNDECIDED:
+            seeds["undecided"].append(seed)
+    groups = (f"seed{'s' * (len(it) > 1)} {enumeration(it)}: {why}" for why, it in seeds.items())
+    return "; ".join(groups)
+
+
+def built_in(causes: Mapping[str, Cause]) -> Measurement:
+    series = {system.title: system.jobs() for system in (BUNDLED, *THIRD_PARTY)}
+    jobs = [job for it in series.values() for job in it]
+
+    def blocks(results: Results) -> list[Block]:
+        rows = [
+            [
+                versioned(title, results, seeds),
+                fraction(it.exit == VALID for it in results.outcomes(seeds)),
+                f"{statistics.median(results[job].cpu for job in seeds):.0f} s",
+                other_seeds(results, seeds, causes, "../"),
+            ]
+            for title, seeds in series.items()
+        ]
+        text = table(["system", "exit 0", "median CPU time", "other seeds"], rows)
+        return [section(BENCHMARK, "defaults", text, f"{results.provenance(jobs)} {LABELS}")]
+
+    return Measurement("defaults", lambda _: jobs, blocks)
+
+
+def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
+    bundled, etcd = BUNDLED.jobs(100), DEBIAN_ETCD.jobs(40)
+    others = [job for system in THIRD_PARTY for job in system.jobs()]
+    jobs = [*bundled, *etcd, *others]
+
+    def count(results: Results, group: Sequence[Job], cause: str) -> int:
+        return sum(cause in results.causes(job) for job in group)
+
+    def row(results: Results, title: str, group: Sequence[Job], details: str) -> list[object]:
+        outcomes = results.outcomes(group)
+        violations = sum(it.is_violation for it in outcomes)
+        alarms, unknown = count(results, group, FALSE_ALARM), count(results, group, UNKNOWN)
+        undecided = sum(it.exit == UNDECIDED for it in outcomes)
+        return [
+            title,
+            len(group),
+            alarms,
+            unknown,
+            violations - alarms - unknown,
+            undecided,
+            details,
+        ]
+
+    def blocks(results: Results) -> list[Block]:
+        etcd_title = versioned("etcd", results, etcd)
+        rows = [
+            row(results, BUNDLED.title, bundled, other_seeds(results, bundled, causes)),
+            row(results, etcd_title, etcd, other_seeds(results, etcd, causes)),
+            row(
+                results,
+                f"all {len(THIRD_PARTY)} third-party targets",
+                others,
+                "[by system](benchmark/README.md#default-runs)",
+            ),
+        ]
+        head = ["target", "runs", "false alarms", "unknown cause", "true violations", "undecided"]
+        text = table([*head, "details"], rows)
+        undecided = sum(it.exit == UNDECIDED for it in results.outcomes(jobs))
+        summary = (
+            f"{count(results, bundled, FALSE_ALARM)} in {len(bundled)} default runs of the bundled "
+            f"node, and {count(results, [*etcd, *others], FALSE_ALARM)} in {len(etcd + others)} of "
+            f"third-party systems, by a language model's diagnosis (commit "
+            f"{results.product.commit}). Of these {len(jobs)} runs, {undecided} ended undecided, "
+            f"and {count(results, jobs, UNKNOWN)} with a violation of unknown cause."
+        )
+        return [
+            section(TRACK_RECORD, "false-alarms", text, f"{results.provenance(jobs)} {LABELS}"),
+            headline("false-alarms", summary),
+        ]
+
+    return Measurement("false-alarms", lambda _: jobs, blocks)

@@ -1,0 +1,125 @@
+"""The seeded defects of the bundled node, with targeted faults and with default runs."""
+
+import json
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from ..job import Cost, Job, Violations
+from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
+from ..procedures import BlackBoxRun, MutantsTable
+from ..results import Block, Measurement, Results
+from .seeds import SEEDS, runs
+
+CATALOGUE = "target-node/src/defect/catalogue.rs"
+ATTEMPTS = 3
+MUTANTS = f"mutants --trace off --until-found --seeds {ATTEMPTS}"
+# These get all ten seeds, which shows how reliably one run finds a simple bug.
+TEXTBOOK = ("read_leader_local", "ack_on_append", "fsync_never")
+# The workload and the faults that `--defect` selects; see harness/src/plan/recipe.rs.
+RECIPES = {
+    "read_leader_local": "`register`, `isolate-leader`",
+    "ack_on_append": "`set`, `isolate-leader`",
+    "no_log_check_in_vote": "`set`, `isolate`",
+    "commit_prior_term": "scenario `s08-figure-8`",
+    "confchange_no_noop": "scenario `s13-two-majorities`",
+    "conf_campaign_unapplied": "scenario `old-majority`",
+    "no_stale_term_nudge": "scenario `deadlock`",
+    "page_cache_trusted": "scenario `failed-fsync`",
+}
+
+
+def load(root: Path) -> list[str]:
+    """Returns the names of all seeded defects."""
+    return re.findall(r'^ +\w+ "(\w+)" \d "', (root / CATALOGUE).read_text(), re.MULTILINE)
+
+
+def targeted() -> Measurement:
+    series = {
+        name: runs(f"targeted/{name}", f"run --defect {name} --time 20s", Cost(6, 25))
+        for name in RECIPES
+    }
+    jobs = [job for it in series.values() for job in it]
+
+    def blocks(results: Results) -> list[Block]:
+        rows = []
+        for name, recipe in RECIPES.items():
+            outcomes = results.outcomes(series[name])
+            axes = sorted({axis for it in outcomes for axis in it.axes})
+            violated = (f"{axis} {sum(axis in it.axes for it in outcomes)}" for axis in axes)
+            found = fraction(it.is_violation for it in outcomes)
+            rows.append([f"`{name}`", recipe, found, ", ".join(violated) or "–"])
+        text = table(["defect", "workload and faults", "seeds", "violated"], rows)
+        return [section(TRACK_RECORD, "targeted", text, results.provenance(jobs))]
+
+    return Measurement("targeted", lambda _: jobs, blocks)
+
+
+def default_run(defect: str, seed: int, sandbox: str = "", after: str = "") -> Job:
+    """Returns a black-box run with `defect`, or a control run if that is empty."""
+    flags = f"--seed {seed} --sandbox {sandbox}" if sandbox else f"--seed {seed}"
+    name = f"{sandbox or 'defect'}/{defect or 'none'}/{seed}"
+    violations = Violations.EXPECTED if defect else Violations.KEPT
+    return Job(name, BlackBoxRun(defect, flags), Cost(25, 150), violations=violations, after=after)
+
+
+def until_found(results: Results, defect: str, sandbox: str = "", after: str = "") -> list[Job]:
+    """Returns a defect's runs up to the first that has found it."""
+    jobs: list[Job] = []
+    for seed in range(1, ATTEMPTS + 1):
+        jobs.append(default_run(defect, seed, sandbox, jobs[-1].key if jobs else after))
+        if is_found(results, jobs):
+            break
+    return jobs
+
+
+def is_found(results: Results, jobs: Sequence[Job]) -> bool:
+    return jobs[-1] in results and results[jobs[-1]].outcome.is_violation
+
+
+def table_job(results: Results, series: dict[str, list[Job]]) -> Job:
+    """Returns the job that formats the runs of each defect, once they have all finished."""
+    lines, after = [], ""
+    for defect, jobs in series.items():
+        for seed, job in enumerate(jobs, 1):
+            if job not in results:
+                after = job.key
+                continue
+            outcome = results[job].outcome
+            run = {"defect": defect or None, "seed": seed, "black_box": True, "time_ms": 0}
+            result = {"exit": outcome.exit, "by": outcome.axes, "took_ms": outcome.main_ms}
+            lines.append(json.dumps(run | result) + "\n")
+    return Job("defect-table/1", MutantsTable(MUTANTS, "".join(lines)), Cost(0, 1), after=after)
+
+
+def black_box(defects: Sequence[str]) -> Measurement:
+    controls = [default_run("", seed) for seed in range(1, ATTEMPTS + 1)]
+    textbook = {it: [default_run(it, seed) for seed in range(1, SEEDS + 1)] for it in TEXTBOOK}
+
+    def series(results: Results) -> dict[str, list[Job]]:
+        return {"": controls} | {defect: until_found(results, defect) for defect in defects}
+
+    def jobs(results: Results) -> list[Job]:
+        counted = series(results)
+        all_runs = [job for it in (*counted.values(), *textbook.values()) for job in it]
+        return [*all_runs, table_job(results, counted)]
+
+    def blocks(results: Results) -> list[Block]:
+        counted = series(results)
+        rates = (
+            f"`{defect}` in {fraction(it.is_violation for it in results.outcomes(seeds))} seeds"
+            for defect, seeds in textbook.items()
+        )
+        tables = results[table_job(results, counted)].outcome.text.strip()
+        single = f"A single run finds {enumeration(rates)}."
+        found = sum(is_found(results, counted[defect]) for defect in defects)
+        summary = (
+            f"up to three default runs per bug find {found} of the {len(defects)} that are seeded "
+            f"in ordeal's own Raft node, as a black box (commit {results.product.commit})."
+        )
+        return [
+            section(TRACK_RECORD, "mutants", tables, single, results.provenance(jobs(results))),
+            headline("defects", summary),
+        ]
+
+    return Measurement("defects", jobs, blocks)

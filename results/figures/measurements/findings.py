@@ -1,0 +1,101 @@
+"""The findings in findings.toml, which documents the keys, and their counts by status."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from ..attributions import Cause
+from ..job import Cost, Job
+from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
+from ..results import Block, Measurement, Results
+from ..tables import rows
+from .defaults import versioned
+from .seeds import installed, plans, runs
+
+FILE = "results/findings.toml"
+UNREPORTED = "apparently unreported"
+STATUSES = (UNREPORTED, "partly known", "known bug", "known trade-off", "documented behavior")
+
+
+@dataclass(frozen=True)
+class Finding:
+    name: str
+    system: str
+    title: str
+    status: str
+    page: str = ""
+    detail: str = ""
+    note: str = ""
+    minor: bool = False
+    no_promise: bool = False
+    must_repeat: bool = False
+    repeat: dict[str, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        if self.status not in STATUSES:
+            raise ValueError(f"the status {self.status!r} is none of {STATUSES}")
+        if (self.repeat or self.must_repeat) and not {"command", "expect"} <= set(self.repeat):
+            raise ValueError(f"{self.name} needs `repeat.command` and `repeat.expect`")
+
+    @property
+    def cause(self) -> Cause:
+        return Cause(self.name, self.title, self.page)
+
+
+def load(root: Path) -> list[Finding]:
+    return rows(root / FILE, "finding", Finding)
+
+
+def repetitions(root: Path, finding: Finding) -> list[Job]:
+    if not finding.repeat:
+        return []
+    command = finding.repeat["command"]
+    return runs(
+        f"finding/{finding.name}",
+        command,
+        Cost(20, 45),
+        seeds=5,
+        expect=finding.repeat["expect"],
+        uses=installed(finding.repeat.get("uses", "")),
+        inputs=plans(root, command),
+    )
+
+
+def is_counted(finding: Finding, results: Results, jobs: Sequence[Job]) -> bool:
+    return not finding.must_repeat or any(it.is_expected for it in results.outcomes(jobs))
+
+
+def row(finding: Finding, results: Results, jobs: Sequence[Job]) -> list[str]:
+    description = [finding.cause.link(), finding.detail]
+    if jobs:
+        rate = fraction(it.is_expected for it in results.outcomes(jobs))
+        version = versioned(finding.system.split()[0], results, jobs)
+        description.append(f"`ordeal {finding.repeat['command']}`: {rate} seeds on {version}")
+    status = [finding.status, finding.note, "minor" * finding.minor]
+    status.append("" if is_counted(finding, results, jobs) else "not counted")
+    return [finding.system, *("; ".join(filter(None, it)) for it in (description, status))]
+
+
+def measurement(root: Path, findings: Sequence[Finding]) -> Measurement:
+    series = [(finding, repetitions(root, finding)) for finding in findings]
+    jobs = [job for _, it in series for job in it]
+
+    def blocks(results: Results) -> list[Block]:
+        counted = [finding for finding, seeds in series if is_counted(finding, results, seeds)]
+        counts = (f"{sum(it.status == name for it in counted)} {name}" for name in STATUSES)
+        totals = f"The {len(counted)} findings that count, by status: {enumeration(counts)}."
+        lines = (row(finding, results, seeds) for finding, seeds in series)
+        text = table(["system", "finding", "status"], lines)
+        new = [it for it in counted if it.status == UNREPORTED]
+        summary = (
+            f"{len(new)} of its {len(counted)} findings in third-party systems are apparently "
+            f"unreported (commit {results.product.commit}). Of these, "
+            f"{sum(it.minor for it in new)} are minor, and "
+            f"{sum(it.no_promise for it in new)} violate no stated promise."
+        )
+        return [
+            section(TRACK_RECORD, "findings", totals, text, results.provenance(jobs)),
+            headline("findings", summary),
+        ]
+
+    return Measurement("findings", lambda _: jobs, blocks)

@@ -1,0 +1,206 @@
+"""The campaigns on Raft libraries in libraries/bugs.toml, which documents the keys."""
+
+import shlex
+import statistics
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from ..attributions import Cause
+from ..job import Cost, Job, Violations
+from ..markdown import TRACK_RECORD, fraction, headline, section, table
+from ..outcome import UNDECIDED, VALID, VERDICTS
+from ..procedures import Campaign
+from ..product import digest
+from ..results import Block, Measurement, Results
+from ..tables import rows
+from .defaults import LABELS
+from .seeds import for_a_cpu_hour
+
+FILE = "results/libraries/bugs.toml"
+CAMPAIGNS, CAMPAIGNS_MIN = 5, 3
+# A campaign takes consecutive seeds, so the first seeds of two must be far apart.
+SEEDS_APART = 1000
+# A campaign fills the machine, and its last runs end after the budget.
+BUG_FLAGS, BUG_COST = "--budget 15m --stop-at-first", Cost(1200, 1200, is_exclusive=True)
+SEARCH_FLAGS, SEARCH_COST = "--budget 5m", Cost(450, 600, is_exclusive=True)
+
+
+@dataclass(frozen=True)
+class Setup:
+    target: str
+    version: str
+    uses: str
+    options: list[str] = field(default_factory=list)
+
+    @property
+    def title(self) -> str:
+        return " with ".join([self.version, *(f"`{option}`" for option in self.options)])
+
+    def inputs(self, root: Path) -> str:
+        """Returns a hash of its store and the shared client, unless they belong to the product."""
+        is_here = self.target.startswith("results/")
+        return digest(root, self.target, ":(glob)results/libraries/*.py") if is_here else ""
+
+    def campaign(self, series: str, index: int, flags: str, inputs: str, after: str) -> Job:
+        options = [word for option in self.options for word in ("--option", option)]
+        target = shlex.join(["run", "--target", self.target, *options])
+        return Job(
+            f"{series}/{index + 1}",
+            Campaign(f"{target} {flags} --seed {index * SEEDS_APART + 1}"),
+            BUG_COST if flags == BUG_FLAGS else SEARCH_COST,
+            (self.uses,),
+            inputs,
+            Violations.ATTRIBUTED,
+            after,
+        )
+
+
+@dataclass(frozen=True)
+class Bug:
+    cause: Cause
+    library: str
+    affected: Setup
+    control: Setup
+
+
+def load_bugs(root: Path) -> list[Bug]:
+    def bug(
+        name: str,
+        library: str,
+        title: str,
+        source: str,
+        target: str,
+        affected: dict[str, Any],
+        control: dict[str, Any],
+        **_: object,
+    ) -> Bug:
+        setups = (Setup(target, **it) for it in (affected, control))
+        return Bug(Cause(name, title, source), library, *setups)
+
+    return rows(root / FILE, "bug", bug)
+
+
+def describe(results: Results, jobs: Sequence[Job], causes: Mapping[str, Cause]) -> str:
+    """Counts the runs of some campaigns by their result."""
+    codes = [code for it in results.outcomes(jobs) for code in it.runs.values()]
+    counts = Counter(causes[name].link() for job in jobs for name in results.causes(job))
+    counts["undecided"] = codes.count(UNDECIDED)
+    counts["errors without a verdict"] = sum(code not in VERDICTS for code in codes)
+    parts = [f"{count}: {what}" for what, count in counts.items() if count]
+    return "; ".join([f"{fraction(code == VALID for code in codes)} valid", *parts])
+
+
+@dataclass(frozen=True)
+class Experiment:
+    """A bug with all of its campaigns, of which only the first is certain to run."""
+
+    bug: Bug
+    campaigns: list[Job]
+    control: Job
+
+    def jobs(self, results: Results) -> list[Job]:
+        first = self.campaigns[0]
+        if first in results and not results[first].outcome.is_violation:
+            return [first]
+        return [*self.campaigns, self.control]
+
+    def hits(self, results: Results) -> list[Job]:
+        """Returns the campaigns, including the control, in which this bug caused a violation."""
+        return [job for job in self.jobs(results) if self.bug.cause.name in results.causes(job)]
+
+    def is_found(self, results: Results) -> bool:
+        hits = self.hits(results)
+        return len(hits) >= CAMPAIGNS_MIN and self.control not in hits
+
+    def row(self, results: Results, causes: Mapping[str, Cause]) -> list[str]:
+        bug, jobs = self.bug, self.jobs(results)
+        campaigns = [job for job in jobs if job != self.control]
+        seconds = [results[job].wall for job in self.hits(results) if job != self.control]
+        control = "not run"
+        if self.control in jobs:
+            control = f"{bug.control.title}: {describe(results, [self.control], causes)}"
+        return [
+            f"{bug.library} {bug.affected.title}",
+            bug.cause.link(),
+            f"{len(seconds)} of {len(campaigns)}" + ", not counted" * (not self.is_found(results)),
+            f"{statistics.median(seconds):.0f} s" if seconds else "–",
+            describe(results, campaigns, {**causes, bug.cause.name: Cause("", "this bug")}),
+            control,
+        ]
+
+
+def experiment(root: Path, bug: Bug) -> Experiment:
+    series, inputs = f"library/{bug.cause.name}", bug.affected.inputs(root)
+    first = bug.affected.campaign(series, 0, BUG_FLAGS, inputs, "")
+    others = [
+        bug.affected.campaign(series, index, BUG_FLAGS, inputs, first.key)
+        for index in range(1, CAMPAIGNS)
+    ]
+    control = bug.control.campaign(f"{series}/control", 0, BUG_FLAGS, inputs, first.key)
+    return Experiment(bug, [first, *others], control)
+
+
+def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
+    experiments = [experiment(root, bug) for bug in bugs]
+
+    def jobs(results: Results) -> list[Job]:
+        return [job for it in experiments for job in it.jobs(results)]
+
+    def blocks(results: Results) -> list[Block]:
+        controlled = [it for it in experiments if it.control in it.jobs(results)]
+        flagged = [it for it in controlled if results[it.control].outcome.is_violation]
+        summary = (
+            f"ordeal finds {fraction(it.is_found(results) for it in experiments)} bugs that "
+            f"{len({bug.library for bug in bugs})} libraries have released, each in at least "
+            f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches of 15 minutes (commit "
+            f"{results.product.commit}). With the bug fixed, {len(flagged)} of {len(controlled)} "
+            f"searches report a violation, and a language model attributes "
+            f"{sum(it.control in it.hits(results) for it in flagged)} of those to that bug."
+        )
+        head = ["library", "bug", "campaigns", "median length", "runs", "control"]
+        text = table(head, (it.row(results, causes) for it in experiments))
+        provenance = f"{results.provenance(jobs(results))} {LABELS}"
+        return [
+            section(TRACK_RECORD, "libraries", summary, text, provenance),
+            headline("libraries", summary),
+        ]
+
+    return Measurement("libraries", jobs, blocks)
+
+
+@dataclass(frozen=True)
+class Search:
+    name: str
+    library: str
+    setup: Setup
+    inputs: str
+
+    def campaign(self, index: int, after: str) -> Job:
+        return self.setup.campaign(f"search/{self.name}", index, SEARCH_FLAGS, self.inputs, after)
+
+
+def newest_versions(root: Path, causes: Mapping[str, Cause]) -> Measurement:
+    def search(name: str, library: str, **keys: Any) -> Search:
+        setup = Setup(**keys)
+        return Search(name, library, setup, setup.inputs(root))
+
+    searches = rows(root / FILE, "search", search)
+
+    def jobs(results: Results) -> list[Job]:
+        return [job for it in searches for job in for_a_cpu_hour(results, it.campaign)]
+
+    def row(results: Results, search: Search) -> list[str]:
+        campaigns = for_a_cpu_hour(results, search.campaign)
+        minutes = f"{sum(results[job].cpu for job in campaigns) / 60:.0f}"
+        title = f"{search.library} {search.setup.title}"
+        return [title, minutes, describe(results, campaigns, causes)]
+
+    def blocks(results: Results) -> list[Block]:
+        text = table(["library", "CPU minutes", "runs"], (row(results, it) for it in searches))
+        provenance = f"{results.provenance(jobs(results))} {LABELS}"
+        return [section(TRACK_RECORD, "searches", text, provenance)]
+
+    return Measurement("searches", jobs, blocks)

@@ -1,0 +1,190 @@
+"""The kinds of work that a job can do. Each returns an outcome, or raises `JobError`."""
+
+import json
+import re
+import shlex
+import statistics
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from .errors import FAILURE, JobError
+from .outcome import VERDICTS, Outcome
+from .shell import Completed, Shell
+
+AXES = ("consistency", "durability", "progress", "assertions")
+
+
+def ordeal(shell: Shell, *arguments: str | Path) -> Completed:
+    """Runs ordeal, which must reach a verdict."""
+    completed = shell.run([shell.ordeal, *arguments])
+    if completed.code not in VERDICTS:
+        raise JobError(completed.code, f"`ordeal {arguments[0]}` exited with {completed.code}")
+    return completed
+
+
+def anomalies(verdict: dict[str, Any]) -> list[str]:
+    """Describes each violation in a verdict as `AXIS KIND: MESSAGE`."""
+    return [
+        f"{axis} {anomaly['kind']}: {anomaly['message']}"
+        for axis in AXES
+        for finding in verdict.get(axis, {}).get("findings", [])
+        if finding["validity"] == "invalid"
+        for anomaly in finding["anomalies"]
+    ]
+
+
+@dataclass(frozen=True)
+class Run:
+    """One run."""
+
+    arguments: str
+    # A regular expression for the expected anomaly, as `anomalies` describes it.
+    expect: str = ""
+
+    def perform(self, shell: Shell) -> Outcome:
+        code = ordeal(shell, *shlex.split(self.arguments), "--results", shell.directory).code
+        run = shell.directory / "runs/latest"
+        verdict = json.loads((run / "verdict.json").read_text())
+        if verdict.get("signal"):
+            raise JobError(FAILURE, "a signal from another program cut the run short")
+        facts = dict(json.loads((run / "course.json").read_text())["facts"])
+        version = re.search(r"\d+(\.\d+)+", facts.get("version", ""))
+        found = anomalies(verdict)
+        return Outcome(
+            code,
+            kinds=list(dict.fromkeys(text.split(":")[0] for text in found)),
+            is_expected=bool(self.expect) and any(re.search(self.expect, it) for it in found),
+            operations=sum(verdict["operations"][it] for it in ("ok", "fail", "info")),
+            main_ms=verdict["timing"]["main_ms"],
+            version=version[0] if version else "",
+        )
+
+
+@dataclass(frozen=True)
+class BlackBoxRun:
+    """One of the runs of `ordeal mutants --trace off`: a default plan, plus a defect if any.
+
+    That command cannot execute a single run, or one without namespaces.
+    """
+
+    defect: str
+    flags: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        flags = shlex.split(self.flags)
+        plan = ordeal(shell, "run", "--dry-run", "--stop-on-violation", *flags).stdout
+        for key, value in [("node_flags", "--trace=/dev/null"), ("defects", self.defect)]:
+            start = f"\n{key} = ["
+            if plan.count(start) != 1:
+                raise JobError(FAILURE, f"the plan does not have exactly one list `{key}`")
+            plan = plan.replace(start, f'{start}"{value}", ' if value else start)
+        path = shell.directory / "plan.toml"
+        path.write_text(plan)
+        return Run(shlex.join(["run", str(path)])).perform(shell)
+
+
+@dataclass(frozen=True)
+class MutantsTable:
+    """Has `ordeal mutants` format finished runs, because only it has the notes on each defect."""
+
+    arguments: str
+    # The content of that command's own journal. It must have every run.
+    runs: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        (shell.directory / "mutants.jsonl").write_text(self.runs)
+        ordeal(shell, *shlex.split(self.arguments), "--results", shell.directory)
+        return Outcome(0, text=(shell.directory / "mutants.md").read_text())
+
+
+@dataclass(frozen=True)
+class RecheckedRun:
+    """A run, and a second check of its history at `level`.
+
+    The numbers are that check's `exit`, `cpu`, `peak_mib`, and the `stale_reads` that it permitted.
+    """
+
+    arguments: str
+    level: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        outcome = Run(self.arguments).perform(shell)
+        run = shell.directory / "runs/latest"
+        check = ordeal(shell, "check", "--json", "--level", self.level, run)
+        findings = json.loads(check.stdout)[0]["findings"]
+        permitted = [it.get("statistics", {}).get("permitted", {}) for it in findings]
+        numbers = {
+            "exit": check.code,
+            "cpu": round(check.cpu, 2),
+            "peak_mib": round(check.peak_mib),
+            "stale_reads": sum(it.get("stale-read", 0) for it in permitted),
+        }
+        return replace(outcome, numbers=numbers)
+
+
+@dataclass(frozen=True)
+class CostRatio:
+    """Two runs on one machine. The number `ratio` compares their CPU time per operation."""
+
+    numerator: str
+    denominator: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        costs = []
+        for arguments in (self.numerator, self.denominator):
+            before = shell.cpu
+            operations = Run(arguments).perform(shell).operations
+            if not operations:
+                raise JobError(FAILURE, f"`ordeal {arguments}` had no operations")
+            costs.append((shell.cpu - before) / operations)
+        return Outcome(0, numbers={"ratio": round(costs[0] / costs[1], 3)})
+
+
+@dataclass(frozen=True)
+class Campaign:
+    """A campaign. It has an outcome if any of its runs has a verdict, and lists the others too."""
+
+    arguments: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        command = [str(shell.ordeal), *shlex.split(self.arguments)]
+        code = shell.run([*command, "--results", shell.directory]).code
+        journals = shell.directory.glob("campaigns/*/journal.jsonl")
+        lines = [json.loads(line) for it in journals for line in it.read_text().splitlines()]
+        runs = {line["case"]: line["exit"] for line in lines}
+        verdicts = [it for it in (1, 3, 2, 0) if it in runs.values()]
+        has_failed_run = any(it not in VERDICTS for it in runs.values())
+        if not (code in VERDICTS or (code == FAILURE and has_failed_run)):
+            raise JobError(code, f"the campaign exited with {code}")
+        if not verdicts:
+            raise JobError(FAILURE, "no run of the campaign has a verdict")
+        return Outcome(verdicts[0], runs=runs)
+
+
+@dataclass(frozen=True)
+class Program:
+    """A benchmark or a test that must succeed. `{ordeal}` in its command is the binary."""
+
+    command: str
+    # A regular expression for its output. Each named group gives a number: the median of all
+    # matches. A group that ends in `s` or `ms` gives seconds.
+    pattern: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        words = [word.format(ordeal=shell.ordeal) for word in shlex.split(self.command)]
+        completed = shell.run(words)
+        if completed.code != 0:
+            raise JobError(FAILURE, f"`{self.command}` exited with {completed.code}")
+        matches = [it.groupdict() for it in re.finditer(self.pattern, completed.stdout)]
+        if not matches:
+            raise JobError(FAILURE, f"the output of `{self.command}` lacks `{self.pattern}`")
+        medians = {key: statistics.median(number(it[key]) for it in matches) for key in matches[0]}
+        return Outcome(0, numbers=medians)
+
+
+def number(text: str) -> float:
+    return float(text[:-2]) / 1000 if text.endswith("ms") else float(text.removesuffix("s"))
+
+
+Procedure = Run | BlackBoxRun | MutantsTable | RecheckedRun | CostRatio | Campaign | Program

@@ -1,0 +1,1 @@
+"""The tests of results/measure.py. They never start a cluster."""

@@ -1,0 +1,159 @@
+"""Tests the whole program with a mock of ordeal."""
+
+import contextlib
+import io
+import os
+import select
+import signal
+import subprocess
+import sys
+import time
+import tomllib
+from pathlib import Path
+from unittest import mock
+
+from .. import journal, product
+from ..command import main
+from ..outcome import Entry
+from .fixture import Repository
+
+GALERA = "published --only published/galera-crash/[123]"
+
+
+class Command(Repository):
+    def setUp(self) -> None:
+        super().setUp()
+        for name in ("drivers", "paxlib-1.0", "paxlib-1.1"):
+            self.write(f"results/systems/{name}/installed", "")
+        self.enterContext(mock.patch.dict(os.environ, self.environment, clear=True))
+
+    def call(self, arguments: str, *script: object) -> tuple[int, list[str]]:
+        """Returns the exit code, and the arguments of each run. Sets `self.output`."""
+        self.prepare(*script)
+        output = io.StringIO()
+        with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
+            code = main(self.root, ["--jobs", "1", *arguments.split()])
+        self.output = output.getvalue()
+        return code, (self.mock / "calls").read_text().splitlines()
+
+    def prepare(self, *script: object) -> None:
+        (self.mock / "script").write_text("".join(f"{line}\n" for line in script))
+        (self.mock / "calls").write_text("")
+
+    def entries(self) -> list[Entry]:
+        return journal.read(self.root / "results/journal.jsonl")
+
+    def test_partial_measurement_resumes_and_leaves_the_documents(self) -> None:
+        before = self.read("README.md"), self.read("results/benchmark/README.md")
+        code, calls = self.call("published --only published/galera-crash/2", 1)
+        self.assertEqual((code, len(calls)), (2, 1))
+        self.assertIn("published is incomplete", self.output)
+        outcome = self.entries()[0].outcome
+        self.assertEqual((outcome.is_expected, outcome.version), (True, "1.2.3"))
+        _, calls = self.call(GALERA)
+        self.assertEqual([call.split()[-3] for call in calls], ["1", "3"])
+        self.assertEqual((self.read("README.md"), self.read("results/benchmark/README.md")), before)
+        self.assertNotIn(str(self.mock), self.read("results/journal.jsonl"))
+
+    def test_error_is_repeated_only_on_request_and_then_reported(self) -> None:
+        self.assertEqual(self.call("libraries", 64)[0], 70)
+        self.assertEqual(self.call("libraries"), (70, []))
+        self.assertEqual(self.call("libraries --repeat-errors", 0)[0], 0)
+        self.assertEqual([it.outcome.exit for it in self.entries()], [64, 0])
+        self.assertIn("1 of 1 jobs ended with an error", self.read("results/README.md"))
+
+    def test_campaign_without_any_verdict_is_an_error(self) -> None:
+        self.assertEqual(self.call("libraries", "70 70")[0], 70)
+
+    def test_library_bug_counts_only_after_its_attribution(self) -> None:
+        before = self.read("README.md")
+        code, calls = self.call("libraries", "1 70", 3, 1, 1, 0, 0)
+        self.assertEqual((code, self.read("README.md")), (2, before))
+        seeds = [call.split()[-3] for call in calls]
+        self.assertEqual(seeds, ["1", "1001", "2001", "3001", "4001", "1"])
+        self.assertIn("systems/paxlib-1.0 --option fast=on --budget 15m --stop-at-first", calls[0])
+        self.assertIn("systems/paxlib-1.1 --budget", calls[5])
+
+        runs = [line.split()[0] for line in self.output.splitlines() if "needs a cause" in line]
+        kept = {it.name for it in (self.root / "results/campaigns/measure").glob("library-*")}
+        self.assertEqual(kept, {Path(run).parent.name for run in runs})
+        entry = '[[attribution]]\nruns = {}\ncause = "{}"\nevidence = "The log."\n'.format
+        self.write("results/attributions.toml", entry(runs[:3], "lost") + entry(runs[3:], "typo"))
+        self.assertEqual(self.call("libraries --write"), (64, []))
+        self.write(
+            "results/attributions.toml", entry(runs[:3], "lost") + entry(runs[3:], "unknown")
+        )
+        self.assertEqual(self.call("libraries --write"), (0, []))
+        self.assertIn("ordeal finds 1 of 1 bugs", self.read("README.md"))
+        runs_cell = "1 of 6 valid; 3: this bug; 1: an unknown cause; 1: errors without a verdict"
+        self.assertRegex(self.read("results/README.md"), rf"\| 3 of 5 \| \d+ s \| {runs_cell} \|")
+
+    def test_defect_runs_extend_the_default_plan_until_one_finds_it(self) -> None:
+        _, calls = self.call("defects --only defect/no_jitter/*", 0, 3)
+        self.assertEqual(len(calls), 2)
+        plan = tomllib.loads((self.mock / "plan.toml").read_text())
+        flags = ["--trace=/dev/null", "--redeliver"]
+        self.assertEqual(plan, {"seed": 1, "defects": ["no_jitter"], "node_flags": flags})
+
+    def test_only_the_product_and_a_jobs_own_files_invalidate_it(self) -> None:
+        command = "published --only published/zookeeper-rejoin/1"
+        self.call(command)
+        first = product.identify(self.root)
+        for name, runs in [
+            ("target-node/MODES.md", 0),
+            ("harness/tests/a.rs", 0),
+            ("results/plans/zookeeper-rejoin.toml", 1),
+            ("harness/themes/a.toml", 1),
+        ]:
+            self.assertEqual(product.identify(self.root), first)
+            self.write(name, "# Edited.\n")
+            self.commit()
+            self.assertEqual(len(self.call(command)[1]), runs, name)
+        self.assertNotEqual(product.identify(self.root).commit, first.commit)
+        self.write("harness/src/new.rs", "")
+        self.assertEqual(self.call(command), (64, []))
+
+    def test_signal_kills_the_running_job_and_keeps_the_finished_one(self) -> None:
+        for number, code in [(signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGKILL, -9)]:
+            (self.root / "results/journal.jsonl").unlink(missing_ok=True)
+            (self.mock / "pid").unlink(missing_ok=True)
+            self.prepare(1, "hang")
+            command = [sys.executable, "results/measure.py", "--jobs", "1", *GALERA.split()]
+            with subprocess.Popen(
+                command, cwd=self.root, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            ) as script:
+                while not (self.mock / "pid").exists() and script.poll() is None:
+                    time.sleep(0.01)
+                job = os.pidfd_open(int((self.mock / "pid").read_text()))
+                self.addCleanup(os.close, job)
+                script.send_signal(number)
+            self.assertEqual(script.returncode, code)
+            self.assertEqual(select.select([job], [], [], 300)[0], [job])
+            self.assertEqual([it.outcome.exit for it in self.entries()], [1])
+
+    def test_nothing_starts_without_time_faults_or_the_system(self) -> None:
+        self.assertEqual(self.call("libraries --time 10m"), (2, []))
+        self.assertEqual(self.call("defaults --only default/consul/*"), (2, []))
+        self.assertRegex(self.output, "skipping 10 jobs: .*consul-1.7 is not installed")
+        (self.mock / "doctor").write_text("power-loss NO\nclock      yes\n")
+        self.assertEqual(self.call("libraries"), (64, []))
+
+    def test_list_estimates_the_remaining_work(self) -> None:
+        self.assertEqual(self.call("libraries --list"), (0, []))
+        self.assertIn("| libraries | 1, 20 CPU min | 5, 100 CPU min |", self.output)
+
+    def test_scratch_directory_protects_the_repository(self) -> None:
+        scratch = f"--scratch {self.mock}/scratch --ordeal {self.mock}/ordeal"
+        before = self.read("README.md")
+        self.assertEqual(self.call(f"libraries {scratch}", 0)[0], 0)
+        self.assertIn("ordeal finds 0 of 1 bugs", self.output)
+        self.assertEqual((self.entries(), self.read("README.md")), ([], before))
+
+    def test_invalid_arguments_are_named_and_start_nothing(self) -> None:
+        for arguments in ["typo", "--jobs 0", "--time 3", "--ordeal file", "--only typo"]:
+            self.assertEqual(self.call(arguments), (64, []), arguments)
+            self.assertIn(arguments.split()[-1], self.output)
+        (self.root / "results/plans/zookeeper-rejoin.toml").unlink()
+        self.assertEqual(self.call("--list"), (64, []))
+        self.assertIn("zookeeper-rejoin.toml is missing", self.output)
+        self.assertFalse((self.root / "results/campaigns").exists())

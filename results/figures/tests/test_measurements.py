@@ -1,0 +1,156 @@
+"""Tests the real measurements on constructed journals."""
+
+import json
+import re
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import replace
+
+from .. import measurements, report
+from ..job import Job
+from ..measurements import costs, defects
+from ..outcome import Entry, Outcome
+from ..procedures import MutantsTable
+from ..product import Product
+from ..results import Measurement, Results
+from ..schedule import is_ready, remaining
+from .fixture import Repository
+
+DOCUMENTS = ("README.md", "results/README.md", "results/benchmark/README.md")
+PRODUCT = Product("version", "c0ffee00")
+VALID = Outcome(0, version="1.2.3", numbers=defaultdict(float), text="A table.")
+VIOLATED = replace(VALID, exit=1, kinds=["durability lost"], is_expected=True)
+
+
+class Measurements(Repository):
+    def measure(
+        self, names: str, outcome: Callable[[Job], Outcome], cause: str = "unknown"
+    ) -> tuple[list[Measurement], Results]:
+        """Completes some measurements, or all, and writes their blocks."""
+        selected = [it for it in measurements.load(self.root)[0] if it.name in names or not names]
+        entries: list[Entry] = []
+        results = Results(PRODUCT, entries, {})
+        while jobs := remaining(selected, results):
+            ready = [job for job in jobs if is_ready(job, results)]
+            self.assertTrue(ready, jobs)
+            entries += [Entry(it.key, "version", outcome(it), 30, 900, "a machine") for it in ready]
+            results = Results(PRODUCT, entries, {})
+        runs = results.unattributed(job for it in selected for job in it.jobs(results))
+        results = Results(PRODUCT, entries, dict.fromkeys(runs, cause))
+        self.assertEqual([gap for it in selected for gap in report.gaps(it, results)], [])
+        report.write(self.root, [block for it in selected for block in it.blocks(results)])
+        return selected, results
+
+    def assert_says(self, document: str, *texts: str) -> None:
+        page = " ".join(self.read(document).split())
+        for text in texts:
+            self.assertIn(text, page)
+
+    def test_every_marker_gets_one_block_and_a_commit(self) -> None:
+        markers = [
+            (document, name)
+            for document in DOCUMENTS
+            for name in re.findall(r"<!-- ([a-z-]+) -->", self.read(document))
+        ]
+        for outcome in (lambda _: VALID, lambda _: VIOLATED):
+            selected, results = self.measure("", outcome)
+            blocks = [block for it in selected for block in it.blocks(results)]
+            self.assertCountEqual([(it.document, it.name) for it in blocks], markers)
+            for block in blocks:
+                self.assertIn(PRODUCT.commit, block.text)
+                self.assertNotRegex(block.text, r"[ \t]\n")
+                for table in re.findall(r"(?:^\|.*\n)+", block.text, re.MULTILINE):
+                    self.assertEqual(len({row.count("|") for row in table.splitlines()}), 1, table)
+
+    def test_published_finding_needs_seven_seeds_and_clean_controls(self) -> None:
+        def outcome(job: Job) -> Outcome:
+            _, name, *control, seed = job.name.split("/")
+            if control:
+                return VIOLATED if (name, seed) == ("galera-crash", "4") else VALID
+            hits = {"nats-corruption": 6, "galera-lost-update": 0, "nats-lock": 7}.get(name, 10)
+            return replace(VIOLATED, is_expected=int(seed) <= hits)
+
+        self.measure("published", outcome)
+        self.assert_says(
+            "results/benchmark/README.md",
+            "--time 8s --stop-on-violation` | 7 of 10 | 30 s | NATS 2.12.1: 0 of 10 flagged |",
+            "(scripted) | 6 of 10, not counted | 30 s | none |",
+            "| 10 of 10, not counted | 30 s | `flush=1`: 1 of 10 flagged |",
+            "| 0 of 10 seeds find it. Jepsen tested 12.1 |",
+        )
+        self.assert_says(
+            "README.md",
+            "reproduces 15 of a selection of 21, in 9 third-party systems",
+            "6 are bugs, and 9 are documented behavior. Of those bugs, 3 need a hand-written plan",
+        )
+
+    def test_finding_that_must_be_repeated_is_otherwise_not_counted(self) -> None:
+        finding = (
+            '[[finding]]\nname = "{0}"\nsystem = "S 1"\ntitle = "{0}"\nstatus = "{1}"\n'.format
+        )
+        self.write(
+            "results/findings.toml",
+            finding("a", "known bug")
+            + finding("b", "apparently unreported")
+            + 'minor = true\nmust_repeat = true\nrepeat = { command = "run", expect = "lost" }\n',
+        )
+        self.measure("findings", lambda job: VIOLATED if job.name.endswith("/2") else VALID)
+        self.assert_says("README.md", "1 of its 2 findings", "Of these, 1 are minor")
+        self.measure("findings", lambda _: replace(VIOLATED, is_expected=False))
+        self.assert_says("README.md", "0 of its 1 findings")
+        row = (
+            "| b; `ordeal run`: 0 of 5 seeds on S 1.2.3 | apparently unreported; minor; not counted"
+        )
+        self.assert_says("results/README.md", row)
+
+    def test_default_runs_are_shared_and_listed_by_cause(self) -> None:
+        exits = {"default/consul/1": 1, "default/consul/3": 3, "default/consul/4": 2}
+
+        def outcome(job: Job) -> Outcome:
+            return replace(VALID, exit=exits.get(job.name, 0))
+
+        _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
+        self.assertEqual(len(results.finished), 260)
+        self.assert_says(
+            "results/benchmark/README.md",
+            "| Consul 1.2.3 | 7 of 10 | 900 s | seeds 1 and 3: [a power loss leaves an empty node "
+            "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
+        )
+        self.assert_says("README.md", "0 in 100 default runs of the bundled node, and 0 in 160")
+        self.measure("false-alarms", outcome, "false-alarm")
+        self.assert_says("README.md", "and 2 in 160", "Of these 260 runs, 1 ended undecided")
+
+    def test_defects_are_counted_from_their_first_three_seeds(self) -> None:
+        names, tables = defects.load(self.root), []
+        listed = re.findall(r"^\| `(\w+)` \| [12] \|", self.read("results/README.md"), re.MULTILINE)
+        self.assertLessEqual(set(listed), set(names))
+
+        def outcome(job: Job) -> Outcome:
+            if isinstance(job.procedure, MutantsTable):
+                tables.append([json.loads(line) for line in job.procedure.runs.splitlines()])
+            hits = ("defect/no_jitter/2", "defect/ack_on_append/1", "defect/fsync_never/4")
+            return VIOLATED if job.name in (*hits, "unprivileged/no_jitter/3") else VALID
+
+        self.measure("defects unprivileged", outcome)
+        self.assert_says("README.md", f"find 2 of the {len(names)} that are seeded")
+        self.assert_says("results/README.md", "`fsync_never` in 1 of 10 seeds", "| 1 of 2 found |")
+        self.assertEqual([len(runs) for runs in tables], [3 + 3 * len(names) - 1 - 2])
+
+    def test_library_bug_in_the_control_is_not_found(self) -> None:
+        self.measure("libraries", lambda _: replace(VIOLATED, runs={"a": 1}), "lost")
+        self.assert_says("README.md", "finds 0 of 1 bugs", "1 of 1 searches report a violation")
+        self.assert_says("results/README.md", "| 5 of 5, not counted |")
+
+    def test_search_ends_after_one_cpu_hour(self) -> None:
+        self.measure("searches", lambda _: replace(VALID, runs={"a": 0, "b": 2}))
+        self.assert_says("results/README.md", "| Paxlib 1.1 | 60 | 4 of 8 valid; 4: undecided |")
+
+    def test_patterns_match_the_output_of_the_benchmarks(self) -> None:
+        outputs = [
+            "1300000 bytes, open after 900.5ms of work, 3ms a frame",
+            "| 1 | old | 9000 | 50.0 s | 36.0 s | 4.00 ms |",
+            "29 of 30 pauses came within 300 ms of the line\nmedian 3.5 ms, maximum 6.0 ms",
+            "compared 81 parts in seeds 0..10000, with 2 repeats on ext4",
+        ]
+        for benchmark, output in zip([*costs.BENCHMARKS, costs.DIFFERENTIAL], outputs, strict=True):
+            self.assertRegex(output, benchmark.program.pattern)
