@@ -4,8 +4,8 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
+from .declarations import rows
 from .errors import UsageError
-from .tables import rows
 
 FILE = "results/attributions.toml"
 FALSE_ALARM, UNKNOWN = "false-alarm", "unknown"

@@ -95,9 +95,9 @@ class Invocation:
         """Executes jobs. Returns the signal that stopped them, or 0."""
         machine, deadline = self.machine, time.monotonic() + self.options.time
         jobs = (job for it in self.selected for job in it.jobs(self.results([])))
-        if not any(fnmatchcase(job.name, self.options.only) for job in jobs):
-            if self.options.only != "*":
-                raise UsageError(f"no job matches --only {self.options.only}; use SERIES/NUMBER")
+        only = self.options.only
+        if only != "*" and not any(fnmatchcase(job.name, only) for job in jobs):
+            raise UsageError(f"no job matches --only {only}; their names are like default/etcd/1")
         self.journal.parent.mkdir(parents=True, exist_ok=True)
         with closing(journal.Journal(self.journal)) as opened:
 

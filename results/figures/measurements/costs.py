@@ -75,8 +75,8 @@ DIFFERENTIAL = Benchmark(
     "nemesis/tests/sandboxed/disk",
     # It runs alone because another program's sync(2) makes ext4 keep more.
     Cost(900, 1200, is_exclusive=True),
-    "In 0 of {all:,.0f} sequences does the model lose anything that ext4 guarantees, or reach a "
-    "state that ext4 rules out.",
+    "In none of {all:,.0f} sequences does the model lose anything that ext4 guarantees, or reach "
+    "a state that ext4 rules out.",
 )
 
 

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from ..attributions import Cause
+from ..declarations import rows
 from ..job import Cost, Job
 from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
 from ..results import Block, Measurement, Results
-from ..tables import rows
 from .defaults import versioned
 from .seeds import installed, plans, runs
 
@@ -82,7 +82,7 @@ def measurement(root: Path, findings: Sequence[Finding]) -> Measurement:
 
     def blocks(results: Results) -> list[Block]:
         counted = [finding for finding, seeds in series if is_counted(finding, results, seeds)]
-        counts = (f"{sum(it.status == name for it in counted)} {name}" for name in STATUSES)
+        counts = (f"{name} ({sum(it.status == name for it in counted)})" for name in STATUSES)
         totals = f"The {len(counted)} findings that count, by status: {enumeration(counts)}."
         lines = (row(finding, results, seeds) for finding, seeds in series)
         text = table(["system", "finding", "status"], lines)

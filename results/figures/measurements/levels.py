@@ -14,7 +14,10 @@ SETTINGS = {
     "repeatable-read": ("snapshot-isolation", "serializable"),
     "read-committed": ("read-committed", "snapshot-isolation"),
 }
-ISOLATION = "run --target postgres --option isolation={} --nodes 3 --rate 100 --time 20s --seed {}"
+ISOLATION = (
+    "run --target postgres --option isolation={} --workload append --nemesis kill --nodes 3 "
+    "--rate 100 --time 20s --seed {}"
+)
 STALE_READS = {"etcd": "reads=serializable", "ZooKeeper": "reads=local"}
 LONG_HISTORY = (
     "run --target {} --option {} --level sequential --workload register --nodes 3 --rate 1500 "
@@ -51,8 +54,11 @@ def isolation() -> Measurement:
         text = table(["setting", "checked for", "exit 0", "flagged", "violates"], rows)
         operations = sum(it.operations for it in results.outcomes(jobs)) // len(jobs)
         system = versioned("PostgreSQL", results, jobs)
-        sizes = f"A run of {system} has only {operations} operations on average."
-        return [section(TRACK_RECORD, "isolation", text, f"{sizes} {results.provenance(jobs)}")]
+        method = (
+            f"`ordeal {ISOLATION.format('serializable', 'N')}` on {system}, and the same for the "
+            f"other settings. A run has {operations:,} transactions on average."
+        )
+        return [section(TRACK_RECORD, "isolation", method, text, results.provenance(jobs))]
 
     return Measurement("isolation", lambda _: jobs, blocks)
 
@@ -84,6 +90,11 @@ def sequential() -> Measurement:
     def blocks(results: Results) -> list[Block]:
         head = ["system", "operations", "stale reads, at least", "exit", "time", "peak memory"]
         text = table(head, (row(results, *it) for it in jobs.items()))
-        return [section(TRACK_RECORD, "sequential", text, results.provenance(jobs.values()))]
+        method = (
+            f"`ordeal {LONG_HISTORY.format('etcd', STALE_READS['etcd'])}`, and the same on "
+            f"ZooKeeper with `{STALE_READS['ZooKeeper']}`."
+        )
+        provenance = results.provenance(jobs.values())
+        return [section(TRACK_RECORD, "sequential", method, text, provenance)]
 
     return Measurement("sequential", lambda _: list(jobs.values()), blocks)

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Any
 
 from ..attributions import Cause
+from ..declarations import rows
 from ..job import Cost, Job, Violations
 from ..markdown import TRACK_RECORD, fraction, headline, section, table
 from ..outcome import UNDECIDED, VALID, VERDICTS
 from ..procedures import Campaign
 from ..product import digest
 from ..results import Block, Measurement, Results
-from ..tables import rows
 from .defaults import LABELS
 from .seeds import for_a_cpu_hour
 

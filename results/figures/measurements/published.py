@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from ..declarations import rows
 from ..job import Cost, Job, Violations
 from ..markdown import BENCHMARK, fraction, headline, section, table
 from ..outcome import UNDECIDED
 from ..results import Block, Measurement, Results
-from ..tables import rows
 from .seeds import SEEDS, installed, plans, runs
 
 FILE = "results/benchmark/published.toml"

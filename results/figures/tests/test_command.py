@@ -131,6 +131,12 @@ class Command(Repository):
             self.assertEqual(select.select([job], [], [], 300)[0], [job])
             self.assertEqual([it.outcome.exit for it in self.entries()], [1])
 
+    def test_concurrent_jobs_are_each_recorded_once(self) -> None:
+        code, calls = self.call("defaults --only default/raft/* --jobs 4")
+        self.assertEqual((code, len(calls)), (2, 10))
+        names = [it.job.partition("@")[0] for it in self.entries()]
+        self.assertCountEqual(names, [f"default/raft/{seed}" for seed in range(1, 11)])
+
     def test_nothing_starts_without_time_faults_or_the_system(self) -> None:
         self.assertEqual(self.call("libraries --time 10m"), (2, []))
         self.assertEqual(self.call("defaults --only default/consul/*"), (2, []))
