@@ -194,6 +194,10 @@ fn manifest(source: &Source) -> Vec<Offense> {
     let Some(directory) = source.path.strip_suffix("/Cargo.toml") else {
         return Vec::new();
     };
+    // A package that is its own workspace is not part of ordeal.
+    if source.text.contains("\n[workspace]\n") {
+        return Vec::new();
+    }
     if !LAYERS.iter().any(|(known, ..)| *known == directory) {
         return vec![source.offense(1, format!("{directory} is missing from LAYERS"))];
     }
