@@ -289,6 +289,7 @@ impl FuseServer {
             Err(errno) => return reply_empty(Err(errno), reply),
         };
         let verdict = state.sync();
+        let delay = (verdict.delay, self.delayed_replies.epoch());
         if verdict.fails {
             state.volume.fail_sync(number);
         }
@@ -301,7 +302,7 @@ impl FuseServer {
         });
         let has_earlier_failure = known.is_some() && known != failed.ok();
         let (state, power) = (Arc::clone(&self.state), self.power);
-        self.delayed_replies.send_after(verdict.delay, move || {
+        self.delayed_replies.send_after(delay, move || {
             let result = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
                 Err(Errno::EIO)
             } else if verdict.fakes_success {
