@@ -271,7 +271,7 @@ pub enum HistoryError {
 mod tests {
     use super::*;
     use crate::request::Request;
-    use crate::samples::history;
+    use crate::samples::script;
     use crate::{Key, WorkloadName};
     use ordeal_checker::finding::Validity;
     use serde_json::{Value, json};
@@ -279,12 +279,7 @@ mod tests {
 
     #[test]
     fn long_history_takes_one_pass_per_check() {
-        let read = || Request::of("read", Key(1), Value::Null);
-        let events = history(&[
-            (1, Request::of("write", Key(1), 5), Some(Value::Null), ""),
-            (1, Request::of("write", Key(1), 6), Some(Value::Null), ""),
-            (2, read(), Some(json!(5)), "final"),
-        ]);
+        let events = script("1 write k1 5; 1 write k1 6; 2 read k1 final → 5");
         let checks = WorkloadName::REGISTER.build(2).checks();
         let check = |event_count| {
             let passes = Cell::new(0);

@@ -411,17 +411,11 @@ mod tests {
 
     #[test]
     fn release_refused_to_the_holder_is_a_violation() {
-        let events = crate::samples::history(&[
-            (1, lock_request("acquire", 1001), Some(json!(17)), ""),
-            (1, lock_request("release", 1001), Some(json!(false)), ""),
-        ]);
-        let finding = crate::samples::finding_of(mutual_exclusion(), &events);
+        let text = "1 acquire k1 1001 → 17; 1 release k1 1001 → false";
+        let finding = crate::samples::finding_of(mutual_exclusion(), text);
         assert_eq!(finding.validity, Validity::Invalid);
-        let anomaly = &finding.anomalies[0];
-        assert_eq!(
-            (anomaly.kind.as_str(), &anomaly.events[..]),
-            ("denied_lock", &[2][..])
-        );
+        assert_eq!(finding.anomalies[0].kind, "denied_lock");
+        assert_eq!(finding.anomalies[0].events, [2]);
         insta::assert_snapshot!(crate::samples::rendered(&finding));
     }
 }

@@ -346,26 +346,24 @@ struct MixedGenerator {
     last: usize,
 }
 
+/// Returns the index of the weight that covers `point`, if `weights` are laid end to end.
+fn weighted(weights: impl Iterator<Item = u64>, point: u64) -> usize {
+    let mut end = 0;
+    let before = weights.take_while(|weight| {
+        end += weight;
+        end <= point
+    });
+    before.count()
+}
+
 impl MixedGenerator {
     fn choose_stream(&mut self) -> &mut dyn Generator {
-        let cycle: u64 = self.phases.iter().map(|(requests, _)| requests).sum();
-        let mut index = self.done % cycle;
+        let lengths = self.phases.iter().map(|(requests, _)| *requests);
+        let phase = weighted(lengths.clone(), self.done % lengths.sum::<u64>());
         self.done += 1;
-        let mut phases = self.phases.iter();
-        let now = phases.find(|(requests, _)| {
-            let is_match = index < *requests;
-            index = index.saturating_sub(*requests);
-            is_match
-        });
-        let shares = &now.expect("the position is less than the cycle length").1;
-        let shares = self.focus.as_ref().unwrap_or(shares);
-        let mut roll = self.rng.random_range(0..shares.iter().sum());
-        let found = shares.iter().position(|share| {
-            let is_match = roll < *share;
-            roll = roll.saturating_sub(*share);
-            is_match
-        });
-        self.last = found.expect("the random number is less than the total weight");
+        let shares = self.focus.as_ref().unwrap_or(&self.phases[phase].1);
+        let roll: u32 = self.rng.random_range(0..shares.iter().sum());
+        self.last = weighted(shares.iter().copied().map(u64::from), roll.into());
         self.stream()
     }
 
@@ -516,63 +514,46 @@ impl Monitor for MixedMonitor {
 mod tests {
     use super::*;
     use crate::check::{Axis, DEFAULT_BUDGET};
-    use crate::samples::history;
+    use crate::samples::{finding_of, script};
+
+    fn first_key(name: &str) -> Key {
+        Key(name.parse::<WorkloadName>().unwrap().index() * KEYS_PER_PART)
+    }
 
     /// Returns the durability result for locks in a mix with 50 successful register writes and
-    /// `count` acquisitions that each end with `result`.
-    fn of_locks(count: u64, result: Option<i64>) -> Validity {
-        let mixed = (SPEC.build)(crate::window::Windows::for_workers(2));
-        let key_of = |name: &str| {
-            let name: WorkloadName = name.parse().unwrap();
-            Key(name.index() * KEYS_PER_PART)
-        };
-        let write = |value: u64| Request::of("write", key_of("register"), value);
-        let acquire = |holder: u64| Request::of("acquire", key_of("lock"), holder);
-        let writes = (0..50).map(|value| (1, write(value), Some(Value::Null), ""));
-        let locks =
-            (0..count).map(|holder| (100 + holder, acquire(holder), result.map(Value::from), ""));
-        let lines: Vec<SampleOperation<'_>> = writes.chain(locks).collect();
-        let events = history(&lines);
-        let result = mixed
-            .checks()
-            .into_iter()
-            .filter(|check| check.axis() == Axis::Durability);
-        let result = result.map(|check| check.run(&events, &DEFAULT_BUDGET).unwrap().finding);
-        let mut of_locks = result.filter(|finding| finding.workload.as_deref() == Some("lock"));
-        of_locks.next().unwrap().validity
+    /// `count` acquisitions that each end with `outcome`.
+    fn of_locks(count: u64, outcome: &str) -> Validity {
+        let lock = first_key("lock");
+        let writes = (0..50).map(|value| format!("1 write k0 {value};"));
+        let locks = (100..100 + count).map(|it| format!("{it} acquire {lock} {it} {outcome};"));
+        let mut checks = WorkloadName::MIXED.build(2).checks().into_iter();
+        let check = checks.find(|it| (it.workload(), it.axis()) == ("lock", Axis::Durability));
+        let text = String::from_iter(writes.chain(locks));
+        finding_of(check.unwrap().start(), &text).validity
     }
 
     #[test]
     fn rare_component_is_excused_unless_it_keeps_failing() {
-        assert_eq!(of_locks(5, None), Validity::Valid);
-        assert_eq!(
-            of_locks(19, Some(7)),
-            Validity::Valid,
-            "acquired but not yet released"
-        );
-        assert_eq!(of_locks(19, None), Validity::Unknown);
-        assert_eq!(of_locks(20, Some(7)), Validity::Unknown);
+        assert_eq!(of_locks(5, "?"), Validity::Valid);
+        // These locks are acquired, but not yet released.
+        assert_eq!(of_locks(19, "→ 7"), Validity::Valid);
+        assert_eq!(of_locks(19, "?"), Validity::Unknown);
+        assert_eq!(of_locks(20, "→ 7"), Validity::Unknown);
     }
 
     #[test]
     fn key_of_another_component_is_rejected() {
-        let mixed = (SPEC.build)(crate::window::Windows::for_workers(2));
-        let watched = |key| {
-            let write = Request::of("write", Key(key), 5);
-            let watch = Request::of("watch", Key(key), Value::Null);
-            let watch = (2, watch, Some(json!([5])), "final");
-            let events = history(&[(1, write, Some(Value::Null), ""), watch]);
-            let result = mixed.checks().into_iter();
-            result
-                .map(|check| check.run(&events, &DEFAULT_BUDGET))
-                .find_map(Result::err)
+        let watched = |key: u64| {
+            let events = script(&format!("1 write k{key} 5; 2 watch k{key} final → [5]"));
+            let mut checks = WorkloadName::MIXED.build(2).checks().into_iter();
+            checks.find_map(|check| check.run(&events, &DEFAULT_BUDGET).err())
         };
         let Some(HistoryError::Foreign(error)) = watched(1) else {
             panic!("accepted a watch of a register key")
         };
         assert_eq!(error.problem, Problem::NotInMix);
         insta::assert_snapshot!(error.to_string());
-        let own = "watch".parse::<WorkloadName>().unwrap().index() * KEYS_PER_PART;
+        let own = first_key("watch").0;
         assert!(watched(own).is_none());
         assert!(SPEC.manual.text.contains("10,000,000,000"));
         assert_eq!(own, 10_000_000_000);
@@ -580,21 +561,14 @@ mod tests {
 
     #[test]
     fn part_of_requires_a_single_phase() {
-        let key = "lock".parse::<WorkloadName>().unwrap().index() * KEYS_PER_PART;
-        let invocation = &history(&[(1, Request::of("acquire", Key(key), 1), None, "")])[0];
-        let phase = |name: &str| json!({ "requests": 9, "shares": { name: 1 } });
-        for (mix, part) in [
-            (
-                json!({ "shares": { "register": 3, "lock": 1 } }),
-                Some("lock"),
-            ),
-            (
-                json!({ "phases": [phase("register"), phase("lock")] }),
-                None,
-            ),
-        ] {
+        let events = script(&format!("1 acquire {} 1", first_key("lock")));
+        let part = |mix| {
             let mix: Mix = serde_json::from_value(mix).unwrap();
-            assert_eq!(mix.build(2).part_of(invocation), part);
-        }
+            mix.build(2).part_of(&events[0])
+        };
+        let steady = json!({"shares": {"register": 3, "lock": 1}});
+        assert_eq!(part(steady), Some("lock"));
+        let phases = ["register", "lock"].map(|name| json!({"requests": 9, "shares": {name: 1}}));
+        assert_eq!(part(json!({"phases": phases})), None);
     }
 }

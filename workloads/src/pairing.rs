@@ -223,40 +223,17 @@ impl<J: OperationChecker> Checker for Paired<J> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
-
-    fn event(index: u64, process: u64, kind: EventKind) -> Event {
-        let event = json!({"index": index, "process": process, "type": kind, "f": "read",
-            "time": index});
-        serde_json::from_value(event).unwrap()
-    }
+    use crate::samples::script;
 
     #[test]
     fn every_invocation_yields_exactly_one_operation() {
-        use EventKind::{Info, Invoke, Ok};
-        let events = [
-            event(0, 1, Ok), // stray
-            event(1, 1, Invoke),
-            event(2, 2, Invoke),
-            event(3, 1, Ok),
-            event(4, 2, Invoke), // abandons the first
-            event(5, 2, Info),
-            event(6, 3, Invoke), // never completes
-        ];
+        // A stray completion, then operations that complete, are abandoned, and never complete.
+        let events = script("1 read; 1 read; 2 read; 2 read ?; 3 read");
         let mut pairing = Pairing::default();
-        let mut found: Vec<Operation> = Vec::new();
-        for event in events {
-            found.extend(pairing.observe(event));
-        }
-        found.extend(pairing.into_pending());
-        let index = |event: &Event| event.index;
-        let pairs = found.iter().map(|operation| {
-            (
-                index(&operation.invocation),
-                operation.completion.as_ref().map(index),
-            )
-        });
-        let pairs: Vec<_> = pairs.collect();
-        assert_eq!(pairs, [(1, Some(3)), (2, None), (4, Some(5)), (6, None)]);
+        let observed = [1, 2, 4, 3, 6, 7, 8].map(|at| pairing.observe(events[at].clone()));
+        let found = observed.into_iter().flatten().chain(pairing.into_pending());
+        let pairs = found.map(|it| (it.invocation.index, it.completion.map(|end| end.index)));
+        let pairs = Vec::from_iter(pairs);
+        assert_eq!(pairs, [(2, Some(3)), (4, None), (6, Some(7)), (8, None)]);
     }
 }

@@ -165,7 +165,7 @@ impl Checker for Explained {
 mod tests {
     use super::*;
     use crate::check::DEFAULT_BUDGET;
-    use crate::samples::history;
+    use crate::samples::{history, script};
     use crate::{Key, Request, WorkloadName};
     use ordeal_checker::history::EventError;
     use serde_json::json;
@@ -220,9 +220,7 @@ mod tests {
     #[test]
     fn monitor_shows_the_value_that_was_returned() {
         let mut events = garbled(WorkloadName::REGISTER, json!(PLACEHOLDER));
-        let mut later = history(&[(3, Request::of("read", Key(2), ()), None, "")]).remove(0);
-        later.time.0 = 60_000_000_000;
-        events.push(later);
+        events.push(script("3 read k2 @60").remove(0));
         let mut monitor = WorkloadName::REGISTER.build(2).monitor().unwrap();
         let finding = events
             .iter()

@@ -9,7 +9,7 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::placeholder;
 use crate::request::Request;
-use crate::samples::SampleOperation;
+use crate::samples::{SampleOperation, acknowledged};
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{PADDING_DEFAULT, Windows};
@@ -79,14 +79,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
 
 /// Returns a history that enqueues 5 and 6, dequeues 5, and drains `left`.
 fn sample(left: Value) -> Vec<SampleOperation<'static>> {
-    let put = |element: i64| {
-        (
-            1,
-            Request::keyless("enqueue", element),
-            Some(Value::Null),
-            "",
-        )
-    };
+    let put = |element: i64| acknowledged(Request::keyless("enqueue", element));
     let take = |f| Request::keyless(f, Value::Null);
     vec![
         put(5),
@@ -225,31 +218,17 @@ fn checker(scope: Scope) -> Box<dyn Checker> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::{DEFAULT_BUDGET, run};
-    use crate::samples::history;
+    use crate::samples::finding_of;
 
     #[test]
     fn lost_and_unexpected_elements_are_counted_separately() {
-        let dequeue = || Request::keyless("dequeue", Value::Null);
-        let mut lines = Vec::new();
-        for element in 0..30 {
-            let enqueue = Request::keyless("enqueue", element);
-            lines.push((1, enqueue, Some(Value::Null), ""));
-            lines.push((1, dequeue(), Some(json!(element + 100)), ""));
-        }
-        let drain = Request::keyless("drain", Value::Null);
-        lines.push((1, drain, Some(json!([])), "final"));
-        let history = history(&lines);
-        let [contents, durability] = [Scope::Contents, Scope::Durability].map(|scope| {
-            run(checker(scope), &history, &DEFAULT_BUDGET)
-                .unwrap()
-                .finding
-        });
+        let pairs = (0..30).map(|it| format!("1 enqueue {it}; 1 dequeue → {};", it + 100));
+        let text = String::from_iter(pairs) + "1 drain final → []";
+        let [contents, durability] =
+            [Scope::Contents, Scope::Durability].map(|scope| finding_of(checker(scope), &text));
         let anomaly = &durability.anomalies[0];
-        assert_eq!(
-            (anomaly.kind.as_str(), &anomaly.events[..]),
-            ("lost_write", &[0][..])
-        );
+        assert_eq!(anomaly.kind, "lost_write");
+        assert_eq!(anomaly.events, [0]);
         assert!(anomaly.details.to_string().contains("n1"), "{anomaly:?}");
         assert_eq!(contents.counts.unexpected, Some(30));
         assert_eq!(durability.counts.lost, Some(30));

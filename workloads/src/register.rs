@@ -20,7 +20,7 @@ use crate::large_value::MAX_PADDED;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
-use crate::samples::SampleOperation;
+use crate::samples::{SampleOperation, acknowledged, final_read};
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
@@ -74,14 +74,9 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
              final reads must reflect the last acknowledged write. If the client declares \
              `deletes`, `delete` empties registers with odd keys. A value that is back in a \
              final read after an acknowledged delete is reported as resurrected.",
-        valid: || vec![sample_write(), (2, read(Key(1)), Some(json!(5)), "final")],
+        valid: || sample(json!(5)),
         violation: "the acknowledged write is lost.",
-        invalid: || {
-            vec![
-                sample_write(),
-                (2, read(Key(1)), Some(Value::Null), "final"),
-            ]
-        },
+        invalid: || sample(Value::Null),
     },
     checks: &[
         (Axis::Consistency, linearizable::linearizable),
@@ -95,8 +90,10 @@ const WRITES_MAX: u32 = 256;
 
 pub(crate) const WRITE: RequestForm = RequestForm::write("write", "17", "`null`").keyed();
 
-fn sample_write() -> SampleOperation<'static> {
-    (1, Request::of("write", Key(1), 5), Some(Value::Null), "")
+/// Returns a history that writes 5, and then reads `last`.
+fn sample(last: Value) -> Vec<SampleOperation<'static>> {
+    let write = Request::of("write", Key(1), 5);
+    vec![acknowledged(write), final_read(read(Key(1)), last)]
 }
 
 fn read(key: Key) -> Request {

@@ -4,7 +4,7 @@
 use crate::adapter::normalized;
 use crate::check::Axis;
 use crate::form::RequestForm;
-use crate::set::{READ_SET, SetWorkload, read_set, sample_add, set_consistency, set_durability};
+use crate::set::{READ_SET, SetWorkload, sample, set_consistency, set_durability};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
 use ordeal_checker::history::Event;
@@ -35,19 +35,9 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         text: "`add-once` adds an element to the set. The client sends it twice, with the same \
              session sequence number or idempotency key. The final `read-set` must contain each \
              acknowledged element exactly once.",
-        valid: || {
-            vec![
-                sample_add("add-once"),
-                (2, read_set(), Some(json!([5])), "final"),
-            ]
-        },
+        valid: || sample("add-once", json!([5])),
         violation: "the retry was applied as a second write.",
-        invalid: || {
-            vec![
-                sample_add("add-once"),
-                (2, read_set(), Some(json!([5, 5])), "final"),
-            ]
-        },
+        invalid: || sample("add-once", json!([5, 5])),
     },
     checks: &[
         (Axis::Consistency, || normalized(set_consistency(), as_set)),

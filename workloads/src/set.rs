@@ -16,7 +16,7 @@ use crate::form::RequestForm;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
-use crate::samples::SampleOperation;
+use crate::samples::{SampleOperation, acknowledged, final_read};
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
@@ -57,14 +57,9 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
              no element that was never added. If the client declares `deletes`, `remove` takes \
              some acknowledged elements out again. One that is back in every final read is \
              reported as resurrected.",
-        valid: || {
-            vec![
-                sample_add("add"),
-                (2, read_set(), Some(json!([5])), "final"),
-            ]
-        },
+        valid: || sample("add", json!([5])),
         violation: "the element is lost.",
-        invalid: || vec![sample_add("add"), (2, read_set(), Some(json!([])), "final")],
+        invalid: || sample("add", json!([])),
     },
     checks: &[
         (Axis::Consistency, set_consistency),
@@ -89,9 +84,10 @@ pub(crate) const READ_SET: RequestForm = RequestForm {
     )
 };
 
-/// Returns a successful sample operation that adds 5 using the operation `f`.
-pub(crate) fn sample_add(f: &'static str) -> SampleOperation<'static> {
-    (1, Request::keyless(f, 5), Some(Value::Null), "")
+/// Returns a history that adds 5 using the operation `f`, and then reads `elements`.
+pub(crate) fn sample(f: &'static str, elements: Value) -> Vec<SampleOperation<'static>> {
+    let add = Request::keyless(f, 5);
+    vec![acknowledged(add), final_read(read_set(), elements)]
 }
 
 pub(crate) fn read_set() -> Request {

@@ -62,7 +62,7 @@ struct UniqueIds;
 
 impl Workload for UniqueIds {
     fn generator(&self, _: u64, _: u32) -> Box<dyn Generator> {
-        Box::new(UniqueIds)
+        Box::new(generate)
     }
 
     fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
@@ -99,12 +99,6 @@ impl Workload for UniqueIds {
 
     fn checks(&self) -> Vec<HistoryCheck> {
         SPEC.checks()
-    }
-}
-
-impl Generator for UniqueIds {
-    fn next_request(&mut self) -> Request {
-        generate()
     }
 }
 

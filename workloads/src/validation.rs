@@ -99,55 +99,40 @@ mod tests {
     use super::*;
     use crate::check::{DEFAULT_BUDGET, run};
     use crate::durability::registers::register_durability;
-    use crate::request::Request;
-    use crate::samples::{history, timed_events};
-    use crate::set::{read_set, set_durability};
-    use serde_json::json;
+    use crate::samples::script;
+    use crate::set::set_durability;
 
     #[test]
     fn malformed_operations_are_rejected() {
-        let keyed = |f, value: Value| Request::of(f, Key(1), value);
-        let mut messages = Vec::new();
-        let mut rejects = |checker, request, result, problem| {
-            let events = history(&[(1, request, Some(result), "")]);
-            let Err(HistoryError::Foreign(error)) = run(checker, &events, &DEFAULT_BUDGET) else {
-                panic!("accepted {events:?}");
+        let registers = register_durability;
+        let cases = [
+            (registers(), "1 read-set → []", Problem::UnknownOperation),
+            (registers(), "1 read → 1", Problem::Key),
+            (registers(), r#"1 write k1 "x""#, Problem::Integer),
+            (registers(), r#"1 read k1 → "x""#, Problem::Integer),
+            (registers(), "1 cas k1 5 → true", Problem::CasArgument),
+            (registers(), "1 cas k1 [5,6] → 6", Problem::Boolean),
+            (set_durability(), "1 read-set → 5", Problem::IntegerList),
+        ];
+        let messages = cases.map(|(checker, text, problem)| {
+            let result = run(checker, &script(text), &DEFAULT_BUDGET);
+            let Err(HistoryError::Foreign(error)) = result else {
+                panic!("accepted {text}");
             };
             assert_eq!(error.problem, problem);
-            messages.push(format!("{problem:?} => {error}"));
-        };
-        for (request, result, problem) in [
-            (read_set(), json!([]), Problem::UnknownOperation),
-            (Request::keyless("read", ()), json!(1), Problem::Key),
-            (keyed("write", json!("x")), json!(null), Problem::Integer),
-            (keyed("read", json!(null)), json!("x"), Problem::Integer),
-            (keyed("cas", json!(5)), json!(true), Problem::CasArgument),
-            (keyed("cas", json!([5, 6])), json!(6), Problem::Boolean),
-        ] {
-            rejects(register_durability(), request, result, problem);
-        }
-        rejects(set_durability(), read_set(), json!(5), Problem::IntegerList);
+            format!("{problem:?} => {error}")
+        });
         insta::assert_snapshot!(messages.join("\n"));
     }
 
     #[test]
     fn invocations_and_completions_must_alternate() {
-        use EventKind::{Invoke, Ok};
-        let read = read_set();
-        let check =
-            |lines| run(set_durability(), &timed_events(lines), &DEFAULT_BUDGET).unwrap_err();
-        let stray = [(1, Ok, 1, &read, json!([]))];
-        let twice = [1, 2].map(|time| (1, Invoke, time, &read, Value::Null));
-        assert!(matches!(
-            check(&stray[..]),
-            HistoryError::Foreign(InvalidEvent {
-                problem: Problem::NotInvoked,
-                ..
-            })
-        ));
-        assert!(matches!(
-            check(&twice[..]),
-            HistoryError::Malformed { index: 1, .. }
-        ));
+        let mut events = script("1 read-set → []");
+        let check = |events: &[Event]| run(set_durability(), events, &DEFAULT_BUDGET).unwrap_err();
+        let stray = check(&events[1..]);
+        assert!(matches!(stray, HistoryError::Foreign(it) if it.problem == Problem::NotInvoked));
+        events[1].kind = EventKind::Invoke;
+        let twice = check(&events);
+        assert!(matches!(twice, HistoryError::Malformed { index: 1, .. }));
     }
 }

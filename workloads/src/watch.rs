@@ -12,7 +12,7 @@ use crate::operation::Key;
 use crate::pairing::{Operation, OperationChecker, paired};
 use crate::register::WRITE;
 use crate::request::Request;
-use crate::samples::SampleOperation;
+use crate::samples::{SampleOperation, acknowledged, final_read};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{RESERVED_KEYS, Windows};
 use crate::worker::{PROBE_WORKER, WORKERS_MAX, unique, unique_values};
@@ -69,15 +69,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
 
 /// Returns a history that writes 5 and 6, and then watches `seen`.
 fn sample(seen: Value) -> Vec<SampleOperation<'static>> {
-    let write = |value: i64| {
-        (
-            1,
-            Request::of("write", Key(1), value),
-            Some(Value::Null),
-            "",
-        )
-    };
-    vec![write(5), write(6), (2, watch(Key(1)), Some(seen), "final")]
+    let write = |value: i64| acknowledged(Request::of("write", Key(1), value));
+    vec![write(5), write(6), final_read(watch(Key(1)), seen)]
 }
 
 struct WatchWorkload(Windows);
@@ -370,20 +363,8 @@ impl WatchedRegister {
 mod tests {
     use super::*;
     use crate::check::DEFAULT_BUDGET;
-    use crate::samples::{finding_of, history, rendered};
+    use crate::samples::{finding_of, rendered, script};
     use ordeal_checker::finding::Validity;
-
-    /// Checks a history that writes 5 and 6, and has a watch of `one` and a final watch of `other`.
-    fn check(one: &[i64], other: &[i64]) -> Finding {
-        let write = |value: i64| Request::of("write", Key(1), value);
-        let history = history(&[
-            (1, write(5), Some(Value::Null), ""),
-            (1, write(6), Some(Value::Null), ""),
-            (2, watch(Key(1)), Some(json!(one)), ""),
-            (3, watch(Key(1)), Some(json!(other)), "final"),
-        ]);
-        finding_of(change_order(), &history)
-    }
 
     #[test]
     fn writes_per_key_are_bounded() {
@@ -410,25 +391,15 @@ mod tests {
 
     #[test]
     fn change_seen_before_its_write_is_invented() {
-        let write = Request::of("write", Key(1), 5);
-        let history = history(&[
-            (2, watch(Key(1)), Some(json!([5])), ""),
-            (1, write, Some(Value::Null), ""),
-            (3, watch(Key(1)), Some(json!([5])), "final"),
-        ]);
-        let finding = finding_of(change_order(), &history);
+        let text = "2 watch k1 → [5]; 1 write k1 5; 3 watch k1 final → [5]";
+        let finding = finding_of(change_order(), text);
         assert_eq!(finding.anomalies[0].kind, "invented_change");
         insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]
     fn missing_final_watch_makes_the_result_unknown() {
-        let write = Request::of("write", Key(1), 5);
-        let history = history(&[
-            (1, write, Some(Value::Null), ""),
-            (2, watch(Key(1)), Some(json!([5])), ""),
-            (3, watch(Key(1)), None, "final"),
-        ]);
+        let history = script("1 write k1 5; 2 watch k1 → [5]; 3 watch k1 final ?");
         let checks = WatchWorkload(Windows::for_workers(1)).checks().into_iter();
         let result = checks.map(|check| check.run(&history, &DEFAULT_BUDGET).unwrap());
         let worst = result.map(|result| result.finding.validity).max();
@@ -446,7 +417,9 @@ mod tests {
             (&[5, 5], &[5, 5], &["repeated_change"]),
         ];
         let messages = cases.map(|(one, other, expected)| {
-            let finding = check(one, other);
+            let watches = format!("2 watch k1 → {one:?}; 3 watch k1 final → {other:?}");
+            let text = format!("1 write k1 5; 1 write k1 6; {watches}");
+            let finding = finding_of(change_order(), &text);
             let kinds = finding.anomalies.iter().map(|anomaly| &anomaly.kind);
             assert_eq!(Vec::from_iter(kinds), expected);
             format!("{one:?}, {other:?} => {}", rendered(&finding))

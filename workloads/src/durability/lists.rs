@@ -119,41 +119,22 @@ impl List {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::DEFAULT_BUDGET;
-    use crate::check::run;
-    use crate::request::{read, transaction};
-    use crate::samples::history;
+    use crate::samples::finding_of;
     use ordeal_checker::finding::Validity;
-    use serde_json::json;
-
-    /// Checks a history that appends 5 and 6 and then reads `last`. `second` is the result of the
-    /// second append, or `None` if it is indeterminate.
-    fn check(second: Option<Value>, last: Value) -> Finding {
-        let append = |element: i64| transaction([json!(["append", 1, element])]);
-        let history = history(&[
-            (1, append(5), Some(json!([["append", 1, 5]])), ""),
-            (2, append(6), second, ""),
-            (3, transaction([read(Key(1))]), Some(last), "final"),
-        ]);
-        run(list_durability(), &history, &DEFAULT_BUDGET)
-            .unwrap()
-            .finding
-    }
 
     #[test]
     fn missing_acknowledged_element_is_lost() {
-        let done = || Some(json!([["append", 1, 6]]));
-        let intact = check(done(), json!([["r", 1, [5, 6]]]));
-        assert_eq!(intact.validity, Validity::Valid, "{intact:?}");
-        let without = || json!([["r", 1, [5]]]);
-        let lost = check(done(), without());
-        assert_eq!(
-            (lost.counts.lost, lost.counts.acknowledged),
-            (Some(1), Some(2))
-        );
+        let check = |outcome: &str, list: &str| {
+            let appends = format!(r#"1 txn [["append",1,5]]; 2 txn [["append",1,6]] {outcome}"#);
+            let read = format!(r#"3 txn [["r",1,null]] final → [["r",1,{list}]]"#);
+            finding_of(list_durability(), &format!("{appends}; {read}"))
+        };
+        assert_eq!(check("", "[5,6]").validity, Validity::Valid);
+        let lost = check("", "[5]");
+        assert_eq!(lost.counts.lost, Some(1));
+        assert_eq!(lost.counts.acknowledged, Some(2));
         assert_eq!(lost.anomalies[0].key.as_deref(), Some("k1"));
-        assert_eq!(check(None, without()).validity, Validity::Valid);
-        let nothing = check(done(), json!([["r", 1, null]]));
-        assert_eq!(nothing.anomalies.len(), 2, "{nothing:?}");
+        assert_eq!(check("?", "[5]").validity, Validity::Valid);
+        assert_eq!(check("", "null").anomalies.len(), 2);
     }
 }

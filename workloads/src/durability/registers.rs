@@ -215,182 +215,91 @@ impl From<&FinalRead> for ReadAt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::Request;
-    use crate::samples::{SampleOperation, finding_of, history, rendered, timed_events};
-    use ordeal_checker::finding::Validity;
-    use ordeal_checker::history::EventKind::{Info, Invoke, Ok};
-    use serde_json::{Value, json};
+    use crate::samples::{finding_of, rendered};
+    use ordeal_checker::finding::Validity::{Invalid, Unknown, Valid};
+    use serde_json::json;
 
-    const KEY: Key = Key(1);
-
-    fn write(value: i64) -> Request {
-        Request::of("write", KEY, value)
-    }
-
-    fn read() -> Request {
-        Request::of("read", KEY, ())
-    }
-
-    /// Checks `writes` followed by a final read of `last`. A write has a process, a start and end
-    /// time, a value, and whether it was acknowledged.
-    fn check(writes: &[(u64, u64, u64, i64, bool)], last: Value) -> Finding {
-        let none = json!(null);
-        let ops: Vec<Request> = writes.iter().map(|it| write(it.3)).collect();
-        let mut lines = Vec::new();
-        for ((process, from, to, _, ok), op) in writes.iter().zip(&ops) {
-            lines.push((*process, Invoke, *from, op, none.clone()));
-            lines.push((*process, if *ok { Ok } else { Info }, *to, op, none.clone()));
-        }
-        let read = read();
-        lines.push((9, Invoke, 50, &read, none.clone()));
-        lines.push((9, Ok, 51, &read, last));
-        let mut events = timed_events(&lines);
-        for event in events.iter_mut().rev().take(2) {
-            event.phase = Some("final".into());
-        }
-        finding_of(register_durability(), &events)
+    /// Checks `operations`, followed by a final read of `last`.
+    fn check(operations: &str, last: &str) -> Finding {
+        let text = format!("{operations}; 9 read k1 final @50-51 → {last}");
+        finding_of(register_durability(), &text)
     }
 
     #[test]
-    fn final_read_of_a_write_that_may_be_last_is_valid() {
-        for (writes, last) in [
-            ([(1, 1, 2, 10, true), (1, 3, 4, 20, true)], 20),
+    fn final_value_must_be_able_to_be_the_last() {
+        for (first, last, expected) in [
+            ("1 write k1 10", "20", Valid),
             // Either of two concurrent writes may win.
-            ([(1, 1, 4, 10, true), (2, 3, 4, 20, true)], 10),
-            ([(1, 1, 4, 10, true), (2, 3, 4, 20, true)], 20),
-            // An indeterminate write may take effect last.
-            ([(1, 1, 2, 10, false), (2, 3, 4, 20, true)], 10),
+            ("1 write k1 10 @1-9", "10", Valid),
+            ("1 write k1 10 @1-9", "20", Valid),
+            // An indeterminate write may take effect last, unless it was observed earlier.
+            ("1 write k1 10 ?", "10", Valid),
+            ("1 write k1 10 ?; 2 read k1 → null", "10", Valid),
+            ("1 write k1 10 ?; 2 read k1 → 10", "10", Invalid),
+            // A compare-and-set directly follows its expected value.
+            ("1 write k1 10; 2 cas k1 [10,30] ?", "30", Invalid),
+            ("1 write k1 10; 2 cas k1 [20,30] ?", "30", Valid),
         ] {
-            assert_eq!(check(&writes, json!(last)).validity, Validity::Valid);
+            let finding = check(&format!("{first}; 3 write k1 20 @8-9"), last);
+            assert_eq!(finding.validity, expected, "{first}, then {last}");
         }
     }
 
     #[test]
     fn final_read_of_an_older_value_is_a_loss() {
-        let finding = check(&[(1, 1, 2, 10, true), (1, 3, 4, 20, true)], json!(10));
-        assert_eq!(finding.validity, Validity::Invalid);
+        let finding = check("1 write k1 10 @1-2; 1 write k1 20 @3-4", "10");
+        assert_eq!(finding.validity, Invalid);
         let anomaly = &finding.anomalies[0];
-        assert_eq!(
-            (anomaly.kind.as_str(), &anomaly.events[..]),
-            ("lost_write", &[2, 4][..])
-        );
-        assert_eq!(
-            (&anomaly.details["value"], &anomaly.details["observed"]),
-            (&json!(20), &json!(10))
-        );
-        assert_eq!(
-            (finding.counts.lost, finding.counts.acknowledged),
-            (Some(1), Some(2))
-        );
+        assert_eq!(anomaly.kind, "lost_write");
+        assert_eq!(anomaly.events, [2, 4]);
+        assert_eq!(anomaly.details["value"], 20);
+        assert_eq!(anomaly.details["observed"], 10);
+        assert_eq!(finding.counts.lost, Some(1));
+        assert_eq!(finding.counts.acknowledged, Some(2));
         insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]
     fn every_write_after_the_observed_one_is_lost() {
-        let writes = (1..=30).map(|count| (1, count, count, i64::try_from(count).unwrap(), true));
-        let finding = check(&writes.collect::<Vec<_>>(), json!(5));
-        assert_eq!(
-            finding.details["groups"],
-            json!([{"node": "n1", "term": 3, "lost": 25}])
-        );
+        let writes = Vec::from_iter((1..=30).map(|it| format!("1 write k1 {it} @{it}-{it}")));
+        let finding = check(&writes.join(";"), "5");
+        let groups = json!([{"node": "n1", "term": 3, "lost": 25}]);
+        assert_eq!(finding.details["groups"], groups);
         let invocations = finding.anomalies.iter().map(|anomaly| anomaly.events[0]);
         // The most recent write comes first.
         let last: Vec<u64> = (5..30).rev().map(|index| index * 2).collect();
         assert_eq!(invocations.collect::<Vec<_>>(), last);
     }
 
-    /// Checks the sequential operations `first`, followed by an acknowledged write of 20 and a
-    /// final read of `last`.
-    fn validity(first: [SampleOperation<'_>; 2], last: i64) -> Validity {
-        let mut lines = Vec::from(first);
-        lines.push((3, write(20), Some(Value::Null), ""));
-        lines.push((9, read(), Some(json!(last)), "final"));
-        finding_of(register_durability(), &history(&lines)).validity
-    }
-
-    #[test]
-    fn observed_write_cannot_take_effect_later() {
-        for (seen, expected) in [
-            (json!(10), Validity::Invalid),
-            (json!(null), Validity::Valid),
-        ] {
-            let first = [(1, write(10), None, ""), (2, read(), Some(seen), "")];
-            assert_eq!(validity(first, 10), expected);
-        }
-    }
-
-    #[test]
-    fn cas_directly_follows_its_expected_value() {
-        for (expect, expected) in [(10, Validity::Invalid), (20, Validity::Valid)] {
-            let cas = Request::of("cas", KEY, json!([expect, 30]));
-            let first = [(1, write(10), Some(Value::Null), ""), (2, cas, None, "")];
-            assert_eq!(validity(first, 30), expected, "{expect}");
-        }
-    }
-
     #[test]
     fn empty_register_has_lost_its_acknowledged_writes() {
-        let finding = check(&[(1, 1, 2, 10, true)], json!(null));
+        let finding = check("1 write k1 10", "null");
         assert_eq!(finding.anomalies[0].kind, "lost_write");
-        assert_eq!(
-            check(&[(1, 1, 2, 10, false)], json!(null)).validity,
-            Validity::Unknown
-        );
-    }
-
-    /// Returns a successful operation on `node`. A read is a final read and follows all writes.
-    fn operation(op: &Request, node: &str, result: Option<i64>) -> Operation {
-        let at = if op.is_read() { 5 } else { 1 };
-        let mut events = timed_events(&[
-            (1, Invoke, at, op, json!(null)),
-            (1, Ok, at + 1, op, json!(result)),
-        ]);
-        events[0].node = Some(node.into());
-        events[0].phase = op.is_read().then(|| "final".into());
-        Operation {
-            invocation: events.remove(0),
-            completion: events.pop(),
-        }
+        assert_eq!(check("1 write k1 10 ?", "null").validity, Unknown);
     }
 
     #[test]
     fn loss_names_the_nodes_that_kept_the_value() {
-        let mut checker = RegisterDurabilityChecker::default();
-        for (node, value) in [("n1", 20), ("n2", 10), ("n3", 20)] {
-            checker.record(&operation(&read(), node, Some(value)));
-        }
-        for (at, value) in [(1, 10), (3, 20)] {
-            let mut write = operation(&Request::of("write", KEY, value), "n1", None);
-            write.invocation.time = ordeal_checker::history::Time(at * 1_000_000_000);
-            write.completion.as_mut().unwrap().time.0 = (at + 1) * 1_000_000_000;
-            checker.record(&write);
-        }
-        let finding = checker.finding();
-        assert_eq!(
-            finding.anomalies[0].details["nodes_with_value"],
-            json!(["n1", "n3"])
-        );
+        let operations = "7 read k1 final n2 @5-6 → 10; 8 read k1 final n3 @5-6 → 20;
+            1 write k1 10 @1-2; 1 write k1 20 @3-4";
+        let finding = check(operations, "20");
+        let nodes = &finding.anomalies[0].details["nodes_with_value"];
+        assert_eq!(nodes, &json!(["n1", "n3"]));
         insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]
     fn unread_register_makes_the_result_unknown() {
-        let mut checker = RegisterDurabilityChecker::default();
-        for key in [KEY, Key(2), PROBE_KEY] {
-            checker.record(&operation(&Request::of("write", key, 7), "n1", None));
-        }
-        checker.record(&operation(&read(), "n1", Some(7)));
-        let finding = checker.finding();
-        assert_eq!(finding.validity, Validity::Unknown);
-        assert_eq!(
-            finding.details.fields(),
-            &json!({"type": "unread", "object": "register", "count": 1})
-        );
+        let writes = format!("1 write k1 7; 1 write k2 7; 1 write {PROBE_KEY} 7");
+        let finding = check(&writes, "7");
+        assert_eq!(finding.validity, Unknown);
+        let expected = json!({"type": "unread", "object": "register", "count": 1});
+        assert_eq!(finding.details.fields(), &expected);
     }
 
     #[test]
     fn unwritten_final_value_is_unexpected() {
-        let finding = check(&[(1, 1, 2, 10, true)], json!(99));
+        let finding = check("1 write k1 10", "99");
         assert_eq!(finding.anomalies[0].kind, "invented_value");
         assert_eq!(finding.details["registers_with_unexpected_values"], 1);
         insta::assert_snapshot!(rendered(&finding));
@@ -398,15 +307,9 @@ mod tests {
 
     #[test]
     fn losses_are_grouped_by_node_largest_first() {
-        let mut checker = RegisterDurabilityChecker::default();
-        for (node, value) in [("n1", 1), ("n2", 2), ("n2", 3)] {
-            checker.record(&operation(&Request::of("write", KEY, value), node, None));
-        }
-        checker.record(&operation(&read(), "n3", None));
+        let finding = check("1 write k1 1; 1 write k1 2 n2; 1 write k1 3 n2", "null");
         let group = |node, lost| json!({"node": node, "term": 3, "lost": lost});
-        assert_eq!(
-            checker.finding().details["groups"],
-            json!([group("n2", 2), group("n1", 1)])
-        );
+        let groups = json!([group("n2", 2), group("n1", 1)]);
+        assert_eq!(finding.details["groups"], groups);
     }
 }

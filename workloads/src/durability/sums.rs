@@ -252,55 +252,29 @@ impl SumDurabilityChecker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::{Axis, DEFAULT_BUDGET};
-    use crate::request::Request;
-    use crate::samples::{SampleOperation, history, rendered};
-    use crate::{Key, WorkloadName};
+    use crate::WorkloadName;
+    use crate::check::Axis;
+    use crate::samples::{finding_of, rendered};
     use ordeal_checker::finding::Validity;
     use serde_json::json;
 
-    fn add(key: u64, delta: i64, is_acknowledged: bool) -> SampleOperation<'static> {
-        let result = is_acknowledged.then_some(Value::Null);
-        (1, Request::of("add", Key(key), delta), result, "")
-    }
-
-    fn final_read(key: u64, sum: i64) -> SampleOperation<'static> {
-        let read = Request::of("read", Key(key), ());
-        (8, read, Some(json!(sum)), "final")
-    }
-
-    /// Checks a history that makes the additions `adds`, each acknowledged or indeterminate, and
-    /// ends with two final reads of `last`.
-    fn check_counter(adds: &[(i64, bool)], last: i64) -> Finding {
-        let adds = adds.iter().map(|(delta, is_ok)| add(1, *delta, *is_ok));
-        let lines = Vec::from_iter(adds.chain([last; 2].map(|sum| final_read(1, sum))));
-        finding("counter", &history(&lines))
-    }
-
-    /// Checks `transfers`, each with two accounts, an amount and whether it is acknowledged, and a
-    /// final read of `balances`.
-    fn check_bank(transfers: &[(u64, u64, i64, bool)], balances: Value) -> Finding {
-        let lines = transfers.iter().map(|(from, to, amount, is_ok)| {
-            let argument = json!({"from": from, "to": to, "amount": amount});
-            let transfer = Request::keyless("transfer", argument);
-            (1, transfer, is_ok.then_some(Value::Null), "")
-        });
-        let read = (2, Request::keyless("read", ()), Some(balances), "final");
-        finding("bank", &history(&Vec::from_iter(lines.chain([read]))))
+    /// Checks the additions `adds`, which are separated by commas, and two final reads of `last`.
+    fn check_counter(adds: &str, last: i64) -> Finding {
+        let adds = String::from_iter(adds.split(',').map(|add| format!("1 add k1 {add};")));
+        let read = format!("8 read k1 final → {last};");
+        finding("counter", &(adds + &read.repeat(2)))
     }
 
     /// Returns 40 additions of distinct powers of two, and a final read that lacks `missing`.
-    fn powers(key: u64, missing: i64) -> impl Iterator<Item = SampleOperation<'static>> {
-        let adds = (0..40).map(move |power| add(key, 1 << power, true));
-        adds.chain([final_read(key, (1 << 40) - 1 - missing)])
+    fn powers(key: u64, missing: i64) -> String {
+        let adds = (0..40).map(|power| format!("1 add k{key} {};", 1_i64 << power));
+        String::from_iter(adds) + &format!("8 read k{key} final → {};", (1 << 40) - 1 - missing)
     }
 
-    fn finding(name: &str, events: &[Event]) -> Finding {
-        let workload = name.parse::<WorkloadName>().unwrap().build(2);
-        let mut checks = workload.checks().into_iter();
-        let sums = checks.find(|check| check.axis() == Axis::Durability);
-        let result = sums.unwrap().run(events, &DEFAULT_BUDGET);
-        result.unwrap().finding
+    fn finding(name: &str, text: &str) -> Finding {
+        let checks = name.parse::<WorkloadName>().unwrap().build(2).checks();
+        let sums = checks.iter().find(|check| check.axis() == Axis::Durability);
+        finding_of(sums.unwrap().start(), text)
     }
 
     fn anomalies(finding: &Finding) -> Vec<(&str, &[u64])> {
@@ -311,49 +285,44 @@ mod tests {
 
     #[test]
     fn single_lost_addition_is_identified() {
-        let lost = check_counter(&[(5, true), (3, true), (9, true)], 14);
+        let lost = check_counter("5, 3, 9", 14);
         assert_eq!(anomalies(&lost), [("lost_write", &[2, 6, 8][..])]);
-        assert_eq!(
-            (lost.counts.lost, lost.counts.acknowledged),
-            (Some(1), Some(3))
-        );
+        assert_eq!(lost.counts.lost, Some(1));
+        assert_eq!(lost.counts.acknowledged, Some(3));
         assert_eq!(lost.details["wrong_reads"], 2);
         insta::assert_snapshot!(rendered(&lost));
     }
 
     #[test]
     fn indeterminate_transfers_do_not_hide_a_loss() {
-        let balances = (0..8).map(|n| (n.to_string(), json!(100))).collect();
-        let transfers = [(2, 0, 5, false), (1, 3, 5, false), (0, 1, 5, true)];
-        let lost = check_bank(&transfers, balances);
+        let text = r#"1 transfer {"from":2,"to":0,"amount":5} ?;
+            1 transfer {"from":1,"to":3,"amount":5} ?; 1 transfer {"from":0,"to":1,"amount":5};
+            2 read final → {"0":100,"1":100,"2":100,"3":100,"4":100,"5":100,"6":100,"7":100}"#;
+        let lost = finding("bank", text);
         assert_eq!(lost.validity, Validity::Invalid, "{lost:?}");
         assert_eq!(anomalies(&lost), [("lost_write", &[4, 6][..])]);
     }
 
     #[test]
     fn unread_counter_makes_the_result_unknown() {
-        let adds = [1, 2, RESERVED_KEYS + 31].map(|key| add(key, 5, true));
-        let half = finding(
-            "counter",
-            &history(&[&adds[..], &[final_read(1, 5)]].concat()),
-        );
+        let probe = RESERVED_KEYS + 31;
+        let text = format!("1 add k1 5; 1 add k2 5; 1 add k{probe} 5; 8 read k1 final → 5");
+        let half = finding("counter", &text);
         assert_eq!(half.validity, Validity::Unknown);
-        assert_eq!(
-            half.details.fields(),
-            &json!({"type": "unread", "object": "counter", "count": 1})
-        );
+        let expected = json!({"type": "unread", "object": "counter", "count": 1});
+        assert_eq!(half.details.fields(), &expected);
     }
 
     #[test]
     fn smallest_explanation_is_reported() {
-        let lost = check_counter(&[(1, true), (10, true), (100, true), (1000, true)], 1001);
+        let lost = check_counter("1, 10, 100, 1000", 1001);
         let events = [("lost_write", &[4, 8, 10][..]), ("lost_write", &[2, 8, 10])];
         assert_eq!(anomalies(&lost), events);
     }
 
     #[test]
     fn ambiguous_loss_lists_candidates_newest_first() {
-        let lost = check_counter(&[(3, true); 9], 24);
+        let lost = check_counter(&["3"; 9].join(","), 24);
         assert_eq!(
             anomalies(&lost),
             [("wrong_sum", &[18, 20, 16, 14, 12, 10, 8][..])]
@@ -361,16 +330,16 @@ mod tests {
         let missing = &lost.anomalies[0].details["suspects"]["missing"];
         assert_eq!(missing["has_more"], true);
         assert_eq!(missing["sets"][0][0]["write"]["at"], 17_000_000_000_u64);
-        let duplicated = check_counter(&[(3, true), (4, true)], 11);
+        let duplicated = check_counter("3, 4", 11);
         assert_eq!(anomalies(&duplicated), [("wrong_sum", &[4, 6, 2][..])]);
         let suspects = &duplicated.anomalies[0].details["suspects"];
         assert_eq!(
             suspects["duplicated"]["sets"][0][0]["deltas"],
             json!([[{"counter": "1"}, 4]])
         );
-        let nothing = check_counter(&[(3, true), (4, true)], 1_000);
+        let nothing = check_counter("3, 4", 1_000);
         assert_eq!(anomalies(&nothing), [("wrong_sum", &[4, 6][..])]);
-        let indeterminate = check_counter(&[(5, true), (4, false)], 7);
+        let indeterminate = check_counter("5, 4 ?", 7);
         insta::assert_snapshot!(
             [&lost, &duplicated, &nothing, &indeterminate]
                 .map(rendered)
@@ -381,9 +350,8 @@ mod tests {
     #[test]
     fn single_loss_is_found_after_the_budget_is_exhausted() {
         // Each of 50 counters lacks six of its 40 additions. The last counter lacks only one.
-        let lines = (0..50).flat_map(|key| powers(key, 0b1010_1010_1010));
-        let lines = Vec::from_iter(lines.chain(powers(50, 1 << 7)));
-        let found = finding("counter", &history(&lines));
+        let text = String::from_iter((0..50).map(|key| powers(key, 0b1010_1010_1010)));
+        let found = finding("counter", &(text + &powers(50, 1 << 7)));
         let kinds: Vec<&str> = anomalies(&found).iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds[..50], ["wrong_sum"; 50]);
         assert_eq!(kinds[50..], ["lost_write"]);
@@ -391,8 +359,7 @@ mod tests {
 
     #[test]
     fn consecutive_lost_changes_are_reported_together() {
-        let lines = Vec::from_iter(powers(1, (1 << 30) - (1 << 20)));
-        let anomaly = finding("counter", &history(&lines)).anomalies.remove(0);
+        let anomaly = &finding("counter", &powers(1, (1 << 30) - (1 << 20))).anomalies[0];
         assert_eq!(anomaly.details["suspects"]["count"], 10);
         assert_eq!(anomaly.details["suspects"]["from"], 41_000_000_000_u64);
         insta::assert_snapshot!(anomaly.details.to_string());
@@ -401,15 +368,16 @@ mod tests {
 
     #[test]
     fn indeterminate_addition_is_all_or_nothing() {
-        let validity = |last| check_counter(&[(5, true), (3, true), (4, false)], last).validity;
+        let validity = |last| check_counter("5, 3, 4 ?", last).validity;
         assert_eq!([8, 12].map(validity), [Validity::Valid; 2]);
         assert_eq!([5, 9].map(validity), [Validity::Invalid; 2]);
     }
 
     #[test]
     fn lost_transfer_is_reported_once() {
-        let balances = json!({"0": 95, "1": 100, "7": 105});
-        let lost = check_bank(&[(0, 7, 5, true), (1, 7, 4, true)], balances);
+        let text = r#"1 transfer {"from":0,"to":7,"amount":5};
+            1 transfer {"from":1,"to":7,"amount":4}; 2 read final → {"0":95,"1":100,"7":105}"#;
+        let lost = finding("bank", text);
         assert_eq!(anomalies(&lost), [("lost_write", &[2, 4][..])]);
         assert_eq!(lost.counts.lost, Some(1));
         insta::assert_snapshot!(rendered(&lost));
@@ -417,9 +385,8 @@ mod tests {
 
     #[test]
     fn later_read_must_keep_an_indeterminate_addition() {
-        let read = |sum| final_read(1, sum);
-        let lines = [add(1, 5, true), add(1, 4, false), read(9), read(5)];
-        let finding = finding("counter", &history(&lines));
+        let text = "1 add k1 5; 1 add k1 4 ?; 8 read k1 final → 9; 8 read k1 final → 5";
+        let finding = finding("counter", text);
         assert_eq!(anomalies(&finding), [("wrong_sum", &[6, 4][..])]);
         insta::assert_snapshot!(rendered(&finding));
     }

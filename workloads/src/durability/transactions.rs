@@ -43,39 +43,16 @@ impl OperationChecker for TxnRegisterDurabilityChecker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Key;
-    use crate::check::DEFAULT_BUDGET;
-    use crate::check::run;
-    use crate::request::{read, transaction};
-    use crate::samples::history;
-    use ordeal_checker::finding::Validity;
-    use serde_json::json;
-
-    /// Checks a history in which two transactions each write two registers, and the first register
-    /// ends with `last`.
-    fn check(last: Option<i64>) -> Validity {
-        let last = json!([["r", 1, last], ["r", 2, 21]]);
-        let write = |value: i64| json!([["w", 1, value], ["w", 2, value + 1]]);
-        let request = |value| transaction(write(value).as_array().unwrap().clone());
-        let history = history(&[
-            (1, request(10), Some(write(10)), ""),
-            (1, request(20), Some(write(20)), ""),
-            (
-                3,
-                transaction([read(Key(1)), read(Key(2))]),
-                Some(last),
-                "final",
-            ),
-        ]);
-        let result = run(txn_register_durability(), &history, &DEFAULT_BUDGET);
-        result.unwrap().finding.validity
-    }
+    use crate::samples::finding_of;
+    use ordeal_checker::finding::Validity::{Invalid, Valid};
 
     #[test]
     fn final_read_must_show_the_last_transaction() {
-        assert_eq!(check(Some(20)), Validity::Valid);
-        assert_eq!(check(Some(10)), Validity::Invalid);
-        assert_eq!(check(None), Validity::Invalid);
-        assert_eq!(check(Some(11)), Validity::Invalid);
+        let text = r#"1 txn [["w",1,10],["w",2,11]] → [["w",1,10],["w",2,11]];
+            1 txn [["w",1,20],["w",2,21]] → [["w",1,20],["w",2,21]];
+            3 txn [["r",1,null],["r",2,null]] final → [["r",1,LAST],["r",2,21]]"#;
+        let check = |last| finding_of(txn_register_durability(), &text.replace("LAST", last));
+        let results = ["20", "10", "null", "11"].map(|last| check(last).validity);
+        assert_eq!(results, [Valid, Invalid, Invalid, Invalid]);
     }
 }

@@ -200,32 +200,23 @@ impl LockDurabilityChecker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Key;
-    use crate::request::Request;
-    use crate::samples::{finding_of, history, rendered};
+    use crate::samples::{finding_of, rendered};
     use ordeal_checker::finding::{Finding, Validity};
-    use serde_json::json;
 
-    /// Checks a history that acquires a lock and releases it if `released` is set. `last` has the
-    /// results of a final acquire by another holder and a final release by the first.
-    fn check(released: Option<Option<Value>>, last: [Option<Value>; 2]) -> Finding {
-        let request = |f, holder: i64| Request::of(f, Key(1), holder);
-        let [second, release] = last;
-        let mut lines = vec![(1, request("acquire", 1001), Some(json!(17)), "")];
-        lines.extend(released.map(|result| (1, request("release", 1001), result, "")));
-        // An indeterminate acquire stands in for a failed one; this checker ignores both.
-        lines.push((8, request("acquire", 2001), second, "final"));
-        lines.push((9, request("release", 1001), release, "final"));
-        finding_of(lock_durability(), &history(&lines))
+    /// Checks a history in which holder 1001 acquires a lock, followed by `operations`.
+    fn check(operations: &str) -> Finding {
+        let text = format!("1 acquire k1 1001 → 17; {operations}");
+        finding_of(lock_durability(), &text)
     }
 
     #[test]
     fn unreleased_lock_must_still_be_held() {
-        let kept = check(None, [None, Some(Value::Null)]);
+        // This checker ignores an indeterminate acquisition, like a failed one.
+        let kept = check("8 acquire k1 2001 final ?; 9 release k1 1001 final");
         assert_eq!(kept.validity, Validity::Valid, "{kept:?}");
-        let gone = check(None, [None, Some(json!(false))]);
+        let gone = check("8 acquire k1 2001 final ?; 9 release k1 1001 final → false");
         assert_eq!(gone.anomalies[0].events, [0, 4]);
-        let taken = check(None, [Some(json!(18)), Some(json!(false))]);
+        let taken = check("8 acquire k1 2001 final → 18; 9 release k1 1001 final → false");
         assert_eq!(taken.anomalies.len(), 1, "the loss is reported once");
         assert_eq!(gone.anomalies[0].details["type"], "forgotten");
         assert_eq!(taken.anomalies[0].details["type"], "regranted");
@@ -234,14 +225,9 @@ mod tests {
 
     #[test]
     fn second_successful_release_shows_a_lost_release() {
-        let request = |f, holder: i64| Request::of(f, Key(1), holder);
-        for (again, lost) in [(json!(false), None), (Value::Null, Some(LOST_RELEASE))] {
-            let history = history(&[
-                (1, request("acquire", 1001), Some(json!(17)), ""),
-                (1, request("release", 1001), Some(Value::Null), ""),
-                (8, request("release", 1001), Some(again), "final"),
-            ]);
-            let finding = finding_of(lock_durability(), &history);
+        for (again, lost) in [("false", None), ("null", Some(LOST_RELEASE))] {
+            let releases = format!("1 release k1 1001; 8 release k1 1001 final → {again}");
+            let finding = check(&releases);
             assert_eq!(finding.anomalies.first().map(|one| one.kind.as_str()), lost);
             assert_eq!(finding.counts.lost, Some(lost.is_some().into()));
             assert_eq!(finding.counts.acknowledged, Some(2));
@@ -253,7 +239,7 @@ mod tests {
 
     #[test]
     fn indeterminate_release_allows_a_new_holder() {
-        let finding = check(Some(None), [Some(json!(18)), Some(json!(false))]);
-        assert_eq!(finding.anomalies, []);
+        let last = "8 acquire k1 2001 final → 18; 9 release k1 1001 final → false";
+        assert_eq!(check(&format!("1 release k1 1001 ?; {last}")).anomalies, []);
     }
 }

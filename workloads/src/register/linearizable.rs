@@ -41,37 +41,18 @@ fn as_write_of_nil(event: &Event) -> Cow<'_, Event> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::run;
-    use crate::check::{CheckResult, DEFAULT_BUDGET};
-    use crate::operation::Key;
-    use crate::request::Request;
-    use crate::samples::{SampleOperation, history};
-    use ordeal_checker::budget::Budget;
+    use crate::check::{DEFAULT_BUDGET, run};
+    use crate::samples::script;
     use ordeal_checker::finding::Validity;
-    use serde_json::{Value, json};
-
-    fn write(value: i64) -> SampleOperation<'static> {
-        (
-            1,
-            Request::of("write", Key(1), value),
-            Some(Value::Null),
-            "",
-        )
-    }
-
-    fn read(process: u64, result: Value) -> SampleOperation<'static> {
-        (process, Request::of("read", Key(1), ()), Some(result), "")
-    }
-
-    fn check(result: Value) -> CheckResult {
-        let history = history(&[write(1), write(2), read(2, result)]);
-        run(linearizable(), &history, &DEFAULT_BUDGET).unwrap()
-    }
 
     #[test]
     fn stale_read_is_reported_with_its_events() {
-        assert_eq!(check(json!(2)).finding.validity, Validity::Valid);
-        let result = check(json!(1));
+        let [fresh, empty, result] = ["2", "null", "1"].map(|seen| {
+            let events = script(&format!("1 write k1 1; 1 write k1 2; 2 read k1 → {seen}"));
+            run(linearizable(), &events, &DEFAULT_BUDGET).unwrap()
+        });
+        assert_eq!(fresh.finding.validity, Validity::Valid);
+        assert_eq!(empty.finding.validity, Validity::Invalid);
         let diagram = result.explanation.expect("a violation has a diagram");
         assert!(!diagram.is_empty());
         let stale = result.finding;
@@ -82,22 +63,15 @@ mod tests {
     }
 
     #[test]
-    fn emptied_register_is_not_linearizable() {
-        assert_eq!(check(json!(null)).finding.validity, Validity::Invalid);
-    }
-
-    #[test]
     fn exhausted_memory_budget_gives_unknown() {
         // A repeated value forces a search, and this many operations make the search need memory.
-        let round = |seen: i64| [write(1), write(2), read(1, json!(seen)), write(1)];
-        let lines: Vec<_> = [2; 1499].into_iter().chain([1]).flat_map(round).collect();
+        let round = |seen| format!("1 write k1 1; 1 write k1 2; 1 read k1 → {seen}; 1 write k1 1;");
+        let events = script(&(round(2).repeat(1499) + &round(1)));
         let validity = |bytes_max| {
-            let budget = Budget {
-                bytes_max,
-                ..DEFAULT_BUDGET
-            };
-            let finding = run(linearizable(), &history(&lines), &budget);
-            finding.unwrap().finding.validity
+            let mut budget = DEFAULT_BUDGET;
+            budget.bytes_max = bytes_max;
+            let result = run(linearizable(), &events, &budget);
+            result.unwrap().finding.validity
         };
         assert_eq!(validity(1 << 20), Validity::Invalid);
         assert_eq!(validity(0), Validity::Unknown);

@@ -117,87 +117,46 @@ impl Monitor for LinearizabilityMonitor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::Request;
-    use crate::samples::timed_events;
-    use ordeal_checker::history::EventKind::{Invoke, Ok};
-    use serde_json::json;
+    use crate::samples::script;
 
-    /// Like `timed_events`, but takes the times in nanoseconds.
-    fn at(lines: &[(u64, EventKind, u64, &Request, serde_json::Value)]) -> Vec<Event> {
-        let mut events = timed_events(lines);
-        for (event, line) in events.iter_mut().zip(lines) {
-            event.time = Time(line.2);
+    /// Parses a [`script`] whose times are in hundredths of the slack.
+    fn timed(text: &str) -> Vec<Event> {
+        let mut events = script(text);
+        for event in &mut events {
+            event.time.0 = event.time.0 / 1_000_000_000 * SLACK / 100;
         }
         events
     }
 
     #[test]
     fn stale_read_is_reported_after_the_slack() {
-        let key = Key(1);
-        let write = |value: i64| Request::of("write", key, value);
-        let (read, none) = (
-            Request::of("read", key, serde_json::Value::Null),
-            json!(null),
-        );
-        let mut history = at(&[
-            (1, Invoke, 1, &write(1), none.clone()),
-            (1, Ok, 2, &write(1), none.clone()),
-            // The invocation of this write is recorded late, after its completion.
-            (1, Ok, 4, &write(2), none.clone()),
-            (2, Invoke, 5, &read, none.clone()),
-            (2, Ok, 6, &read, json!(1)),
-            (3, Invoke, SLACK + 6, &read, none.clone()),
-            (3, Ok, SLACK + 8, &read, json!(2)),
-            (3, Invoke, SLACK + 9, &read, none.clone()),
-        ]);
-        let late = at(&[(1, Invoke, 3, &write(2), none)]);
-        history.splice(3..3, late);
+        let text = "1 write k1 1 @1-2; 1 write k1 2 @3-4; 2 read k1 @5-6 → 1;
+            3 read k1 @106-108 → 2; 3 read k1 @109";
+        let mut history = timed(text);
+        // The invocation of the second write is recorded late, after its completion.
+        history.swap(2, 3);
         let mut monitor = LinearizabilityMonitor::new();
-        let reported: Vec<bool> = history
-            .iter()
-            .map(|event| monitor.observe(event).unwrap().is_some())
-            .collect();
-        let first = reported.iter().position(|reported| *reported);
-        assert_eq!(
-            first,
-            Some(7),
-            "the violation is reported once it leaves the buffer"
-        );
-        let finding = monitor
-            .observe(&history[8])
-            .unwrap()
-            .expect("a violation is permanent");
+        let mut observe = |event| monitor.observe(event).unwrap();
+        let first = history.iter().position(|event| observe(event).is_some());
+        assert_eq!(first, Some(7), "the read leaves the buffer");
+        let finding = observe(&history[8]).expect("a violation is permanent");
         assert_eq!(finding.workload.as_deref(), Some("register"));
         let anomaly = &finding.anomalies[0];
-        assert_eq!(
-            (anomaly.kind.as_str(), anomaly.key.as_deref()),
-            ("nonlinearizable", Some("k1"))
-        );
+        assert_eq!(anomaly.kind, "nonlinearizable");
+        assert_eq!(anomaly.key.as_deref(), Some("k1"));
         assert_eq!(anomaly.events[0], history[4].index, "the stale read");
     }
 
     #[test]
     fn late_event_is_an_error_not_a_violation() {
-        let key = Key(1);
-        let write = Request::of("write", key, 1);
-        let history = at(&[
-            (1, Invoke, 5, &write, json!(null)),
-            (2, Invoke, SLACK * 3, &write, json!(null)),
-            (3, Invoke, 1, &write, json!(null)),
-        ]);
+        use linearizability::MonitorError::OutOfOrder;
+        let history = timed("1 write k1 1 @5; 2 write k1 1 @300; 3 write k1 1 @1");
         let mut monitor = LinearizabilityMonitor::new();
-        let seen: Vec<_> = history.iter().map(|event| monitor.observe(event)).collect();
-        assert!(seen[0].is_ok() && seen[1].is_ok());
-        let error = seen[2].as_ref().unwrap_err();
-        assert!(
-            matches!(
-                error,
-                HistoryError::Unwatched {
-                    source: linearizability::MonitorError::OutOfOrder(..),
-                    ..
-                }
-            ),
-            "{error:?}"
-        );
+        let [Ok(_), Ok(_), Err(HistoryError::Unwatched { source, .. })] =
+            [0, 2, 4].map(|at| monitor.observe(&history[at]))
+        else {
+            panic!("expected the monitor to reject only the third invocation");
+        };
+        assert!(matches!(source, OutOfOrder(..)), "{source:?}");
     }
 }

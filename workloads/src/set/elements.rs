@@ -76,35 +76,32 @@ impl OperationChecker for SetChecker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::Request;
-    use crate::samples::{finding_of, history};
+    use crate::samples::finding_of;
     use ordeal_checker::finding::Validity::{Invalid, Valid};
-    use serde_json::json;
 
     /// Returns the durability and consistency findings for a history that adds 1 and 2, and ends
     /// with the final reads `first` and `second`.
-    fn check(first: Value, second: Value) -> [Finding; 2] {
-        let add = |element: i64| (1, Request::keyless("add", element), Some(Value::Null), "");
-        let read = |elements| (2, crate::set::read_set(), Some(elements), "final");
-        let history = history(&[add(1), add(2), read(first), read(second)]);
-        [set_durability(), set_consistency()].map(|checker| finding_of(checker, &history))
+    fn check(first: &str, second: &str) -> [Finding; 2] {
+        let text =
+            format!("1 add 1; 1 add 2; 2 read-set final → {first}; 2 read-set final → {second}");
+        [set_durability(), set_consistency()].map(|checker| finding_of(checker, &text))
     }
 
     #[test]
     fn incomplete_read_or_unexpected_element_is_only_inconsistent() {
         for (first, second, contents) in [
-            (json!([1, 2]), json!([1, 2]), Valid),
-            (json!([1]), json!([1, 2]), Invalid),
-            (json!([1, 2, 7]), json!([1, 2, 7]), Invalid),
+            ("[1, 2]", "[1, 2]", Valid),
+            ("[1]", "[1, 2]", Invalid),
+            ("[1, 2, 7]", "[1, 2, 7]", Invalid),
         ] {
-            let validities = check(first.clone(), second).map(|it| it.validity);
+            let validities = check(first, second).map(|it| it.validity);
             assert_eq!(validities, [Valid, contents], "{first}");
         }
     }
 
     #[test]
     fn element_missing_from_every_final_read_is_lost() {
-        let [losses, contents] = check(json!([1]), json!([1]));
+        let [losses, contents] = check("[1]", "[1]");
         assert_eq!((losses.validity, contents.validity), (Invalid, Valid));
         assert_eq!(losses.counts.lost, Some(1));
         assert_eq!(losses.counts.acknowledged, Some(2));

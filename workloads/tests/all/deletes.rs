@@ -14,9 +14,9 @@ use ordeal_workloads::{Axis, Mix, WorkloadName};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-const WITH_DELETES: [WorkloadName; 2] = [WorkloadName::REGISTER, WorkloadName::SET];
+pub(crate) const WITH_DELETES: [WorkloadName; 2] = [WorkloadName::REGISTER, WorkloadName::SET];
 
-fn settings() -> RequestSettings {
+pub(crate) fn settings() -> RequestSettings {
     let settings = RequestSettings::default().with_key_lifetimes(KeyLifetimes::Zipf);
     settings.with_deletes(true)
 }
@@ -239,7 +239,7 @@ fn resurrection_is_always_a_durability_violation() {
 }
 
 #[test]
-fn examples_and_observable_writes_cover_deletes() {
+fn examples_cover_deletes() {
     for (name, f) in WITH_DELETES.into_iter().zip(["delete", "remove"]) {
         let (workload, mut state) = (name.build_with(1, settings()), Value::Null);
         assert!(workload.examples().iter().any(|(it, _)| it.f == f));
@@ -249,15 +249,6 @@ fn examples_and_observable_writes_cover_deletes() {
                 Some(element) => assert!(!result.as_array().unwrap().contains(element)),
                 None => assert_eq!(result, expected, "{request}"),
             }
-        }
-        for happens in [false, true] {
-            let write = workload.observable_writes(happens.into()).pop().unwrap();
-            assert_eq!(write.request.f, f);
-            for request in write.before.iter().chain(happens.then_some(&write.request)) {
-                workload.apply(&mut state, request);
-            }
-            let after = workload.apply(&mut state, &write.after).unwrap();
-            assert_eq!(write.has_happened(&[], &after), Some(happens), "{name}");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Keeps the documentation consistent with the workload specs. `INSTA_UPDATE=always` regenerates
 //! it.
 
+use crate::subject::run_check;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
 use ordeal_workloads::check::DEFAULT_BUDGET;
@@ -66,20 +67,12 @@ fn histories(name: &str) -> Vec<Vec<Event>> {
 #[test]
 fn example_histories_have_the_documented_validity() {
     for name in WorkloadName::all() {
-        let histories = histories(name.as_str());
-        assert_eq!(histories.len(), 2, "{name}");
-        for (events, expected) in histories.iter().zip([Validity::Valid, Validity::Invalid]) {
+        let worst = histories(name.as_str()).into_iter().map(|events| {
             let checks = name.build(5).checks().into_iter();
-            let findings = checks.map(|check| {
-                let result = check.run(events, &DEFAULT_BUDGET);
-                result
-                    .unwrap_or_else(|error| panic!("{name}: {error}"))
-                    .finding
-            });
-            let findings: Vec<_> = findings.collect();
-            let worst = findings.iter().map(|finding| finding.validity).max();
-            assert_eq!(worst, Some(expected), "{name}: {findings:#?}");
-        }
+            checks.map(|check| run_check(&check, &events).1).max()
+        });
+        let expected = [Validity::Valid, Validity::Invalid].map(Some);
+        assert_eq!(Vec::from_iter(worst), expected, "{name}");
     }
 }
 

@@ -6,6 +6,7 @@
 //! An injected misbehavior must be detected in its documented category, unless it was harmless: an
 //! exhaustive search then has to find an order in which a correct system gives the same responses.
 
+use crate::deletes::{WITH_DELETES, settings};
 use crate::run::{Run, WORKERS};
 use crate::search::{self, Scope, SearchResult};
 use crate::subject::{SEARCH_TEST_STEP, explicit_seeds, seeds, subjects};
@@ -122,38 +123,25 @@ fn repeated_write_is_detected() {
 /// history, and none for a flagged one.
 #[test]
 fn search_agrees_with_the_checks() {
-    let misbehaviors = [
-        Misbehavior::LostWrite,
-        Misbehavior::OldAnswer,
-        Misbehavior::OldLastAnswer,
-        Misbehavior::SecondWrite,
-    ];
+    use Misbehavior::{LostWrite, OldAnswer, OldLastAnswer, SecondWrite};
+    use SearchResult::{Impossible, Possible};
     for subject in subjects() {
         let explain =
             |run: &Run<'_>, scope| search::explain(&*subject.workload, &run.events, scope);
         let (label, mut flagged) = (&subject.label, 0);
         for seed in seeds().step_by(SEARCH_TEST_STEP) {
-            let correct = subject.run(seed, None);
+            let (correct, context) = (subject.run(seed, None), format!("{label}, seed {seed}"));
             for scope in [Scope::Everything, Scope::LastAnswers] {
-                let found = explain(&correct, scope);
-                assert_eq!(
-                    found,
-                    SearchResult::Possible,
-                    "{label}, seed {seed}, {scope:?}"
-                );
+                assert_eq!(explain(&correct, scope), Possible, "{context}, {scope:?}");
             }
-            for misbehavior in misbehaviors {
+            for misbehavior in [LostWrite, OldAnswer, OldLastAnswer, SecondWrite] {
                 if subject.name.detects(misbehavior).is_none() {
                     continue;
                 }
                 let run = subject.run(seed, Some(misbehavior));
                 if subject.is_flagged(&run.events, run.shown_on.unwrap()) {
                     let found = explain(&run, Scope::Everything);
-                    assert_eq!(
-                        found,
-                        SearchResult::Impossible,
-                        "{label}, seed {seed}, {misbehavior:?}"
-                    );
+                    assert_eq!(found, Impossible, "{context}, {misbehavior:?}");
                     flagged += 1;
                 }
             }
@@ -164,9 +152,10 @@ fn search_agrees_with_the_checks() {
 
 #[test]
 fn every_write_has_an_observable_effect() {
-    let is_mix = |name: &WorkloadName| name.parts().next().is_some();
-    for name in WorkloadName::all().filter(|name| !is_mix(name)) {
-        let workload = name.build(WORKERS);
+    let plain = WorkloadName::all().filter(|name| !name.is_mix());
+    let plain = plain.map(|name| (name, name.build(WORKERS)));
+    let deleting = WITH_DELETES.map(|name| (name, name.build_with(WORKERS, settings())));
+    for (name, workload) in plain.chain(deleting) {
         let mut stream = workload.generator(1, 0);
         let requests = (0..100).map(|_| stream.next_request());
         let examples = workload.examples().into_iter().map(|(request, _)| request);
@@ -191,12 +180,8 @@ fn every_write_has_an_observable_effect() {
                 assert!(write.taken.is_none() || result.is_none() || result == write.taken);
                 let after = workload.apply(&mut state, &write.after).unwrap();
                 let observed = write.has_happened(&before, &after);
-                assert_eq!(
-                    observed,
-                    Some(happens),
-                    "{name}, {}: {after}",
-                    write.request
-                );
+                let request = &write.request;
+                assert_eq!(observed, Some(happens), "{name}, {request}: {after}");
             }
         }
     }
