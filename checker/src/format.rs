@@ -264,26 +264,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejects_event_with_too_many_values() {
-        for (beginning, end, format) in [
-            ("{\"index\":0,\"value\":[", "]}", Format::Jsonl),
-            ("{\"process\":0,\"value\":[", "]}", Format::Json),
-            ("{:process 0 :value [", "]}", Format::Edn),
-        ] {
-            let text = [beginning, &"1,".repeat(600), "1", end].concat();
-            let mut events = source(Box::new(std::io::Cursor::new(text)), format, 4096);
-            let next = events.next(&mut Reader::default());
+    fn rejects_event_that_exceeds_a_limit() {
+        let assert_rejects = |text: String, format, capacity, expected: FormatError| {
+            let input = std::io::BufReader::with_capacity(capacity, std::io::Cursor::new(text));
+            let next = source(Box::new(input), format, 4096).next(&mut Reader::default());
             let error = next.unwrap().unwrap_err();
-            assert_eq!(
-                (error.line, error.what),
-                (1, too_many(1, 4096).what),
-                "{format}"
-            );
+            assert_eq!((error.line, error.what), (1, expected.what), "{format}");
+        };
+        for (beginning, format) in [
+            ("{\"index\":0,\"value\":[", Format::Jsonl),
+            ("{\"process\":0,\"value\":[", Format::Json),
+            ("{:process 0 :value [", Format::Edn),
+        ] {
+            let text = format!("{beginning}{}1]}}", "1,".repeat(600));
+            assert_rejects(text, format, 4096, too_many(1, 4096));
         }
-    }
-
-    #[test]
-    fn rejects_unterminated_event_at_size_limit() {
         for (beginning, more, format) in [
             ("{\"index\":0,\"f\":\"", "a", Format::Jsonl),
             ("{\"process\":0,\"f\":[", "1,", Format::Json),
@@ -293,17 +288,8 @@ mod tests {
             ("{:process 0 :f ", "a", Format::Edn),
             ("0\t:invoke\t:write\t", "1", Format::Console),
         ] {
-            let text = beginning.to_owned() + &more.repeat(8192);
-            let input = std::io::Cursor::new(text.into_bytes());
-            let input = Box::new(std::io::BufReader::with_capacity(64, input));
-            let mut events = source(input, format, 4096);
-            let next = events.next(&mut Reader::default());
-            let error = next.unwrap().unwrap_err();
-            assert_eq!(
-                (error.line, error.what),
-                (1, too_long(1, 4096).what),
-                "{format}"
-            );
+            let unterminated = beginning.to_owned() + &more.repeat(8192);
+            assert_rejects(unterminated, format, 64, too_long(1, 4096));
         }
     }
 

@@ -43,6 +43,10 @@
 // Unit tests share generators with `tests/`, which refer to this crate by name.
 #[cfg(test)]
 extern crate self as ordeal_checker;
+#[cfg(test)]
+#[path = "../tests/all/support/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "integration tests use the rest")]
+mod support;
 
 pub mod anomaly;
 pub mod budget;

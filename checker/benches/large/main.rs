@@ -14,13 +14,12 @@
 
 #![allow(missing_docs)]
 
-mod registers;
-mod transaction_file;
+mod files;
 mod transactions;
 
 use std::env;
-use std::fs;
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::process::{Command, exit};
 use std::time::Instant;
@@ -53,21 +52,23 @@ fn main() {
     }
     if chosen("file") {
         let (bytes, keys) = (number("megabytes=", 600) << 20, number("keys=", 100));
-        check_generated_file(|path| registers::write(path, bytes, keys));
+        check_generated_file(|out| files::registers(out, bytes, keys));
     }
     if chosen("transaction-file") {
         for fault in [Fault::Nothing, Fault::Skew] {
             let history = transactions::large(number("n=", 1_000_000), fault);
-            check_generated_file(|path| transaction_file::write(path, &history));
+            check_generated_file(|out| files::transactions(out, &history));
         }
     }
 }
 
 /// Writes a temporary file with `write`, checks it in a child process, and removes it.
-fn check_generated_file(write: impl FnOnce(&Path) -> io::Result<()>) {
+fn check_generated_file(write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) {
     let name = format!("ordeal-large-{}.jsonl", std::process::id());
     let path = env::temp_dir().join(name);
-    write(&path).expect("the file can be written");
+    let mut out = BufWriter::new(File::create(&path).expect("the file can be created"));
+    let written = write(&mut out).and_then(|()| out.flush());
+    written.expect("the file can be written");
     run_in_child(&["--file", path.to_str().expect("the path is UTF-8")]);
     fs::remove_file(&path).expect("the file can be removed");
 }

@@ -174,9 +174,9 @@ mod tests {
     use crate::budget::Budget;
     use crate::finding::Validity;
     use crate::history::{History, HistoryBuilder, Outcome};
-    use crate::linearizability::differential::support::{Record, sequential};
     use crate::linearizability::{Decision, Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
+    use crate::support::{Record, sequential};
 
     /// Returns 800 adds of `by` with a read after every tenth. One read is wrong by `off`.
     fn history(by: i64, off: i64) -> History<CounterOp, CounterRet> {

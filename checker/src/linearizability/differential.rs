@@ -1,11 +1,6 @@
 //! Compares each algorithm, run alone, with exhaustive search on small random histories of every
 //! model.
 
-// Shared with the integration tests, which use more of it.
-#[path = "../../tests/all/support/mod.rs"]
-#[allow(dead_code, unused_imports)]
-pub(super) mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
@@ -25,8 +20,8 @@ use super::{backtrack, counter, queue, set, zone};
 use crate::budget::Budget;
 use crate::history::{History, HistoryBuilder, Operation};
 use crate::model::Model;
-use support::generator::{HistoryGenerator, each_generator, object, random_history};
-use support::{Record, TestModel, exhaustive, exhaustive_on, seeds};
+use crate::support::generator::{HistoryGenerator, each_generator, object, random_history};
+use crate::support::{Record, TestModel, exhaustive, exhaustive_on, seeds};
 
 /// For each algorithm, the number of valid and invalid verdicts.
 type AlgorithmCounts = BTreeMap<&'static str, [u64; 2]>;

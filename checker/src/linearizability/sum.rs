@@ -363,9 +363,9 @@ mod tests {
     use crate::budget::Budget;
     use crate::finding::Validity;
     use crate::history::{History, HistoryBuilder, Outcome};
-    use crate::linearizability::differential::support::Record;
     use crate::linearizability::{Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
+    use crate::support::Record;
 
     /// Returns 40 indeterminate adds of different amounts, of which every fourth took effect, and
     /// one client that alternates adds and reads. Its second-to-last read is wrong by `off`.

@@ -166,91 +166,48 @@ fn events<'p>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{History, HistoryBuilder, Outcome, Process, Time};
     use crate::linearizability::object::Modelled;
-    use crate::model::{CasRegister, RegisterOp, RegisterRet};
+    use crate::model::CasRegister;
+    use crate::support::parse_diagram;
 
-    type TimedOperation = (u64, Option<u64>, RegisterOp, Option<RegisterRet>);
-
-    fn history(operations: &[TimedOperation]) -> History<RegisterOp, RegisterRet> {
-        let mut builder = HistoryBuilder::new();
-        for (process, (from, to, op, ret)) in (0..).zip(operations) {
-            builder.invoke(Process(process), Time(*from), *op).unwrap();
-            if let (Some(to), Some(ret)) = (to, ret) {
-                let ok = Outcome::Ok(*ret);
-                builder.complete(Process(process), Time(*to), ok).unwrap();
-            }
-        }
-        builder.finish()
-    }
-
-    /// Returns the operations in the order of their returns after tightening.
-    fn returns(operations: &[TimedOperation]) -> Result<Vec<u32>, ConflictSet> {
-        let history = history(operations);
+    /// Returns the operations of `diagram` in the order of their returns after tightening.
+    fn returns(diagram: &str) -> Result<Vec<u32>, ConflictSet> {
+        let history = parse_diagram(diagram);
         let operations: Vec<_> = history.operations().iter().collect();
         let object = Modelled::new(&CasRegister, &operations);
         let problem = Problem::new(&object);
         let tight = tightened(&problem)?;
-        let events = tight
-            .as_ref()
-            .map_or(&problem.events, |tight| &tight.events);
+        let events = tight.as_ref().map_or(&problem.events, |it| &it.events);
         let returns = events.iter().filter(|event| event.is_return());
         Ok(returns.map(|event| event.operation()).collect())
     }
 
-    const WRITTEN: Option<RegisterRet> = Some(RegisterRet::Written);
-
-    fn saw(value: i64) -> Option<RegisterRet> {
-        Some(RegisterRet::Value(Some(value)))
+    #[test]
+    fn observed_writes_with_one_writer_return_before_the_read() {
+        let indeterminate = "
+            p0 ├── write 7 ─ ─ ▸
+            p1   ├── read → 7 ──┤";
+        assert_eq!(returns(indeterminate), Ok(vec![0, 1]));
+        let two_writers = format!("p2 ├── write 7 ─ ─ ▸{indeterminate}");
+        assert_eq!(returns(&two_writers), Ok(vec![2]));
+        let chain = "
+            p0 ├── write 1 ──────────────────┤
+            p1   ├── cas 1→2 ─ ─ ▸
+            p2     ├── cas 2→3 ─ ─ ▸
+            p3       ├── cas 3→4 ─ ─ ▸
+            p4         ├── read → 3 ──┤";
+        assert_eq!(returns(chain), Ok(vec![0, 1, 2, 4]));
     }
 
     #[test]
-    fn observed_indeterminate_write_gets_a_return() {
-        let read = (2, Some(5), RegisterOp::Read, saw(7));
-        let write = (1, None, RegisterOp::Write(7), None);
-        assert_eq!(returns(&[write, read]), Ok(vec![0, 1]));
-    }
-
-    #[test]
-    fn chain_of_observed_swaps_is_ordered() {
-        let cas = |expect, new| RegisterOp::Cas {
-            expect: Some(expect),
-            new,
-        };
-        let history = [
-            (1, Some(90), RegisterOp::Write(1), WRITTEN),
-            (2, None, cas(1, 2), None),
-            (3, None, cas(2, 3), None),
-            (4, None, cas(3, 4), None),
-            (5, Some(9), RegisterOp::Read, saw(3)),
-        ];
-        assert_eq!(returns(&history), Ok(vec![0, 1, 2, 4]));
-    }
-
-    #[test]
-    fn value_with_two_writers_tightens_nothing() {
-        let history = [
-            (1, None, RegisterOp::Write(7), None),
-            (1, None, RegisterOp::Write(7), None),
-            (2, Some(5), RegisterOp::Read, saw(7)),
-        ];
-        assert_eq!(returns(&history), Ok(vec![2]));
-    }
-
-    #[test]
-    fn unwritten_value_is_a_contradiction() {
-        let writes = [(1, Some(9), RegisterOp::Write(7), WRITTEN); 2];
-        let read = (2, Some(5), RegisterOp::Read, saw(8));
-        assert_eq!(returns(&[writes[0], writes[1], read]), Err(vec![2]));
-        assert_eq!(returns(&[read]), Err(vec![0]));
-    }
-
-    #[test]
-    fn read_before_its_write_is_a_contradiction() {
-        let history = [
-            (1, Some(5), RegisterOp::Read, saw(7)),
-            (8, None, RegisterOp::Write(7), None),
-        ];
-        assert_eq!(returns(&history), Err(vec![1, 0]));
+    fn read_without_an_earlier_write_is_a_contradiction() {
+        let unwritten = "
+            p0 ├── write 7 ─────────┤
+            p1 ├── write 7 ─────────┤
+            p2   ├── read → 8 ──┤";
+        assert_eq!(returns(unwritten), Err(vec![2]));
+        assert_eq!(returns("p0 ├── read → 8 ──┤"), Err(vec![0]));
+        let early = "p0 ├── read → 7 ──┤  ├── write 7 ─ ─ ▸";
+        assert_eq!(returns(early), Err(vec![1, 0]));
     }
 }

@@ -162,9 +162,6 @@ mod tests {
         let page = std::fs::read_to_string(path).unwrap();
         let (before, rest) = page.split_once(header).unwrap();
         let expected = format!("{before}{table}\n{}", rest.split_once("\n\n").unwrap().1);
-        if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
-            return std::fs::write(path, expected).unwrap();
-        }
-        assert!(page == expected, "run with INSTA_UPDATE=always:\n{table}");
+        crate::support::assert_file(path.as_ref(), &expected);
     }
 }

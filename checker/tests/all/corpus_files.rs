@@ -14,47 +14,31 @@ use ordeal_checker::linearizability::{Decision, check};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use serde_json::Value;
 
-use crate::support::{RegisterHistory, assert_minimal_by};
+use crate::support::{RegisterHistory, assert_minimal_by, files};
 
-/// Returns the model of a file whose model cannot be detected.
-fn model_of(path: &Path) -> Option<ModelName> {
-    path.ends_with("jepsen/counter.edn")
-        .then_some(ModelName::Counter)
+/// Returns the invalid files whose path contains one of `parts`.
+fn violations(parts: &[&str]) -> impl Iterator<Item = PathBuf> {
+    let invalid = expected().into_iter().filter(|(_, is_valid)| !is_valid);
+    let paths = invalid.map(|(path, _)| path);
+    paths.filter(|path| parts.iter().any(|it| path.to_string_lossy().contains(it)))
 }
 
-fn validity_of(path: &Path, model: Option<ModelName>) -> Validity {
-    let mut options = CheckOptions::default();
-    options.model = model;
-    let report = check_file(path, &options);
-    let report = report.unwrap_or_else(|error| panic!("{error}"));
-    if report.finding.validity == Validity::Invalid {
-        assert!(
-            !report.finding.anomalies.is_empty(),
-            "{path:?}: a violation must have an anomaly"
-        );
-    }
-    report.finding.validity
-}
-
-/// Returns every file in `directory` with a known result, and whether it is valid.
-fn expected(directory: &Path) -> Vec<(PathBuf, bool)> {
-    let mut all = Vec::new();
+/// Returns every file with a known result, and whether it is valid.
+fn expected() -> Vec<(PathBuf, bool)> {
+    let (directory, mut all) = (files::directory(), Vec::new());
     let logs = directory.join("etcd-logs");
     let verdicts = fs::read_to_string(logs.join("EXPECTED")).unwrap();
     for line in verdicts.lines() {
         let (name, verdict) = line.split_once(' ').unwrap();
         all.push((logs.join(name), verdict == "linearizable"));
     }
-    for file in crate::support::files::within(&directory.join("kv")) {
+    for file in files::within(&directory.join("kv")) {
         let is_valid = file.to_string_lossy().contains("-ok");
         all.push((file, is_valid));
     }
     for (name, is_valid) in [("good", true), ("bad", false)] {
-        all.extend(
-            crate::support::files::within(&directory.join("knossos").join(name))
-                .into_iter()
-                .map(|f| (f, is_valid)),
-        );
+        let paths = files::within(&directory.join("knossos").join(name));
+        all.extend(paths.into_iter().map(|path| (path, is_valid)));
     }
     for (name, is_valid) in [
         ("elle/paper-example.edn", false),
@@ -77,17 +61,15 @@ fn expected(directory: &Path) -> Vec<(PathBuf, bool)> {
 #[test]
 #[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_histories_get_their_expected_result() {
-    let directory = crate::support::files::directory();
     let mut wrong = Vec::new();
-    for (path, is_valid) in expected(&directory) {
-        let validity = validity_of(&path, model_of(&path));
-        let expected_validity = if is_valid {
-            Validity::Valid
-        } else {
-            Validity::Invalid
-        };
-        if validity != expected_validity {
-            wrong.push(format!("{}: {validity}", path.display()));
+    for (path, is_valid) in expected() {
+        let mut options = CheckOptions::default();
+        // This file's model cannot be detected.
+        options.model = path.ends_with("counter.edn").then_some(ModelName::Counter);
+        let finding = check_file(&path, &options).unwrap().finding;
+        let expected = [Validity::Invalid, Validity::Valid][usize::from(is_valid)];
+        if finding.validity != expected || !is_valid && finding.anomalies.is_empty() {
+            wrong.push(format!("{}: {}", path.display(), finding.validity));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -96,15 +78,8 @@ fn known_histories_get_their_expected_result() {
 #[test]
 #[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_violations_have_minimal_explanations() {
-    let directory = crate::support::files::directory();
     let mut explained = 0;
-    for (path, is_valid) in expected(&directory) {
-        let is_searched = ["etcd-logs", "kv", "knossos"]
-            .iter()
-            .any(|part| path.to_string_lossy().contains(part));
-        if is_valid || !is_searched {
-            continue;
-        }
+    for path in violations(&["etcd-logs", "kv", "knossos"]) {
         let report = check_file(&path, &CheckOptions::default()).unwrap();
         let text = report.explanation.expect("a violation has an explanation");
         let is_wide = |line: &&str| line.chars().count() > 100;
@@ -166,20 +141,13 @@ fn register_of(path: &Path) -> RegisterHistory {
 #[test]
 #[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn every_operation_of_a_known_contradiction_is_necessary() {
-    let directory = crate::support::files::directory();
     let search = |history: &RegisterHistory| {
         let verdict = check(&CasRegister, history, &Budget::default());
         assert_ne!(verdict.validity(), Validity::Unknown);
         verdict.validity() == Validity::Valid
     };
     let mut explained = 0;
-    for (path, is_valid) in expected(&directory) {
-        let is_register = ["etcd-logs", "knossos"]
-            .iter()
-            .any(|part| path.to_string_lossy().contains(part));
-        if is_valid || !is_register {
-            continue;
-        }
+    for path in violations(&["etcd-logs", "knossos"]) {
         let history = register_of(&path);
         let verdict = check(&CasRegister, &history, &Budget::default());
         let Decision::Invalid(contradiction) = &verdict.keys[0].decision else {

@@ -48,7 +48,7 @@ struct ExplanationCheck<'h, M: Model> {
     model: &'h M,
     history: &'h History<M::Op, M::Ret>,
     contradiction: &'h Contradiction,
-    text: String,
+    /// The name of the history and its explanation, for failure messages.
     context: String,
 }
 
@@ -92,7 +92,7 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
 
     fn check(&self) {
         let contradiction = self.contradiction;
-        assert!(contradiction.is_minimal, "{}: {}", self.context, self.text);
+        assert!(contradiction.is_minimal, "{}", self.context);
         self.check_facts();
         self.check_order();
         self.check_times();
@@ -104,7 +104,7 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
                 ..KnownFacts::default()
             };
             assert!(late.invoked > contradiction.until, "{}", self.context);
-            assert!(self.is_explained(&facts), "{}: {}", self.context, self.text);
+            assert!(self.is_explained(&facts), "{}", self.context);
         }
     }
 
@@ -118,39 +118,33 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
     /// Checks that the contradiction is sufficient and minimal.
     fn check_facts(&self) {
         let needed = Self::ids(&self.contradiction.minimal);
-        let (early, context, text) = (self.early(), &self.context, &self.text);
+        let (early, context) = (self.early(), &self.context);
         let facts = |known: &[OperationId]| KnownFacts {
             known: known.to_vec(),
             timed: early.clone(),
             ..KnownFacts::default()
         };
-        assert!(!self.is_explained(&facts(&needed)), "{context}: {text}");
+        assert!(!self.is_explained(&facts(&needed)), "{context}");
         for left in &needed {
             let fewer: Vec<_> = needed.iter().filter(|id| *id != left).copied().collect();
-            assert!(
-                self.is_explained(&facts(&fewer)),
-                "{context}: {left:?} is not necessary: {text}"
-            );
+            assert!(self.is_explained(&facts(&fewer)), "{left:?}: {context}");
         }
         let without = KnownFacts {
             timed: Vec::new(),
             left_out: early.clone(),
             ..facts(&needed)
         };
-        assert!(!self.is_explained(&without), "{context}: {text}");
+        assert!(!self.is_explained(&without), "{context}");
         for early in &self.contradiction.early {
             assert!(needed.contains(&early.before.operation), "{context}");
-            let mut group = early.operations.iter();
-            assert!(
-                group.all(|one| one.returned.unwrap() < early.before.invoked),
-                "{context}: {text}"
-            );
+            let mut ends = early.operations.iter().map(|one| one.returned.unwrap());
+            assert!(ends.all(|end| end < early.before.invoked), "{context}");
         }
     }
 
     /// Replays the order with exactly the results that the explanation uses.
     fn check_order(&self) {
-        let (contradiction, context, text) = (self.contradiction, &self.context, &self.text);
+        let (contradiction, context) = (self.contradiction, &self.context);
         let mut state = self.model.init();
         for (rank, step) in contradiction.steps.iter().enumerate() {
             let operation = self.history.get(step.telling.operation);
@@ -164,32 +158,27 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
             };
             let is_indeterminate = returned.is_none()
                 && step.telling.what == self.model.describe(operation.op(), None);
-            assert!(
-                step.telling.what == description || is_indeterminate,
-                "{context}: {text}"
-            );
+            let is_described = step.telling.what == description || is_indeterminate;
+            assert!(is_described, "{context}");
             let next = self.model.step(&state, operation.op(), ret);
-            let next =
-                next.unwrap_or_else(|| panic!("{context}: step {} is invalid: {text}", rank + 1));
+            let next = next.expect(context);
             let expected = (next != state).then(|| self.model.describe_state(&next));
-            assert_eq!(step.state, expected, "{context}: {text}");
+            assert_eq!(step.state, expected, "{context}");
             state = next;
             let mut later = contradiction.steps[rank + 1..].iter();
             let is_before =
                 |later: &OperationSummary| self.history.get(later.operation).precedes(operation);
-            assert!(
-                !step.is_needed || !later.any(|later| later.is_needed && is_before(&later.telling)),
-                "{context}: {text}"
-            );
+            let is_overtaken = later.any(|later| later.is_needed && is_before(&later.telling));
+            assert!(!step.is_needed || !is_overtaken, "{context}");
         }
-        assert!(!contradiction.prefix.stuck.is_empty(), "{context}: {text}");
+        assert!(!contradiction.prefix.stuck.is_empty(), "{context}");
         for stuck in &contradiction.prefix.stuck {
             let operation = self.history.get(stuck.telling.operation);
             let (op, ret) = (operation.op(), operation.outcome().ok());
             let follows = self.model.step(&state, op, ret).is_some();
-            assert_eq!(stuck.can_follow, follows, "{context}: {text}");
+            assert_eq!(stuck.can_follow, follows, "{context}");
             let instead = self.model.describe_instead(&state, op, ret);
-            assert_eq!(stuck.instead, instead, "{context}: {text}");
+            assert_eq!(stuck.instead, instead, "{context}");
         }
     }
 
@@ -204,13 +193,10 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
         };
         for (edge, next) in edges.iter().zip(edges.iter().cycle().skip(1)) {
             let (a, b) = (id(edge), id(next));
-            let context = format!("{}: {edge}: {}", self.context, self.text);
-            assert_eq!(
-                edge["reason"] == "real_time",
-                all[a].precedes(&all[b]),
-                "{context}"
-            );
-            if edge["reason"] == "real_time" {
+            let context = format!("{edge}: {}", self.context);
+            let is_real_time = edge["reason"] == "real_time";
+            assert_eq!(is_real_time, all[a].precedes(&all[b]), "{context}");
+            if is_real_time {
                 continue;
             }
             let witness = edge.get("witness").map_or(a, id);
@@ -303,8 +289,7 @@ fn check_explanations<M: TestModel>(name: &str, generator: &HistoryGenerator<M>)
                 model: &generator.model,
                 history: &history,
                 contradiction,
-                text: text.unwrap(),
-                context: format!("{name}, seed {seed}"),
+                context: format!("{name}, seed {seed}: {}", text.unwrap()),
             };
             explanation.check();
             explanation.check_cycle(cycle.map_or(&[], |edges| edges));

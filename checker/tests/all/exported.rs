@@ -222,7 +222,7 @@ fn history(model: ModelName, seed: u64) -> String {
             record("ok", result);
             continue;
         }
-        let end = ["fail", "info", "ok"][usize::try_from(object.random.below(3)).unwrap()];
+        let end = ["fail", "info", "ok"][object.random.index(3)];
         record(end, if end == "ok" { result } else { Value::Null });
         object.state = before;
         object.state.lost += 1;

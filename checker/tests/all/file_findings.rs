@@ -120,6 +120,32 @@ fn no_output_shows_an_interned_value_or_client_number() {
 }
 
 #[test]
+fn lock_holders_keep_their_names() {
+    let table = r#"
+        given "alice" release nil; "bob" acquire nil → 8
+        --model owner-aware-mutex; --initial "NAME" => invalid
+        --model reentrant-lock; --initial "NAME" => invalid
+        --model fenced-lock; --initial ["NAME" 7] => invalid"#;
+    let tables = ["bob", "carol"].map(|name| table.replace("NAME", name));
+    for Case { text, options, .. } in cases(&tables.concat()) {
+        let given = check_with(text.as_bytes(), &options).unwrap();
+        assert_eq!(given.finding.validity, Validity::Invalid, "{options:?}");
+        let twice = script(r#""alice" acquire nil → 7; "bob" acquire nil → 8"#);
+        let result = check_bytes(twice.as_bytes(), options.model, "").unwrap();
+        let details = &result.finding.anomalies[0].details;
+        assert_eq!(details["blocked"][0]["process"], "bob");
+        assert!(details["state"].to_string().contains("alice"), "{details}");
+        let output = render(&given) + &render(&result);
+        assert!(!has_internal_number(&output), "{output}");
+    }
+    assert_cases(
+        r#"given --model owner-aware-mutex; 4 release nil; 5 acquire nil → 8
+        --initial 4 => valid
+        --initial "4" => valid"#,
+    );
+}
+
+#[test]
 fn errors_show_values_as_the_file_has_them() {
     let mut messages = String::new();
     for (model, initial, events) in [

@@ -5,14 +5,13 @@ use std::fmt::Display;
 use ordeal_checker::check::{CheckError, FileError, Note};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::format::Format;
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use Validity::{Invalid, Unknown, Valid};
 
 use crate::cases::{SAMPLES, assert_cases, cases};
 use crate::history_file::{
     check_as, check_bytes, check_text, edn, error_message, gzip, invalid_line, rejection, render,
-    script, utf16,
+    script, utf16, zstd,
 };
 
 fn verdict(text: &str) -> Validity {
@@ -27,26 +26,17 @@ fn has_time(text: &str) -> bool {
     pairs.any(|pair| pair[0].parse::<f64>().is_ok() && is_unit(pair[1]))
 }
 
-const STALE: [&str; 4] = [
-    "0 invoke write 4",
-    "0 ok write 4",
-    "1 invoke read nil",
-    "1 ok read nil",
-];
+const STALE: &str = "0 invoke write 4; 0 ok write 4; 1 invoke read nil; 1 ok read nil";
 
 /// Converts `events` to EDN, appending the corresponding entry of `more` to each.
-fn with(events: &[&str], more: &[impl Display]) -> String {
+fn with(events: &str, more: &[impl Display]) -> String {
     let line = |(event, more)| edn(&[&format!("{event}, {more}")]);
-    events.iter().zip(more).map(line).collect()
-}
-
-fn zstd(bytes: &[u8]) -> Vec<u8> {
-    compress_to_vec(bytes, CompressionLevel::Fastest)
+    events.split("; ").zip(more).map(line).collect()
 }
 
 #[test]
 fn compressed_and_utf16_files_match_plain_ones() {
-    let text = edn(&STALE).replace(":value 4}", ":value 4, :error \"größer 𝄞\"}");
+    let text = script(STALE).replace(":value 4}", ":value 4, :error \"größer 𝄞\"}");
     let halves = text.split_at(text.find("{:process 1").unwrap());
     let two = |pack: fn(&[u8]) -> Vec<u8>| {
         [pack(halves.0.as_bytes()), pack(halves.1.as_bytes())].concat()
@@ -76,7 +66,7 @@ fn compressed_and_utf16_files_match_plain_ones() {
 
 #[test]
 fn unreadable_archives_name_their_format() {
-    let text = edn(&STALE).repeat(50).replace("0 ", "0  ");
+    let text = script(STALE).repeat(50).replace("0 ", "0  ");
     for (compression, packed) in [
         ("gzip", gzip(text.as_bytes())),
         ("zstd", zstd(text.as_bytes())),
@@ -123,22 +113,16 @@ fn every_jepsen_log_format_is_read() {
         let message = message.replace(' ', "\\t");
         format!("{{\"logger_name\":\"jepsen.util\",\"message\":\"{message}\"}}\n")
     };
-    let lines = [
-        "3 :invoke :write 9",
-        "3 :ok :write 9",
-        "4 :invoke :read nil",
-        "4 :ok :read 8",
-    ];
-    assert_eq!(verdict(&lines.map(logged).concat()), Invalid);
+    let lines = "3 :invoke :write 9; 3 :ok :write 9; 4 :invoke :read nil; 4 :ok :read 8";
+    let text = String::from_iter(lines.split("; ").map(logged));
+    assert_eq!(verdict(&text), Invalid);
 }
 
 #[test]
 fn stray_log_line_is_rejected_unless_it_continues_an_error() {
     let invocation = "0\t:invoke\t:write\t3\n";
-    assert_eq!(
-        invalid_line(&rejection(&format!("{invocation}and so on\n"))),
-        2
-    );
+    let stray = rejection(&format!("{invocation}and so on\n"));
+    assert_eq!(invalid_line(&stray), 2);
     let text =
         format!("{invocation}0\t:info\t:write\t3\tlost:\n  at java.net\n1\t:invoke\t:read\tnil\n");
     assert_eq!(check_text(&text).events, 3);
@@ -175,25 +159,17 @@ fn clients_can_be_named_or_anonymous() {
         let text = edn(&["0 write 1 → 1", &format!("{reader} read nil → 7")]);
         let result = check_text(&text);
         assert_eq!(result.finding.validity, Invalid);
-        assert_eq!(
-            result.finding.anomalies[0].details["blocked"][0]["process"],
-            process
-        );
+        let blocked = &result.finding.anomalies[0].details["blocked"];
+        assert_eq!(blocked[0]["process"], process);
         assert!(!render(&result).contains("p2147"), "{}", render(&result));
         // A process that only logs `info` events, such as a nemesis, is not a client.
         let nemesis = edn(&["\"admin\" info grow nil", "nemesis-2 info start nil"]);
         assert_eq!(check_text(&(nemesis + &text)).events, 4);
     }
-    let nameless = edn(&STALE)
-        .replace(":process 0, ", "")
-        .replace(":process 1, ", "");
-    assert_eq!(verdict(&nameless), Invalid);
-    assert_eq!(
-        verdict(&nameless.replace("read, :value nil", "read, :value 4")),
-        Valid
-    );
-    let two = edn(&["0 invoke write 4", "1 invoke write 5"]);
-    let two = two.replace(":process 0, ", "").replace(":process 1, ", "");
+
+    assert_eq!(verdict(&script("_ write 4; _ read nil")), Invalid);
+    assert_eq!(verdict(&script("_ write 4; _ read 4")), Valid);
+    let two = script("_ invoke write 4; _ invoke write 5");
     assert_eq!(invalid_line(&rejection(&two)), 2);
 }
 
@@ -228,7 +204,7 @@ fn index_orders_events_without_times() {
         (", :time -1", false),
         (", :time 7000", true),
     ] {
-        let text = with(&STALE, &index(time));
+        let text = with(STALE, &index(time));
         let result = check_text(&text);
         assert_eq!(result.finding.validity, Invalid, "{text}");
         let has_note = matches!(result.notes[..], [Note::EqualTimes { by_index: true, .. }]);
@@ -243,23 +219,16 @@ fn index_orders_events_without_times() {
 
 #[test]
 fn transaction_messages_show_times_only_with_a_clock() {
-    let events = [
-        "1 invoke txn [[:append x 1]]",
-        "1 ok txn [[:append x 1]]",
-        "2 invoke txn [[:r x nil]]",
-        "2 ok txn [[:r x []]]",
-    ];
+    let events = "1 invoke txn [[:append x 1]]; 1 ok txn [[:append x 1]]; \
+                  2 invoke txn [[:r x nil]]; 2 ok txn [[:r x []]]";
     for time in [":time 5000000", ""] {
         let places = [0, 1, 2, 3].map(|at| format!(":index {at}, {time}"));
-        let result = check_text(&with(&events, &places));
+        let result = check_text(&with(events, &places));
         assert_eq!(result.finding.validity, Invalid);
         assert!(!has_time(&render(&result)), "{}", render(&result));
     }
-    let timed = with(
-        &events,
-        &[":time 1000", ":time 2000", ":time 3000", ":time 4000"],
-    );
-    let timed = render(&check_text(&timed));
+    let times = [1, 2, 3, 4].map(|at| format!(":time {at}000"));
+    let timed = render(&check_text(&with(events, &times)));
     assert!(has_time(&timed), "{timed}");
 }
 
@@ -358,11 +327,7 @@ fn long_unsorted_file_is_sorted_or_rejected() {
 
 #[test]
 fn missed_register_write_shows_no_invented_times() {
-    let text = edn(&[
-        "0 txn [[:w :x 1]] → [[:w :x 1]]",
-        "1 txn [[:w :x 2]] → [[:w :x 2]]",
-        "2 txn [[:r :x nil]] → [[:r :x 1]]",
-    ]);
+    let text = script("0 txn [[:w :x 1]]; 1 txn [[:w :x 2]]; 2 txn [[:r :x nil]] → [[:r :x 1]]");
     let result = check_text(&text);
     assert_eq!(result.finding.validity, Invalid);
     assert!(!has_time(&render(&result)), "{}", render(&result));

@@ -12,10 +12,10 @@ use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName};
 use ordeal_checker::format::{EdnLines, EventReader, Format, events};
 use ordeal_checker::history::Event;
 use proptest::prelude::*;
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use proptest::sample::{Index, select};
 use serde_json::{Value, json};
 
-use crate::history_file::{check_with, gzip, utf16};
+use crate::history_file::{check_with, gzip, utf16, zstd};
 
 const SAMPLES: [&str; 4] = [
     "{\"index\":0,\"process\":1,\"type\":\"invoke\",\"f\":\"write\",\"key\":1,\
@@ -40,7 +40,7 @@ fn sample_variants() -> Vec<Vec<u8>> {
     let plain = texts.map(|text| text.as_bytes().to_vec());
     let wide = SAMPLES.map(|text| utf16(text, true));
     let gzip = SAMPLES.map(|text| gzip(text.as_bytes()));
-    let frames = SAMPLES.map(|text| compress_to_vec(text.as_bytes(), CompressionLevel::Fastest));
+    let frames = SAMPLES.map(|text| zstd(text.as_bytes()));
     [plain, wide, gzip, frames].concat()
 }
 
@@ -73,31 +73,26 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
-fn read(bytes: Vec<u8>, format: Format) -> Result<Vec<Event>, usize> {
-    let lines = events(Cursor::new(bytes), format);
+fn read(bytes: &[u8], format: Format) -> Result<Vec<Event>, usize> {
+    read_buffered(bytes, format, 8_192)
+}
+
+fn read_buffered(bytes: &[u8], format: Format, capacity: usize) -> Result<Vec<Event>, usize> {
+    let input = BufReader::with_capacity(capacity, Cursor::new(bytes.to_vec()));
+    let lines = events(input, format);
     lines
         .map(|line| line.map(|(_, event)| event).map_err(|error| error.line))
         .collect()
 }
 
 #[test]
-fn samples_are_detected_and_parsed() {
+fn samples_are_detected_and_parsed_with_any_buffer_size() {
     for (sample, (_, format)) in SAMPLES.iter().zip(Format::ALL) {
         assert_eq!(Format::guess(sample), Some(format));
-        let events = read(sample.as_bytes().to_vec(), format).unwrap();
-        assert_eq!(events.len(), 2, "{format}");
-    }
-}
-
-#[test]
-fn buffer_size_does_not_affect_parsing() {
-    for (sample, (_, format)) in SAMPLES.iter().zip(Format::ALL) {
-        let whole = read(sample.as_bytes().to_vec(), format);
+        let whole = read(sample.as_bytes(), format);
+        assert_eq!(whole.as_ref().map(Vec::len), Ok(2), "{format}");
         for capacity in 1..40 {
-            let input = BufReader::with_capacity(capacity, Cursor::new(sample.as_bytes()));
-            let lines: Result<Vec<Event>, usize> = events(input, format)
-                .map(|line| line.map(|(_, event)| event).map_err(|error| error.line))
-                .collect();
+            let lines = read_buffered(sample.as_bytes(), format, capacity);
             assert_eq!(lines, whole, "{format}, {capacity} bytes at a time");
         }
     }
@@ -108,32 +103,26 @@ fn parses_edn_comments_tags_and_repeated_keys() {
     let text = b"; {:process 9}\n[#jepsen.op{:process 1 :type :ok, ; so\n :f :read :value 1 \
         :time 5 :value -2.5e1}\n#_{:process 2} {:process +3N, :type :info, :time 7, \"f\" \"read\" \
         :error \\(} #_ ignored] #_ [:too] #_{}";
-    let events = read(text.to_vec(), Format::Edn).unwrap();
+    let events = read(text, Format::Edn).unwrap();
     assert_eq!(events.len(), 2);
     assert_eq!(events[0].value, serde_json::json!(-25.0));
     assert_eq!((events[1].process.0, events[1].time.0), (3, 7));
     assert_eq!(events[1].f, "read");
     assert_eq!(events[1].error.as_ref().unwrap().message, "(");
-    let after = b"[{:process 1 :type :ok}] #_{} [{:process 1, :type :info";
-    assert_eq!(
-        read(after.to_vec(), Format::Edn),
-        Err(1),
-        "parsing continues after a discarded form"
-    );
-    assert_eq!(read(b"[{:process 1 :type}]".to_vec(), Format::Edn), Err(1));
-    assert_eq!(read(b"\n[:process]".to_vec(), Format::Edn), Err(2));
 }
 
 #[test]
 fn errors_have_line_numbers() {
-    assert_eq!(
-        read(
-            b"{:process 1, :type :invoke}\n{:process 1\n :type}".to_vec(),
-            Format::Edn
-        ),
-        Err(3)
-    );
-    assert_eq!(read(b"\n{\"process\":-1}".to_vec(), Format::Jsonl), Err(2));
+    for (text, line) in [
+        // Parsing continues after a discarded form.
+        ("[{:process 1 :type :ok}] #_{} [{:process 1, :type :info", 1),
+        ("[{:process 1 :type}]", 1),
+        ("\n[:process]", 2),
+        ("{:process 1, :type :invoke}\n{:process 1\n :type}", 3),
+    ] {
+        assert_eq!(read(text.as_bytes(), Format::Edn), Err(line), "{text}");
+    }
+    assert_eq!(read(b"\n{\"process\":-1}", Format::Jsonl), Err(2));
 }
 
 /// Returns the samples, and the first 4,000 bytes of each known history that is available.
@@ -148,27 +137,6 @@ fn real_files() -> &'static [Vec<u8>] {
         });
         samples.chain(sample_variants()).chain(known).collect()
     })
-}
-
-/// A corruption of a file: a changed byte, a deleted, repeated or inserted range, or a truncation.
-#[derive(Clone, Debug)]
-enum Edit {
-    Byte(prop::sample::Index, u8),
-    Drop(prop::sample::Index, usize),
-    Double(prop::sample::Index, usize),
-    Insert(prop::sample::Index, &'static str),
-    Truncate(prop::sample::Index),
-}
-
-fn edit() -> impl Strategy<Value = Edit> {
-    let at = any::<prop::sample::Index>;
-    prop_oneof![
-        (at(), any::<u8>()).prop_map(|(at, byte)| Edit::Byte(at, byte)),
-        (at(), 1..200_usize).prop_map(|(at, length)| Edit::Drop(at, length)),
-        (at(), 1..200_usize).prop_map(|(at, length)| Edit::Double(at, length)),
-        (at(), prop::sample::select(TOKENS)).prop_map(|(at, token)| Edit::Insert(at, token)),
-        at().prop_map(Edit::Truncate),
-    ]
 }
 
 /// Tokens that are likely to confuse a parser.
@@ -198,37 +166,34 @@ const TOKENS: &[&str] = &[
     "null",
 ];
 
-fn edited(mut bytes: Vec<u8>, edits: &[Edit]) -> Vec<u8> {
-    for edit in edits {
-        let length = bytes.len();
-        let offset = |at: &prop::sample::Index| if length == 0 { 0 } else { at.index(length) };
-        match edit {
-            Edit::Byte(at, byte) if length > 0 => bytes[offset(at)] = *byte,
-            Edit::Byte(..) => {}
-            Edit::Drop(at, count) => {
-                let from = offset(at);
-                bytes.drain(from..(from + count).min(length));
-            }
-            Edit::Double(at, count) => {
-                let from = offset(at);
-                let piece = bytes[from..(from + count).min(length)].to_vec();
-                bytes.splice(from..from, piece);
-            }
-            Edit::Insert(at, token) => {
-                let from = offset(at);
-                bytes.splice(from..from, token.bytes());
-            }
-            Edit::Truncate(at) => bytes.truncate(offset(at)),
+/// Generates one of the [`real_files`] with fewer than `edits` corruptions: a changed byte, a
+/// deleted or repeated range, an inserted token, or a truncation.
+fn corrupted(edits: usize) -> impl Strategy<Value = Vec<u8>> {
+    let token = select(TOKENS);
+    let edit = (0..5, any::<Index>(), 1..200_usize, any::<u8>(), token);
+    let edits = proptest::collection::vec(edit, 1..edits);
+    (select(real_files()), edits).prop_map(|(mut bytes, edits)| {
+        for (kind, at, length, byte, token) in edits {
+            let from = at.index(bytes.len().max(1));
+            let range = |length: usize| from..bytes.len().min(from + length);
+            let (removed, inserted) = match kind {
+                0 => (range(1), vec![byte]),
+                1 => (range(length), Vec::new()),
+                2 => (range(0), bytes[range(length)].to_vec()),
+                3 => (range(0), token.into()),
+                _ => (from..bytes.len(), Vec::new()),
+            };
+            bytes.splice(removed, inserted);
         }
-    }
-    bytes
+        bytes
+    })
 }
 
 proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         for (_, format) in Format::ALL {
-            let _ = read(bytes.clone(), format);
+            let _ = read(&bytes, format);
         }
         read_any(bytes);
     }
@@ -247,7 +212,7 @@ proptest! {
             utf16(&line, true),
             utf16(&line, false),
             gzip(line.as_bytes()),
-            compress_to_vec(line.as_bytes(), CompressionLevel::Fastest),
+            zstd(line.as_bytes()),
         ] {
             prop_assert_eq!(read_any(bytes), [event.clone()], "{}", line);
         }
@@ -261,15 +226,11 @@ proptest! {
     }
 
     #[test]
-    fn mutated_file_errors_have_valid_lines(
-        file in any::<prop::sample::Index>(),
-        edits in proptest::collection::vec(edit(), 1..8),
-    ) {
-        let bytes = edited(file.get(real_files()).clone(), &edits);
+    fn mutated_file_errors_have_valid_lines(bytes in corrupted(8)) {
         read_any(bytes.clone());
         let lines = bytes.iter().filter(|byte| **byte == b'\n').count() + 1;
         for (_, format) in Format::ALL {
-            if let Err(line) = read(bytes.clone(), format) {
+            if let Err(line) = read(&bytes, format) {
                 prop_assert!((1..=lines).contains(&line), "{format}: line {line} of {lines}");
             }
         }
@@ -278,13 +239,11 @@ proptest! {
     /// Checking a corrupted history returns a result or an error, and never panics.
     #[test]
     fn checking_mutated_files_never_panics(
-        file in any::<prop::sample::Index>(),
-        edits in proptest::collection::vec(edit(), 1..4),
-        model in prop::option::of(prop::sample::select(ModelName::ALL)),
-        level in prop::option::weighted(0.2, prop::sample::select(Level::ALL)),
+        bytes in corrupted(4),
+        model in prop::option::of(select(ModelName::ALL)),
+        level in prop::option::weighted(0.2, select(Level::ALL)),
         initial in prop::option::weighted(0.2, value()),
     ) {
-        let bytes = edited(file.get(real_files()).clone(), &edits);
         let mut options = CheckOptions::default();
         options.model = model.map(|(_, model)| model);
         options.level = level.map(|(_, level)| level);

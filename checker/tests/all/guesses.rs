@@ -18,6 +18,23 @@ fn versioned_register_is_detected() {
 }
 
 #[test]
+fn versioned_register_can_hold_any_json() {
+    let table = "
+        given --model versioned-register; 0 write [nil A] → [1 A]; 0 cas [nil [A B]] → [2 [A B]]
+        1 read [nil nil] → [2 B] => valid
+        1 read [nil nil] → [2 A] => invalid";
+    for (one, other) in [
+        ("\"a\"", "\"b\""),
+        ("true", "false"),
+        ("{:name \"x\"}", "{:name \"y\"}"),
+        ("[1 2]", "[1 3]"),
+        ("2.5", "7"),
+    ] {
+        assert_cases(&table.replace('A', one).replace('B', other));
+    }
+}
+
+#[test]
 fn reentrant_lock_counts_acquisitions() {
     assert_cases(
         "given --model reentrant-lock; 0 acquire nil → nil; 0 acquire nil → nil;

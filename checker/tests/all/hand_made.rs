@@ -23,10 +23,8 @@ fn integers_can_be_floats_or_strings() {
     };
     for (process, time) in [("1.0", "20.0"), ("\"1\"", "\"20\"")] {
         let finding = check_text(&file(process, time)).finding;
-        assert_eq!(
-            (finding.validity, finding.counts.operations),
-            (Validity::Valid, Some(1))
-        );
+        assert_eq!(finding.validity, Validity::Valid);
+        assert_eq!(finding.counts.operations, Some(1));
     }
     for (process, time, field, value) in [
         ("1.5", "20", "process", "1.5"),
@@ -71,15 +69,10 @@ fn similar_syntax_is_not_detected_as_edn() {
 /// The same function names can fit two models, of which the history violates only one.
 #[test]
 fn violation_of_a_detected_model_suggests_the_alternative() {
+    let queue = "1 enqueue 1; 1 enqueue 2; 1 dequeue nil → 2; 1 dequeue nil → 1";
     for (events, other) in [
-        (
-            "1 acquire nil → nil; 1 acquire nil → nil",
-            ModelName::ReentrantLock,
-        ),
-        (
-            "1 enqueue 1 → 1; 1 enqueue 2 → 2; 1 dequeue nil → 2; 1 dequeue nil → 1",
-            ModelName::TotalQueue,
-        ),
+        ("1 acquire nil; 1 acquire nil", ModelName::ReentrantLock),
+        (queue, ModelName::TotalQueue),
     ] {
         let text = script(events);
         let guessed = check_text(&text);
@@ -213,16 +206,12 @@ fn console_log_and_edn_give_the_same_result() {
 
 #[test]
 fn balances_can_be_a_list() {
-    for (second, validity) in [("[5 15]", Validity::Valid), ("[5 10]", Validity::Invalid)] {
-        let events = [
-            "0 read nil → [10 10]",
-            "1 transfer {:from 0, :to 1, :amount 5} → {:from 0, :to 1, :amount 5}",
-            &format!("0 read nil → {second}"),
-        ];
-        for initial in ["", "20", "[10 10]"] {
-            let result = check_as(&edn(&events), None, initial);
-            assert_eq!(result.finding.validity, validity, "{}", render(&result));
-        }
+    for initial in ["--detects bank", "--initial 20", "--initial [10 10]"] {
+        assert_cases(&format!(
+            "given {initial}; 0 read nil → [10 10]; 1 transfer {{:from 0, :to 1, :amount 5}}
+            0 read nil → [5 15] => valid
+            0 read nil → [5 10] => invalid"
+        ));
     }
 }
 

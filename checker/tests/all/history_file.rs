@@ -5,6 +5,7 @@ use std::io::Write as _;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use ordeal_checker::check::{
     CheckError, CheckOptions, FileError, FileResult, Level, ModelName, check_file,
@@ -117,7 +118,7 @@ pub(crate) fn render(result: &FileResult) -> String {
 
 /// Converts events of the form `process type f value` to EDN, one map per line. The value may be
 /// followed by more keys. `process f argument → result` stands for an invocation and its `ok`,
-/// and `process f value` for such a pair with one value.
+/// and `process f value` for such a pair with one value. The process `_` is omitted.
 pub(crate) fn edn(events: &[&str]) -> String {
     let lines = |event: &&str| {
         let (process, rest) = event.split_once(' ').unwrap();
@@ -130,7 +131,7 @@ pub(crate) fn edn(events: &[&str]) -> String {
         let (f, rest) = rest.split_once(' ').unwrap();
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {rest}}}\n")
     };
-    events.iter().map(lines).collect()
+    String::from_iter(events.iter().map(lines)).replace(":process _, ", "")
 }
 
 /// Encodes `text` as UTF-16, without a byte order mark.
@@ -143,6 +144,10 @@ pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
     packed.write_all(bytes).unwrap();
     packed.finish().unwrap()
+}
+
+pub(crate) fn zstd(bytes: &[u8]) -> Vec<u8> {
+    compress_to_vec(bytes, CompressionLevel::Fastest)
 }
 
 /// Converts events that are separated by semicolons to EDN, as [`edn`] does.

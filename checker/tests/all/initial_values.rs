@@ -1,14 +1,12 @@
 //! Tests declared initial values, and the hints that suggest one if it would explain a violation.
 
-use ordeal_checker::check::{
-    CheckError, CheckOptions, FileResult, Initial, Level, ModelName, Note, UnsupportedOptions,
-};
+use ordeal_checker::check::{CheckError, FileResult, Initial, ModelName, Note, UnsupportedOptions};
 use ordeal_checker::finding::Validity::{Invalid, Valid};
 use ordeal_checker::transaction;
 use serde_json::{Value, json};
 
 use crate::cases::{assert_cases, cases};
-use crate::history_file::{check_as, check_bytes, check_with, edn, script};
+use crate::history_file::{check_as, check_bytes, check_with, edn, render, script};
 
 /// Histories that are valid only with their initial values.
 const CASES: &str = r#"
@@ -84,11 +82,7 @@ fn every_model_accepts_and_suggests_initial_values() {
 
 #[test]
 fn initial_values_can_be_declared_by_key() {
-    let text = edn(&[
-        "0 read [:x nil] → [:x 0]",
-        "0 read [12 nil] → [12 1]",
-        "0 read [:y nil] → [:y nil]",
-    ]);
+    let text = script("0 read [:x nil] → [:x 0]; 0 read [12 nil] → [12 1]; 0 read [:y nil]");
     let check = |initial| check_as(&text, None, initial);
     assert_eq!(hint(&check("")), &json!({"12": 1, "x": 0}));
     assert_eq!(check("{12 1, x 0}").finding.validity, Valid);
@@ -100,106 +94,53 @@ fn initial_values_can_be_declared_by_key() {
 
 #[test]
 fn declared_initial_value_is_not_an_operation() {
-    let check = |result: &str| {
-        let text = edn(&["0 invoke read nil", &format!("0 ok read {result}")]);
-        check_as(&text, None, "0")
-    };
-    let unwritten = check("3");
-    assert_eq!(unwritten.finding.validity, Invalid);
-    assert_eq!(unwritten.finding.counts.operations, Some(1));
-    assert_eq!(hint(&unwritten), &Value::Null);
-    let stale = &check("nil").finding.anomalies[0];
+    assert_cases("--initial 0; 0 read nil → 3 => invalid; counts/operations = 1; hint = null");
+    let result = check_as(&script("0 read nil"), None, "0");
+    let stale = &result.finding.anomalies[0];
     assert_eq!(stale.lines, [1]);
-    let last_write = &stale.details["last_write"];
-    assert!(
-        last_write.is_object() && last_write["event"].is_null(),
-        "{stale:?}"
-    );
-}
-
-/// Checks the transactions in `text` at `level`. An empty `initial` declares no initial value.
-fn check_at(level: Level, text: &str, initial: &str) -> FileResult {
-    let mut options = CheckOptions::default();
-    options.level = Some(level);
-    if !initial.is_empty() {
-        options.initial = initial.parse().unwrap();
-    }
-    check_with(text.as_bytes(), &options).unwrap()
-}
-
-/// Returns true if the result assumes initial values that were inferred from reads.
-fn is_conditional(result: &FileResult) -> bool {
-    result.finding.details["inferred_initial_values"]
-        .as_u64()
-        .unwrap()
-        > 0
+    let write = &stale.details["last_write"];
+    assert!(write.is_object() && write["event"].is_null(), "{stale:?}");
 }
 
 #[test]
 fn transactions_use_declared_or_inferred_initial_values() {
-    let register = [
-        "0 txn [[:r x nil]] → [[:r x 7]]",
-        "0 txn [[:w x 8]] → [[:w x 8]]",
-    ];
-    let list = [
-        "0 txn [[:r x nil]] → [[:r x [7]]]",
-        "0 txn [[:append x 8]] → [[:append x 8]]",
-    ];
-    let isolation = Level::ALL.iter().map(|(_, level)| *level);
-    let isolation = isolation.filter(|level| matches!(level, Level::Isolation(_)));
-    for level in isolation {
-        let undeclared = check_at(level, &edn(&register), "");
-        assert_eq!(undeclared.finding.validity, Valid, "{level}");
-        assert!(is_conditional(&undeclared), "{level}");
-        for (text, right, wrong) in [
-            (edn(&register), ["7", "{x 7}"], ["nil", "0", "{x 0}"]),
-            (edn(&list), ["[7]", "{x [7]}"], ["", "nil", "[7 9]"]),
-        ] {
-            for initial in right {
-                let given = check_at(level, &text, initial);
-                assert_eq!(given.finding.validity, Valid, "{level} {initial}");
-                assert!(!is_conditional(&given), "{level} {initial}");
-            }
-            for initial in wrong {
-                let given = check_at(level, &text, initial);
-                assert_eq!(given.finding.validity, Invalid, "{level} {initial}");
-                assert_eq!(given.finding.anomalies[0].kind, "garbage-read");
-            }
-        }
+    let table = r#"
+        given --level LEVEL; 0 txn [[:r x nil]] → [[:r x 7]]; 0 txn [[:w x 8]]
+        --detects rw-register => valid; details/inferred_initial_values = 1
+        --initial 7 => valid; details/inferred_initial_values = 0
+        --initial {x 7} => valid; details/inferred_initial_values = 0
+        --initial nil => invalid; anomalies/0/kind = "garbage-read"
+        --initial 0 => invalid; anomalies/0/kind = "garbage-read"
+        --initial {x 0} => invalid; anomalies/0/kind = "garbage-read"
+        # A later write of 8 does not explain the read of 7.
+        --initial 8 => invalid; anomalies/0/kind = "garbage-read"
+        given --level LEVEL; 0 txn [[:r x nil]] → [[:r x [7]]]; 0 txn [[:append x 8]]
+        --initial [7] => valid; details/inferred_initial_values = 0
+        --initial {x [7]} => valid; details/inferred_initial_values = 0
+        --detects list-append => invalid; anomalies/0/kind = "garbage-read"
+        --initial nil => invalid; anomalies/0/kind = "garbage-read"
+        --initial [7 9] => invalid; anomalies/0/kind = "garbage-read""#;
+    for (level, _) in transaction::Level::NAMED {
+        assert_cases(&table.replace("LEVEL", level));
     }
-    let [given, with_unused_key] =
-        ["8", "{x 7, y 1}"].map(|initial| check_as(&edn(&register), None, initial));
-    // A later write of 8 does not explain the read of 7, but it does not invalidate a read of the
-    // initial 8.
-    assert_eq!(given.finding.validity, Invalid);
-    assert_eq!(given.finding.anomalies[0].kind, "garbage-read");
-    let read_again = register.map(|line| line.replace("r x 7", "r x 8"));
-    let read_again = read_again.each_ref().map(String::as_str);
-    let given = check_as(&edn(&read_again), None, "8");
-    assert_eq!(given.finding.validity, Valid, "{:?}", given.finding);
-    assert_eq!(unused_keys(&with_unused_key), ["y"]);
+    // Nor does that write invalidate a read of the initial 8.
+    assert_cases("--initial 8; 0 txn [[:r x nil]] → [[:r x 8]]; 0 txn [[:w x 8]] => valid");
+    let text = script("0 txn [[:r x nil]] → [[:r x 7]]; 0 txn [[:w x 8]]");
+    assert_eq!(unused_keys(&check_as(&text, None, "{x 7, y 1}")), ["y"]);
 }
 
 #[test]
 fn excerpt_infers_contents_of_read_only_list() {
-    let complete = |steps: &str| script(&format!("0 txn {steps} → {steps}"));
-    let excerpt = |steps: &str| complete(steps).replace(":process 0, ", "");
-    let steps = "[[:append x 8] [:r y [2 5]]]";
-    for (_, level) in transaction::Level::ALL {
-        let level = Level::Isolation(level);
-        let result = check_at(level, &excerpt(steps), "");
-        assert_eq!(result.finding.validity, Valid, "{:?}", result.finding);
-        assert!(is_conditional(&result), "{level}");
-        for (text, initial) in [
-            (complete(steps), ""),
-            (excerpt(steps), "nil"),
-            (excerpt(steps) + &excerpt("[[:r y [2]]]"), ""),
-            (excerpt(steps) + &excerpt("[[:append y 6]]"), ""),
-        ] {
-            let finding = check_at(level, &text, initial).finding;
-            assert_eq!(finding.validity, Invalid, "{level}: {text}");
-            assert_eq!(finding.anomalies[0].kind, "garbage-read");
-        }
+    let table = r#"
+        given --level LEVEL
+        0 txn [[:append x 8] [:r y [2 5]]] => invalid; anomalies/0/kind = "garbage-read"
+        given --level LEVEL; _ txn [[:append x 8] [:r y [2 5]]]
+        --detects list-append => valid; details/inferred_initial_values = 1
+        --initial nil => invalid; anomalies/0/kind = "garbage-read"
+        _ txn [[:r y [2]]] => invalid; anomalies/0/kind = "garbage-read"
+        _ txn [[:append y 6]] => invalid; anomalies/0/kind = "garbage-read""#;
+    for (level, _) in transaction::Level::ALL {
+        assert_cases(&table.replace("LEVEL", level));
     }
 }
 
@@ -313,4 +254,17 @@ fn suggested_map_value_is_a_valid_argument() {
         0 ok read {:name "x"}, :key 7 => invalid; hint = {"7": {"name": "x"}}
         0 ok read {:name "x"}, :key 7; --initial {"7":{"name":"x"}} => valid; notes = 0"#,
     );
+}
+
+#[test]
+fn initial_value_can_have_any_version() {
+    assert_cases(
+        "given --model versioned-register; --initial 9
+        # An initial value without a version is at version 1.
+        0 read [nil nil] → [1 9] => valid
+        0 read [nil nil] → [5 9] => invalid",
+    );
+    let text = script("0 read [nil nil] → [nil nil]");
+    let other = check_as(&text, Some(ModelName::VersionedRegister), "[5 8]");
+    insta::assert_snapshot!(render(&other));
 }

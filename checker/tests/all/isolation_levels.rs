@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::support::levels::{satisfies, satisfies_from};
-use crate::support::serial::{Transactions, invocation_of};
+use crate::support::many::{Transactions, invocation};
 use crate::support::{Random, isolated, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{self, CheckOptions, Checker, ModelName};
@@ -153,14 +153,14 @@ fn history(kind: Kind, shape: Shape, seed: u64) -> Transactions {
             break;
         }
         now += database.random.below(6);
-        let at = usize::try_from(database.random.below(free.len() as u64)).unwrap();
+        let at = database.random.index(free.len());
         let (process, since) = free.swap_remove(at);
         let from = now.max(since);
         let to = from + 1 + database.random.below(12);
         let outcome_roll = database.random.below(12);
         let steps =
             database.transaction(outcome_roll > 1 || outcome_roll == 1 && seed.is_multiple_of(2));
-        let (process, invocation) = (Process(process), invocation_of(&steps));
+        let (process, invocation) = (Process(process), invocation(&steps));
         let outcome = match outcome_roll {
             0 => Outcome::Fail(Reason::default()),
             1 => Outcome::Info(Reason::default()),

@@ -7,8 +7,7 @@
 
 #[path = "../../benches/cells/load.rs"]
 mod cells;
-#[path = "../../benches/large/transactions.rs"]
-mod many;
+
 mod support;
 
 mod answers;
@@ -32,7 +31,7 @@ mod initial_values;
 mod isolation_levels;
 mod keys_in_values;
 mod known_levels;
-mod lock_clients;
+
 mod manual;
 mod models;
 mod monitor;
@@ -48,7 +47,7 @@ mod round_trip;
 mod sequential;
 mod transaction_drawings;
 mod transactions;
-mod versioned_registers;
+
 mod wrong_clocks;
 
 use support::Random;

@@ -48,18 +48,13 @@ fn lines(format: Format) -> [String; 4] {
     let mut index = 0;
     events.map(|(process, kind, f, value, time)| {
         index += 1;
+        let shown = value.map_or("nil".into(), |value| value.to_string());
         match format {
-            Format::Edn => {
-                let value = value.map_or("nil".into(), |value| value.to_string());
-                format!(
-                    "#jepsen.history.Op{{:process {process}, :type :{kind}, :f :{f}, \
-                     :value {value}, :time {time}, :error \"é\\u00e9\\n\"}}"
-                )
-            }
-            Format::Console => {
-                let value = value.map_or("nil".into(), |value| value.to_string());
-                format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{value}")
-            }
+            Format::Edn => format!(
+                "#jepsen.history.Op{{:process {process}, :type :{kind}, :f :{f}, \
+                 :value {shown}, :time {time}, :error \"é\\u00e9\\n\"}}"
+            ),
+            Format::Console => format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{shown}"),
             Format::Jsonl | Format::Json => json!({
                 "index": index - 1, "process": process, "type": kind, "f": f, "value": value,
                 "time": time, "node": "né{\"",
@@ -239,38 +234,21 @@ fn switches_to_jepsen_json_mid_file() {
         common.len() > 128 << 10,
         "the text must exceed every buffer"
     );
-    let at = |index: u64, process: serde_json::Value, more: serde_json::Value| {
-        let mut line = json!({
-            "index": index, "process": process, "type": "info", "f": "read", "value": null,
-            "time": 10 * index,
-        });
-        let more = more.as_object().unwrap().clone();
-        line.as_object_mut().unwrap().extend(more);
-        line.to_string() + "\n"
+    let at = |index: u64, process: &str, kind: &str, more: &str| {
+        let fields = format!(r#""index":{index},"time":{index}0,"process":{process}{more}"#);
+        format!("{{{fields},\"type\":\"{kind}\",\"f\":\"read\"}}\n")
     };
-    let nemesis = at(
-        4_000,
-        json!("nemesis"),
-        json!({"f": "start", "value": "n1"}),
-    );
-    let invocation = |index: u64| at(index, json!(1), json!({"type": "invoke"}));
-    let lost = |index: u64| at(index, json!(1), json!({}));
+    let lost = |error| at(4_000, "1", "invoke", "") + &at(4_001, "1", "info", error);
     for (only_jepsens, is_jepsen) in [
-        (nemesis.clone(), true),
-        (
-            invocation(4_000) + &at(4_001, json!(1), json!({"error": "timeout"})),
-            true,
-        ),
-        (
-            invocation(4_000) + &at(4_001, json!(1), json!({"error": ["lost", "so", 1]})),
-            true,
-        ),
+        (at(4_000, "\"nemesis\"", "info", r#","value":"n1""#), true),
+        (lost(r#","error":"timeout""#), true),
+        (lost(r#","error":["lost","so",1]"#), true),
         // A process continues after an indeterminate operation.
-        (invocation(4_000) + &lost(4_001) + &invocation(4_002), true),
-        (invocation(4_000) + &lost(4_001), false),
+        (lost("") + &at(4_002, "1", "invoke", ""), true),
+        (lost(""), false),
     ] {
         let next = 4_000 + only_jepsens.lines().count() as u64;
-        let after = at(next, json!(9), json!({"type": "invoke"}));
+        let after = at(next, "9", "invoke", "");
         let text = common.clone() + &only_jepsens + &after;
         let (events, _, format) = read(text.as_bytes(), None);
         let (as_jepsens, _, _) = read(text.as_bytes(), Some(Format::Json));
@@ -285,10 +263,8 @@ fn switches_to_jepsen_json_mid_file() {
         let continues = only_jepsens.lines().count() == 3;
         assert_eq!(is_native, !is_jepsen || continues, "{only_jepsens}");
         let report = check(&text, None).unwrap();
-        assert_eq!(
-            (report.format, &report.finding.details["type"]),
-            (expected, &json!("unanswered_reads"))
-        );
+        assert_eq!(report.format, expected);
+        assert_eq!(report.finding.details["type"], "unanswered_reads");
     }
 }
 

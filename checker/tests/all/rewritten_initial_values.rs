@@ -1,29 +1,23 @@
 //! Tests transactions that write an initial value again. An ambiguous read must not be a violation.
 
 use ordeal_checker::budget::Budget;
-use ordeal_checker::check::ModelName;
-use ordeal_checker::finding::Finding;
 use ordeal_checker::finding::Validity::{Invalid, Valid};
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::transaction::{Elements, Kind, Name, Step, check_strict};
 
 use crate::cases::assert_cases;
-use crate::history_file::{check_as, script};
 use crate::support::{Random, seeds};
-
-/// Checks sequential `transactions`, in the notation of [`script`].
-fn check(transactions: &str, initial: &str) -> Finding {
-    let is_list = transactions.contains(":append");
-    let model = if is_list {
-        ModelName::ListAppend
-    } else {
-        ModelName::RwRegister
-    };
-    check_as(&script(transactions), Some(model), initial).finding
-}
 
 #[test]
 fn read_of_possible_initial_value_is_valid() {
+    // The initial elements of a list are never inferred. If the initial value is nil, the first
+    // read has no explanation.
+    let register = "--model rw-register => valid; details/inferred_initial_values = 1
+        --model rw-register; --initial 0 => valid
+        --model rw-register; --initial nil => invalid";
+    let list = "--model list-append => invalid; details/inferred_initial_values = 0
+        --model list-append; --initial [0] => valid
+        --model list-append; --initial nil => invalid";
     for history in [
         "0 txn [[:r x 0]]; 0 txn [[:w x 0]]",
         "0 txn [[:r x 0]]; 1 txn [[:w x 0]]; 1 txn [[:r x 0]]",
@@ -35,18 +29,8 @@ fn read_of_possible_initial_value_is_valid() {
         "0 txn [[:r x [0]] [:append x 0]]; 1 txn [[:r x [0 0]]]",
         "0 txn [[:r x [0]]]; 0 invoke txn [[:append x 0]]; 0 fail txn [[:append x 0]]",
     ] {
-        let finding = check(history, "");
-        let is_list = history.contains(":append");
-        // The initial elements of a list are never inferred.
-        let expected = if is_list { Invalid } else { Valid };
-        assert_eq!(finding.validity, expected, "{history:?}: {finding:?}");
-        let inferred = &finding.details["inferred_initial_values"];
-        assert_eq!(inferred, u64::from(!is_list), "{history:?}: {finding:?}");
-        let finding = check(history, if is_list { "[0]" } else { "0" });
-        assert_eq!(finding.validity, Valid, "{history:?}: {finding:?}");
-        // If the initial value is nil, the first read has no explanation.
-        let finding = check(history, "nil");
-        assert_eq!(finding.validity, Invalid, "{history:?}: {finding:?}");
+        let rows = [register, list][usize::from(history.contains(":append"))];
+        assert_cases(&format!("given {history}\n{rows}"));
     }
 }
 
@@ -76,14 +60,13 @@ fn zero_written_before_all_reads_is_unambiguous() {
 
 #[test]
 fn rewritten_initial_value_hides_no_other_anomaly() {
-    let lost = "0 txn [[:r x 0]]; 0 txn [[:w x 0]]; 0 txn [[:w x 1]]; \
-        1 txn [[:r x 1] [:w x 2]]; 2 txn [[:r x 1] [:w x 3]]";
-    for initial in ["", "0"] {
-        let finding = check(lost, initial);
-        assert_eq!(finding.validity, Invalid, "{finding:?}");
-        assert_eq!(finding.anomalies[0].kind, "lost-update");
-        assert_eq!(finding.details["strongest_level"], "strong-session-causal");
-        assert!(finding.details["weakest_undecided_level"].is_null());
+    for initial in ["--detects rw-register", "--initial 0"] {
+        assert_cases(&format!(
+            r#"{initial}; 0 txn [[:r x 0]]; 0 txn [[:w x 0]]; 0 txn [[:w x 1]];
+                1 txn [[:r x 1] [:w x 2]]; 2 txn [[:r x 1] [:w x 3]] => invalid;
+                anomalies/0/kind = "lost-update"; details/strongest_level = "strong-session-causal";
+                details/weakest_undecided_level = null"#
+        ));
     }
 }
 
@@ -96,7 +79,7 @@ fn correct_register_starting_at_zero_is_never_invalid() {
         let (mut builder, mut held, mut value) = (HistoryBuilder::new(), 0, 0);
         let (mut free, x) = ([0; 3], Name::Word("x".into()));
         for point in (10..).step_by(10).take(6) {
-            let process = usize::try_from(random.below(3)).unwrap();
+            let process = random.index(3);
             // The transaction takes effect at `point`, between its invocation and its completion.
             let from = (point - random.below(25).min(point)).max(free[process]);
             let (from, to) = (from.min(point), point + 1 + random.below(25));

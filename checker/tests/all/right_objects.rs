@@ -115,7 +115,7 @@ fn events(model: ModelName, seed: u64) -> Vec<Event> {
         events.push(serde_json::from_value(event).unwrap());
     };
     while invoked < 24 || clients.iter().any(|(_, client)| client.is_some()) {
-        let at = usize::try_from(random.below(4)).unwrap();
+        let at = random.index(4);
         let (process, client) = &mut clients[at];
         match client.take() {
             None if invoked < 24 => {

@@ -9,18 +9,40 @@ use std::fs;
 use std::path::Path;
 
 use crate::support::levels::satisfies;
-use crate::support::serial::{Transactions, steps};
+use crate::support::many::{Fault, Transactions, invocation, large};
 use crate::support::{assert_golden, copy_into, diagrams, parse_diagram_with};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::HistoryBuilder;
-use ordeal_checker::transaction::{Kind, Level, check_strict};
+use ordeal_checker::transaction::{Elements, Kind, Level, Name, Step, check_strict};
 
 /// The directories of the corpus, with their data types and their numbers of pairs.
 const DIRECTORIES: [(&str, Kind, usize); 2] = [
     ("list-append", Kind::ListAppend, 24),
     ("rw-register", Kind::RwRegister, 25),
 ];
+
+/// Parses the steps of a transaction in a diagram, and returns its invocation and its completion.
+/// `x+1` is an append, `x=1` is a write, and `x→[1,2]` and `x→nil` are reads.
+fn steps(text: &str, _: u64) -> (Vec<Step>, Vec<Step>) {
+    let number = |token: &str| token.parse::<i64>().expect(token);
+    let name = |token: &str| Name::Word(token.into());
+    let seen = |token: &str| -> Elements {
+        let list = token.trim_matches(['[', ']']);
+        let values = list.split(',').filter(|value| !["", "nil"].contains(value));
+        values.map(number).collect()
+    };
+    let step = |token: &str| {
+        let (key, value) = token.split_once(['→', '+', '=']).expect(token);
+        match token[key.len()..].chars().next() {
+            Some('→') => Step::Read(name(key), Some(seen(value))),
+            Some('+') => Step::Append(name(key), number(value)),
+            _ => Step::Write(name(key), number(value)),
+        }
+    };
+    let steps: Vec<Step> = text.split(' ').map(step).collect();
+    (invocation(&steps), steps)
+}
 
 /// Parses a diagram, in which one column is one millisecond.
 fn history(path: &Path) -> Transactions {
@@ -29,11 +51,7 @@ fn history(path: &Path) -> Transactions {
 }
 
 fn kinds(finding: &Finding) -> Vec<&str> {
-    finding
-        .anomalies
-        .iter()
-        .map(|anomaly| anomaly.kind.as_str())
-        .collect()
+    Vec::from_iter(finding.anomalies.iter().map(|it| it.kind.as_str()))
 }
 
 #[test]
@@ -71,10 +89,7 @@ fn diagrams_have_their_validity_and_anomaly() {
 
 #[test]
 fn finds_anomalies_among_unrelated_transactions() {
-    let others = crate::many::large(
-        crate::support::size(200, 2_000),
-        crate::many::Fault::Nothing,
-    );
+    let others = large(crate::support::size(200, 2_000), Fault::Nothing);
     let (directory, _, pairs) = DIRECTORIES[0];
     for (name, path, _) in diagrams(directory, pairs) {
         let planted = history(&path);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cases::assert_cases;
 use crate::history_file::{check_as, check_bytes, edn, script};
-use crate::many::{Fault, Transactions, append, invocation, large, read};
+use crate::support::many::{Fault, Transactions, append, invocation, large, read};
 use crate::support::{Record, size};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, ModelName};

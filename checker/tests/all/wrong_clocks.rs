@@ -76,12 +76,8 @@ fn wrong_clocks_never_cause_a_wrong_result() {
     for seed in all {
         let mut random = Random(seed);
         let clients = 2 + random.below(3);
-        let history = history_of(
-            &generator_of_registers(),
-            seed,
-            6 + random.below(8),
-            clients,
-        );
+        let count = 6 + random.below(8);
+        let history = history_of(&generator_of_registers(), seed, count, clients);
         let truth = check(&CasRegister, &history, &Budget::default()).validity();
         let lines = lines_of(&history);
         let end = lines.last().map_or(1, |(at, ..)| at + 1);
@@ -112,7 +108,7 @@ fn wrong_clocks_never_cause_a_wrong_result() {
             // Scale the times, because a difference of one tick is not a contradiction.
             let times = Vec::from_iter(lines.iter().map(|line| 3 * clock(line).cast_signed()));
             let events: Vec<&str> = lines.iter().map(|(.., text)| text.as_str()).collect();
-            let [text, ..] = in_every_format(&events, &times, is_indexed);
+            let [text, ..] = in_every_format(&events.join("; "), &times, is_indexed);
             let result = check_as(&text, Some(ModelName::Register), "");
             let validity = result.finding.validity;
             if validity != Validity::Unknown {

@@ -1,17 +1,9 @@
 //! Tests the log check on minimal examples, on a simulated system, and against a search.
 
-#[path = "../../../tests/all/support/random.rs"]
-#[allow(
-    dead_code,
-    clippy::duplicate_mod,
-    reason = "other unit tests have their own copy, and use more of it"
-)]
-mod random;
 mod search;
 mod simulation;
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 
 use crate::anomaly::Scope;
 use crate::budget::Budget;
@@ -19,7 +11,7 @@ use crate::check::{CheckError, CheckOptions, Checker, FileResult, ModelName, che
 use crate::finding::Finding;
 use crate::finding::Validity::{Invalid, Unknown, Valid};
 use crate::history::Event;
-use random::Random;
+
 use simulation::{Form, Simulation};
 
 /// Checks an EDN file with the operations in `script`, which are separated by semicolons. Each is
@@ -32,22 +24,14 @@ fn check_script(script: &str) -> Result<FileResult, CheckError> {
             text += &std::mem::take(&mut completions);
         }
         let (client, call) = operation.trim_start_matches('&').split_once(' ').unwrap();
-        let phase = if client.ends_with('!') {
-            ", :phase :final"
-        } else {
-            ""
-        };
-        let client = client.trim_end_matches('!');
+        let phase = client.ends_with('!').then_some(", :phase :final");
+        let (client, phase) = (client.trim_end_matches('!'), phase.unwrap_or_default());
         let (process, outcome) = client.split_once(':').unwrap_or((client, "ok"));
         let (f, values) = call.split_once(' ').unwrap();
         let (argument, result) = values.split_once(" → ").unwrap_or((values, values));
         let fields = format!(":process {process}, :f :{f}{phase}");
-        writeln!(text, "{{:type :invoke, {fields}, :value {argument}}}").unwrap();
-        writeln!(
-            completions,
-            "{{:type :{outcome}, {fields}, :value {result}}}"
-        )
-        .unwrap();
+        text += &format!("{{:type :invoke, {fields}, :value {argument}}}\n");
+        completions += &format!("{{:type :{outcome}, {fields}, :value {result}}}\n");
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), text + &completions).unwrap();
@@ -60,95 +44,60 @@ const THREE: &str = "9 send [[:send 1 5] [:send 1 6] [:send 1 7]] → \
     9 poll [[:poll]] → [[:poll {1 [[0 5] [1 6] [3 7]]}]]";
 
 /// The only kind of anomaly in each history.
-const ANOMALIES: [(&str, &str); 27] = [
-    (
-        "lost_write",
-        "1 send 5 → 0; 1 send 6 → 1; 2! read-log nil → [[1 6]]",
-    ),
-    (
-        "lost_write",
-        "1:info send 5; 2 poll 0 → [[0 5]]; 2! read-log nil → []",
-    ),
-    (
-        "lost_write",
-        "1 send [[:send 1 5]] → [[:send 1 [0 5]]]; 2:info send [[:send 1 6]]; \
-         3 poll [[:poll]] → [[:poll {1 [[1 6]]}]]",
-    ),
-    ("lost_write", "1 commit 3; 2! committed nil → nil"),
-    ("unseen", "1 send [[:send \"a\" 5]] → [[:send \"a\" [0 5]]]"),
-    ("unseen", "2 poll [[:poll]]; 1 send [[:send 1 5]]"),
-    (
-        "stale_read",
-        "1 send 5 → 0; 2! read-log nil → [[0 5]]; 3! read-log nil → []",
-    ),
-    ("stale_read", "1 commit 3; 1 commit 4; 2 committed nil → 3"),
-    (
-        "stale_read",
-        "1:info commit 3; 2 committed nil → 3; 3 committed nil → nil",
-    ),
-    ("unexpected-offset", "1:fail commit 3; 2 committed nil → 3"),
-    ("inconsistent-offsets", "1 send 5 → 0; 2 send 6 → 0"),
-    (
-        "duplicate",
-        "1 send [7 5] → [7 0]; 2 poll [7 0] → [7 [[0 5] [1 5]]]",
-    ),
-    ("unexpected-message", "1 poll 0 → [[0 \"x\"]]"),
-    ("G1a", "1:fail send 5; 2 poll 0 → [[0 5]]"),
-    (
-        "precommitted-read",
-        "1 txn [[:send 1 5] [:poll]] → [[:send 1 [0 5]] [:poll {1 [[0 5]]}]]",
-    ),
-    (
-        "int-poll-skip",
-        "THREE; 1 poll [[:poll] [:poll]] → [[:poll {1 [[0 5]]}] [:poll {1 [[3 7]]}]]",
-    ),
-    (
-        "int-nonmonotonic-poll",
-        "THREE; 1 poll [[:poll]] → [[:poll {1 [[1 6] [0 5]]}]]",
-    ),
-    (
-        "poll-skip",
-        "THREE; 1 poll [[:poll]] → [[:poll {1 [[0 5]]}]]; 1 assign [1 2]; \
-         1 poll [[:poll]] → [[:poll {1 [[3 7]]}]]",
-    ),
-    (
-        "poll-skip",
-        "1 send 5 → 0; 1 send 6 → 1; 2 poll 0 → [[1 6]]",
-    ),
-    (
-        "nonmonotonic-poll",
-        "THREE; 9 poll [[:poll]] → [[:poll {1 [[3 7]]}]]",
-    ),
-    ("nonmonotonic-poll", "1 send 5 → 0; 2 poll 1 → [[0 5]]"),
-    (
-        "int-nonmonotonic-send",
-        "1 send [[:send 1 5] [:send 1 6]]; 2 poll [[:poll]] → [[:poll {1 [[0 6] [1 5]]}]]",
-    ),
-    ("nonmonotonic-send", "1 send 5 → 1; 1 send 6 → 0"),
-    (
-        "G1c",
-        "1 txn [[:send 1 5] [:poll]] → [[:send 1 [0 5]] [:poll {2 [[0 6]]}]]; \
-         &2 txn [[:send 2 6] [:poll]] → [[:send 2 [0 6]] [:poll {1 [[0 5]]}]]",
-    ),
-    ("G1c-process", "1 poll 0 → [[0 5]]; 1 send 5 → 0"),
-    ("G1c-realtime", "1 poll 0 → [[0 5]]; 2 send 5 → 0"),
-    (
-        "G1c-realtime",
-        "1 poll 0 → [[0 5]]; 3 send 6 → 1; 2:info send 5",
-    ),
-];
+const ANOMALIES: &str = "
+    lost_write: 1 send 5 → 0; 1 send 6 → 1; 2! read-log nil → [[1 6]]
+    lost_write: 1:info send 5; 2 poll 0 → [[0 5]]; 2! read-log nil → []
+    lost_write: 1 send [[:send 1 5]] → [[:send 1 [0 5]]]; 2:info send [[:send 1 6]]; \
+        3 poll [[:poll]] → [[:poll {1 [[1 6]]}]]
+    lost_write: 1 commit 3; 2! committed nil → nil
+    unseen: 1 send [[:send \"a\" 5]] → [[:send \"a\" [0 5]]]
+    unseen: 2 poll [[:poll]]; 1 send [[:send 1 5]]
+    stale_read: 1 send 5 → 0; 2! read-log nil → [[0 5]]; 3! read-log nil → []
+    stale_read: 1 commit 3; 1 commit 4; 2 committed nil → 3
+    stale_read: 1:info commit 3; 2 committed nil → 3; 3 committed nil → nil
+    unexpected-offset: 1:fail commit 3; 2 committed nil → 3
+    inconsistent-offsets: 1 send 5 → 0; 2 send 6 → 0
+    duplicate: 1 send [7 5] → [7 0]; 2 poll [7 0] → [7 [[0 5] [1 5]]]
+    unexpected-message: 1 poll 0 → [[0 \"x\"]]
+    G1a: 1:fail send 5; 2 poll 0 → [[0 5]]
+    precommitted-read: 1 txn [[:send 1 5] [:poll]] → [[:send 1 [0 5]] [:poll {1 [[0 5]]}]]
+    int-poll-skip: THREE; 1 poll [[:poll] [:poll]] → [[:poll {1 [[0 5]]}] [:poll {1 [[3 7]]}]]
+    int-nonmonotonic-poll: THREE; 1 poll [[:poll]] → [[:poll {1 [[1 6] [0 5]]}]]
+    poll-skip: THREE; 1 poll [[:poll]] → [[:poll {1 [[0 5]]}]]; 1 assign [1 2]; \
+        1 poll [[:poll]] → [[:poll {1 [[3 7]]}]]
+    poll-skip: 1 send 5 → 0; 1 send 6 → 1; 2 poll 0 → [[1 6]]
+    nonmonotonic-poll: THREE; 9 poll [[:poll]] → [[:poll {1 [[3 7]]}]]
+    nonmonotonic-poll: 1 send 5 → 0; 2 poll 1 → [[0 5]]
+    int-nonmonotonic-send: 1 send [[:send 1 5] [:send 1 6]]; \
+        2 poll [[:poll]] → [[:poll {1 [[0 6] [1 5]]}]]
+    nonmonotonic-send: 1 send 5 → 1; 1 send 6 → 0
+    G1c: 1 txn [[:send 1 5] [:poll]] → [[:send 1 [0 5]] [:poll {2 [[0 6]]}]]; \
+        &2 txn [[:send 2 6] [:poll]] → [[:send 2 [0 6]] [:poll {1 [[0 5]]}]]
+    G1c-process: 1 poll 0 → [[0 5]]; 1 send 5 → 0
+    G1c-realtime: 1 poll 0 → [[0 5]]; 2 send 5 → 0
+    G1c-realtime: 1 poll 0 → [[0 5]]; 3 send 6 → 1; 2:info send 5";
+
+/// Returns the label and the script in each row of `table`, with its abbreviations expanded.
+fn rows(table: &str) -> impl Iterator<Item = (&str, String)> {
+    table.trim().lines().map(|row| {
+        let (label, script) = row.trim().split_once(": ").unwrap();
+        let script = script
+            .replace("THREE", THREE)
+            .replace("SENDS", THREE.split(';').next().unwrap())
+            .replace("FIRST", "poll [[:poll]] → [[:poll {1 [[0 5]]}]]")
+            .replace("LAST", "poll [[:poll]] → [[:poll {1 [[3 7]]}]]");
+        (label, script)
+    })
+}
 
 #[test]
 fn each_anomaly_has_a_minimal_example() {
     let mut wording = Vec::new();
-    for (kind, script) in ANOMALIES {
-        let result = check_script(&script.replace("THREE", THREE)).unwrap();
+    for (kind, script) in rows(ANOMALIES) {
+        let result = check_script(&script).unwrap();
         let finding = result.finding;
-        assert_eq!(
-            (result.model, finding.validity),
-            (ModelName::Log, Invalid),
-            "{script}"
-        );
+        assert_eq!(result.model, ModelName::Log, "{script}");
+        assert_eq!(finding.validity, Invalid, "{script}");
         let [anomaly] = &finding.anomalies[..] else {
             panic!("{script}: {:?}", finding.anomalies);
         };
@@ -161,53 +110,28 @@ fn each_anomaly_has_a_minimal_example() {
 
 #[test]
 fn permitted_behavior_is_not_reported() {
-    let [first, last] =
-        ["0 5", "3 7"].map(|at| format!("poll [[:poll]] → [[:poll {{1 [[{at}]]}}]]"));
-    let jump = "1 poll [[:poll] [:poll]] → [[:poll {1 [[0 5]]}] [:poll {1 [[3 7]]}]]";
-    let (blind, send) = ("1 poll [[:poll]]", "2 send [[:send 1 8]]");
-    let (sends, _) = THREE.split_once(';').unwrap();
+    let table = "
+        valid: THREE; 1 FIRST; 1 assign [2]; 1 assign [1 2]; 1 LAST
+        valid: THREE; 1 subscribe [1]; 1 LAST; 1 FIRST; 1 LAST
+        valid: THREE; 1:fail FIRST; 1 FIRST; 1:info crash nil; 1 FIRST
+        valid: THREE; 1 debug-topic-partitions [1 2] → {}
+        valid: THREE; 1:info send [[:send 1 8]] → [[:send 1 [1 8]]]
+        valid: 1 commit 4; 1 commit 3; 2 committed nil → 4
+        unknown: THREE; 1 subscribe [1]; \
+            1 poll [[:poll] [:poll]] → [[:poll {1 [[0 5]]}] [:poll {1 [[3 7]]}]]
+        unknown: 1 send 5 → 0; 2:fail! read-log nil
+        unknown: 1 poll 0 → []
+        unknown: 1 assign [1]
+        valid: THREE; 1 FIRST; 1 poll [[:poll]]; 1 LAST
+        unknown: THREE; 2 send [[:send 1 8]]; 1 poll [[:poll]]
+        unknown: THREE; 2 send [[:send 1 8]]; 1 poll [[:poll]] → nil
+        unknown: SENDS; 1 FIRST; 1 poll [[:poll]]; 1 LAST
+        unknown: 1 send 5 → 0; 2! read-log nil";
     let mut wording = BTreeSet::new();
-    for (expected, script) in [
-        (
-            Valid,
-            format!("{THREE}; 1 {first}; 1 assign [2]; 1 assign [1 2]; 1 {last}"),
-        ),
-        (
-            Valid,
-            format!("{THREE}; 1 subscribe [1]; 1 {last}; 1 {first}; 1 {last}"),
-        ),
-        (
-            Valid,
-            format!("{THREE}; 1:fail {first}; 1 {first}; 1:info crash nil; 1 {first}"),
-        ),
-        (
-            Valid,
-            format!("{THREE}; 1 debug-topic-partitions [1 2] → {{}}"),
-        ),
-        (
-            Valid,
-            format!("{THREE}; 1:info send [[:send 1 8]] → [[:send 1 [1 8]]]"),
-        ),
-        (
-            Valid,
-            "1 commit 4; 1 commit 3; 2 committed nil → 4".to_owned(),
-        ),
-        (Unknown, format!("{THREE}; 1 subscribe [1]; {jump}")),
-        (Unknown, "1 send 5 → 0; 2:fail! read-log nil".to_owned()),
-        (Unknown, "1 poll 0 → []".to_owned()),
-        (Unknown, "1 assign [1]".to_owned()),
-        (Valid, format!("{THREE}; 1 {first}; {blind}; 1 {last}")),
-        (Unknown, format!("{THREE}; {send}; {blind}")),
-        (Unknown, format!("{THREE}; {send}; {blind} → nil")),
-        (Unknown, format!("{sends}; 1 {first}; {blind}; 1 {last}")),
-        (Unknown, "1 send 5 → 0; 2! read-log nil".to_owned()),
-    ] {
+    for (expected, script) in rows(table) {
         let finding = check_script(&script).unwrap().finding;
-        assert_eq!(
-            finding.validity, expected,
-            "{script}: {:?}",
-            finding.anomalies
-        );
+        let validity = finding.validity.to_string();
+        assert_eq!(validity, expected, "{script}: {:?}", finding.anomalies);
         wording.insert(finding.details.to_string());
     }
     insta::assert_snapshot!(Vec::from_iter(wording).join("\n"));

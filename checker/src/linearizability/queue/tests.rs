@@ -1,11 +1,11 @@
 //! Compares the queue algorithm with exhaustive search.
 
-use super::super::differential::support::generator::{System, simulate};
-use super::super::differential::support::{Random, seeds, size};
 use super::super::differential::{outcome, verify};
 use super::*;
 use crate::history::{History, Outcome, Reason};
 use crate::model::{FifoQueue, SequenceOp, SequenceRet};
+use crate::support::generator::{System, simulate};
+use crate::support::{Random, seeds, size};
 
 /// A queue, and the number of its operations of which one misbehaves.
 struct Queue(VecDeque<i64>, u64);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::super::differential::support::generator::{System, simulate};
-use super::super::differential::support::{Random, seeds, size};
 use super::super::differential::{outcome, verify};
 use super::super::problem::MonitorOutcome;
 use super::decide;
 use crate::history::{History, Outcome, Reason};
 use crate::model::{Set, SetOp, SetRet};
+use crate::support::generator::{System, simulate};
+use crate::support::{Random, seeds, size};
 
 /// The probabilities of add, remove, contains and read, in eighths.
 #[derive(Clone, Copy)]

@@ -109,12 +109,12 @@ pub(super) fn registers(ops: &[Op]) -> History<Keyed<u64, RegisterOp>, RegisterR
 }
 
 pub(super) fn pick<T: Clone>(items: &[T], random: &mut Random) -> T {
-    items[usize::try_from(random.below(items.len() as u64)).unwrap()].clone()
+    items[random.index(items.len())].clone()
 }
 
 /// Chooses a client and an outcome for `action`. A client gets a new process after a timeout.
 pub(super) fn issue(processes: &mut [u64], key: u64, action: Action, random: &mut Random) -> Op {
-    let client = usize::try_from(random.below(processes.len() as u64)).unwrap();
+    let client = random.index(processes.len());
     let outcome = match random.below(16) {
         0 | 1 => EventKind::Info,
         2 => EventKind::Fail,

@@ -9,7 +9,7 @@ use ordeal_checker::history::{HistoryBuilder, Outcome, Reason};
 use ordeal_checker::transaction::{Kind, Level, Name, Step};
 
 use super::levels::{Isolation, Order, parts};
-use super::serial::{Transactions, invocation_of};
+use super::many::{Transactions, invocation};
 use super::{Random, Record};
 
 /// The number of keys in use at any time.
@@ -165,7 +165,7 @@ pub(crate) fn history(kind: Kind, level: Level, count: usize, seed: u64) -> Tran
         let shift = u64::from(order == Order::Any) * random.below(100);
         let from = 10 * snapshot as u64 + random.below(20) + shift;
         let to = 10 * commits as u64 + 20 + random.below(20) + shift;
-        let invocation = invocation_of(&steps);
+        let invocation = invocation(&steps);
         let outcome = match is_committed {
             _ if commits > 0 && random.chance(20) => Outcome::Info(Reason::default()),
             true => Outcome::Ok(steps),

@@ -26,7 +26,7 @@ use ordeal_checker::history::{Operation, Outcome};
 use ordeal_checker::transaction::{Kind, Level, Name, Step};
 
 use super::dependencies::{Predecessors, predecessors};
-use super::serial::Transactions;
+use super::many::Transactions;
 use super::starts::starts;
 
 pub(crate) type Transaction = Operation<Vec<Step>, Vec<Step>>;

@@ -5,8 +5,10 @@ pub(crate) mod files;
 pub(crate) mod generator;
 pub(crate) mod isolated;
 pub(crate) mod levels;
+#[path = "../../../benches/large/transactions.rs"]
+pub(crate) mod many;
 mod random;
-pub(crate) mod serial;
+
 pub(crate) mod starts;
 
 use std::collections::BTreeSet;
@@ -93,21 +95,19 @@ pub(crate) fn diagrams(directory: &str, pairs: usize) -> Vec<(String, PathBuf, b
 
 pub(crate) type RegisterHistory = History<RegisterOp, RegisterRet>;
 
-/// Asserts that `actual` equals the golden file next to `drawing`. `INSTA_UPDATE=always` rewrites
-/// it.
-pub(crate) fn assert_golden(drawing: &Path, actual: &str) {
-    let name = drawing.file_name().unwrap().to_string_lossy();
-    let golden = drawing.with_file_name(name.replace(".bad.txt", ".expected.txt"));
+/// Asserts that the file at `path` contains `text`. `INSTA_UPDATE=always` rewrites it instead.
+pub(crate) fn assert_file(path: &Path, text: &str) {
     if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
-        fs::write(&golden, actual).unwrap();
+        fs::write(path, text).unwrap();
     }
-    let expected = fs::read_to_string(&golden).unwrap_or_default();
-    assert_eq!(
-        actual,
-        expected,
-        "{}: run with INSTA_UPDATE=always to accept the new text",
-        golden.display()
-    );
+    let expected = fs::read_to_string(path).unwrap_or_default();
+    assert_eq!(text, expected, "{path:?}: accept with INSTA_UPDATE=always");
+}
+
+/// Calls [`assert_file`] for the golden file next to `drawing`.
+pub(crate) fn assert_golden(drawing: &Path, actual: &str) {
+    let name = drawing.to_string_lossy();
+    assert_file(name.replace(".bad.txt", ".expected.txt").as_ref(), actual);
 }
 
 /// Parses an operation and its result from its label in a diagram and its process number.
@@ -127,33 +127,23 @@ pub(crate) fn parse_diagram_with<O, R>(text: &str, read: Reader<O, R>) -> Histor
     let mut history = HistoryBuilder::new();
     for line in text.lines() {
         let line = line.split('#').next().unwrap_or_default();
-        let Some((name, spans)) = line.trim_end().split_once(' ') else {
+        let Some((name, spans)) = line.trim().split_once(' ') else {
             continue;
         };
-        let process = Process(
-            name.trim_start_matches('p')
-                .parse()
-                .expect("a line starts with a process such as p1"),
-        );
-        let (mut label, mut begun) = (String::new(), Time(0));
+        let process = name.trim_start_matches('p').parse().expect(name);
+        let (mut label, mut begun) = (String::new(), 0);
         for (column, character) in (0..).zip(spans.chars()) {
             match character {
-                '├' => (label, begun) = (String::new(), Time(column)),
+                '├' => (label, begun) = (String::new(), column),
                 '┤' | '▸' => {
                     let tokens = label.replace('─', " ");
                     let tokens = tokens.split_whitespace().collect::<Vec<_>>().join(" ");
-                    let (tokens, outcome) = match tokens.strip_suffix(" failed") {
-                        Some(tokens) => (
-                            tokens,
-                            Some(Outcome::Fail(Reason("marked as failed".into()))),
-                        ),
-                        None => (tokens.as_str(), None),
-                    };
-                    let (op, ret) = read(tokens, process.0);
-                    let outcome = outcome.unwrap_or(Outcome::Ok(ret));
-                    history.invoke(process, begun, op).unwrap();
+                    let failed = tokens.strip_suffix(" failed");
+                    let (op, ret) = read(failed.unwrap_or(&tokens), process);
+                    let outcome = failed.map(|_| Outcome::Fail(Reason("marked as failed".into())));
+                    history.begin(process, begun, op);
                     if character == '┤' {
-                        history.complete(process, Time(column), outcome).unwrap();
+                        history.end(process, column, outcome.unwrap_or(Outcome::Ok(ret)));
                     }
                 }
                 character => label.push(character),
@@ -165,10 +155,7 @@ pub(crate) fn parse_diagram_with<O, R>(text: &str, read: Reader<O, R>) -> Histor
 
 /// Parses an integer or `nil`.
 pub(crate) fn value(word: &str) -> Option<i64> {
-    (word != "nil").then(|| {
-        word.parse()
-            .unwrap_or_else(|_| panic!("invalid value: {word}"))
-    })
+    (word != "nil").then(|| word.parse().expect(word))
 }
 
 pub(crate) fn register(tokens: &str, _: u64) -> (RegisterOp, RegisterRet) {
@@ -242,15 +229,11 @@ pub(crate) fn replays<M: Model>(
     let mut state = model.init();
     for (rank, id) in order.iter().enumerate() {
         let operation = history.get(*id);
-        let later = &order[rank + 1..];
+        let mut later = order[rank + 1..].iter();
         let next = model.step(&state, operation.op(), operation.outcome().ok());
         let Some(next) = next else { return false };
-        if matches!(operation.outcome(), Outcome::Fail(_))
-            || later.contains(id)
-            || later
-                .iter()
-                .any(|other| history.get(*other).precedes(operation))
-        {
+        let is_misplaced = later.any(|it| it == id || history.get(*it).precedes(operation));
+        if is_misplaced || matches!(operation.outcome(), Outcome::Fail(_)) {
             return false;
         }
         state = next;
@@ -328,20 +311,12 @@ pub(crate) fn assert_minimal_by<M: TestModel>(
     let concerns = |op: &M::Op| model.key(op) == key;
     let is_explained =
         |needed: &[OperationId]| search(&with_only(history, concerns, needed, contradiction.until));
-    assert!(
-        !is_explained(&needed),
-        "{context}: the contradiction has a valid order: {contradiction:?}"
-    );
-    assert!(
-        contradiction.is_minimal,
-        "{context}: not minimal: {contradiction:?}"
-    );
+    let context = format!("{context}: {contradiction:?}");
+    assert!(!is_explained(&needed), "a valid order exists: {context}");
+    assert!(contradiction.is_minimal, "not minimal: {context}");
     for left in contradiction.minimal.iter().map(|t| &t.operation) {
         let fewer: Vec<_> = needed.iter().filter(|id| *id != left).copied().collect();
-        assert!(
-            is_explained(&fewer),
-            "{context}: {left:?} is not necessary: {contradiction:?}"
-        );
+        assert!(is_explained(&fewer), "{left:?} is unnecessary: {context}");
     }
 }
 

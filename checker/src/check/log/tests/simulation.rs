@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::Random;
 use crate::history::{Event, EventKind, Process, Time};
+use crate::support::Random;
 
 pub(super) const KEYS: usize = 2;
 

@@ -44,13 +44,12 @@ pub(crate) fn register_result(state: Option<i64>, op: RegisterOp) -> RegisterRet
 /// Like [`registers_with_cas`], but also writes and swaps in nil.
 pub(crate) fn registers_emptied() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
-        model: CasRegister,
         request: |random, _| match random.below(3) {
             0 => RegisterOp::Read,
             1 => RegisterOp::write(nil_or_number(random)),
             _ => RegisterOp::cas(nil_or_number(random), nil_or_number(random)),
         },
-        response: registers_with_cas().response,
+        ..registers_with_cas()
     }
 }
 
@@ -61,7 +60,6 @@ fn nil_or_number(random: &mut Random) -> Option<i64> {
 /// Writes only distinct values, so that the zone algorithm applies.
 pub(crate) fn registers_of_distinct_values() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
-        model: CasRegister,
         request: |random, invoked| {
             let new = i64::try_from(invoked).unwrap();
             let recent = random.value(invoked + 1) - 1;
@@ -74,19 +72,18 @@ pub(crate) fn registers_of_distinct_values() -> HistoryGenerator<CasRegister> {
                 },
             }
         },
-        response: registers_with_cas().response,
+        ..registers_with_cas()
     }
 }
 
 /// Generates reads and writes, but no compare-and-sets.
 pub(crate) fn generator_of_registers() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
-        model: CasRegister,
         request: |random, _| match random.below(2) {
             0 => RegisterOp::Read,
             _ => RegisterOp::Write(random.value(3)),
         },
-        response: registers_with_cas().response,
+        ..registers_with_cas()
     }
 }
 
@@ -108,20 +105,12 @@ fn sequence_request(random: &mut Random, invoked: u64) -> SequenceOp {
     } else {
         distinct
     };
-    if random.below(2) == 0 {
-        SequenceOp::Put(value)
-    } else {
-        SequenceOp::Take
-    }
+    [SequenceOp::Put(value), SequenceOp::Take][random.index(2)]
 }
 
 fn lock_request(random: &mut Random, _: u64) -> LockOp {
     let client = random.below(2);
-    if random.below(2) == 0 {
-        LockOp::Acquire(client)
-    } else {
-        LockOp::Release(client)
-    }
+    [LockOp::Acquire, LockOp::Release][random.index(2)](client)
 }
 
 pub(crate) fn append_strings() -> HistoryGenerator<AppendString> {
@@ -141,16 +130,15 @@ pub(crate) fn append_strings() -> HistoryGenerator<AppendString> {
 
 pub(crate) fn append_strings_of_few_values() -> HistoryGenerator<AppendString> {
     HistoryGenerator {
-        model: AppendString,
         request: |random, _| {
-            let text = ["", "a", "b", "ab"][usize::try_from(random.below(4)).unwrap()].to_owned();
+            let text = ["", "a", "b", "ab"][random.index(4)].to_owned();
             match random.below(4) {
                 0 => AppendOp::Put(text),
                 1 => AppendOp::Append(text),
                 _ => AppendOp::Get,
             }
         },
-        response: append_strings().response,
+        ..append_strings()
     }
 }
 
@@ -168,7 +156,6 @@ pub(crate) fn append_strings_under_keys() -> HistoryGenerator<PerKey<u8, AppendS
 /// Adds and removes each element at most once, so that the set algorithm applies.
 pub(crate) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
     HistoryGenerator {
-        model: Set,
         request: |random, invoked| {
             let new = i64::try_from(invoked).unwrap();
             match random.below(6) {
@@ -178,7 +165,7 @@ pub(crate) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
                 _ => SetOp::Read,
             }
         },
-        response: sets().response,
+        ..sets()
     }
 }
 
@@ -262,10 +249,7 @@ pub(crate) fn locks() -> HistoryGenerator<Mutex> {
 pub(crate) fn semaphores() -> HistoryGenerator<BinarySemaphore> {
     HistoryGenerator {
         model: BinarySemaphore,
-        request: |random, _| match random.below(2) {
-            0 => SemaphoreOp::Acquire,
-            _ => SemaphoreOp::Release,
-        },
+        request: |random, _| [SemaphoreOp::Acquire, SemaphoreOp::Release][random.index(2)],
         response: |_, _, _| (),
     }
 }
@@ -352,7 +336,6 @@ pub(crate) fn transactions_on_registers() -> HistoryGenerator<Registers> {
 
 pub(crate) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
     HistoryGenerator {
-        model: Registers,
         request: |random, _| {
             let step = |random: &mut Random| match random.below(2) {
                 0 => RegistersOp::Read(random.value(2)),
@@ -361,7 +344,7 @@ pub(crate) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
             let count = 1 + random.below(3);
             (0..count).map(|_| step(random)).collect()
         },
-        response: transactions_on_registers().response,
+        ..transactions_on_registers()
     }
 }
 
@@ -375,7 +358,7 @@ pub(crate) fn nondeterministic_objects() -> HistoryGenerator<AnyOf<Stutter>> {
         response: |states: &BTreeSet<i64>, op, random| match op {
             CounterOp::Add(_) => CounterRet::Added,
             CounterOp::Read => {
-                let index = usize::try_from(random.below(states.len() as u64)).unwrap();
+                let index = random.index(states.len());
                 CounterRet::Value(*states.iter().nth(index).unwrap() + random.value(9) / 8)
             }
         },
