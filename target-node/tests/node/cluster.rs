@@ -1,17 +1,17 @@
 //! Integration tests that run the node as real processes, with real sockets, files and signals.
 
 pub(crate) mod admin;
-pub(crate) mod election;
+
 pub(crate) mod machine;
 pub(crate) mod membership;
 pub(crate) mod mode;
 pub(crate) mod process;
-pub(crate) mod read;
+
 pub(crate) mod readme;
 pub(crate) mod refusal;
 pub(crate) mod routing;
 pub(crate) mod session;
-pub(crate) mod snapshot;
+
 pub(crate) mod starting;
 pub(crate) mod trace;
 
@@ -30,6 +30,9 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         minority_has_no_leader_and_rejects_requests,
         isolated_leader_serves_nothing_without_a_defect: 3,
         status_reports_identity_role_and_defects,
+        isolated_leader_steps_down_without_raising_its_term,
+        every_node_serves_fresh_reads_in_every_mode,
+        lagging_node_installs_snapshot_and_all_recover_from_one,
     ]
 }
 
@@ -79,10 +82,7 @@ fn acknowledged_writes_survive_crash_of_all_nodes() {
     let read = cluster.node(leader).get("list").ok();
     assert_eq!(read["value"], Value::from((0..50).collect::<Vec<_>>()));
     let after = cluster.node(leader).status().unwrap();
-    assert!(
-        after["term"].as_u64() > before["term"].as_u64(),
-        "{before} {after}"
-    );
+    assert!(number(&after, "term") > number(&before, "term"));
     assert_ne!(after["boot"], before["boot"]);
 }
 
@@ -165,5 +165,90 @@ fn status_reports_identity_role_and_defects() {
     if has_defects {
         assert_eq!(status["defects"], json!(["read_leader_local"]));
         assert!(cluster.log(1).contains("read_leader_local"));
+    }
+}
+
+fn isolated_leader_steps_down_without_raising_its_term() {
+    let flags = ["--pre-vote", "on", "--check-quorum", "on"];
+    let mut cluster = Cluster::start(3, &flags);
+    let leader = cluster.leader();
+    let before = cluster.node(leader).status().unwrap();
+    assert_eq!(before["modes"]["check_quorum"], json!(true));
+    cluster.node(leader).put("x", 0).ok();
+    let others: Vec<usize> = (1..=3).filter(|&id| id != leader).collect();
+    others.iter().for_each(|&id| cluster.kill(id));
+    cluster.resume_clocks();
+    let node = cluster.node(leader);
+    let after = node.await_status("it starts a pre-vote", |it| it["role"] == "pre_candidate");
+    assert_eq!(after["term"], before["term"]);
+    let rejected = cluster.node(leader).put("x", 1);
+    assert_eq!(rejected.error(), (503, "NO_LEADER", true));
+    cluster.restart(others[0]);
+    cluster.leader();
+    assert_eq!(cluster.node(leader).value("x"), json!(0));
+}
+
+fn every_node_serves_fresh_reads_in_every_mode() {
+    let cluster = Cluster::start(3, &["--read-mode", "lease"]);
+    let leader = cluster.leader();
+    let status = cluster.node(leader).status().unwrap();
+    assert_eq!(status["modes"]["read_mode"], json!("lease"));
+    for (round, consistency) in ["linearizable", "lease", "log"].iter().enumerate() {
+        cluster.node(leader).put("x", round).ok();
+        for id in 1..=3 {
+            let read = json!({"key": "x", "consistency": consistency});
+            let response = cluster.node(id).post("/v1/kv/get", &read).ok();
+            assert_eq!(response["value"], round, "{consistency} at node {id}");
+            let meta = &response["meta"];
+            let [read_index, applied] = ["read_index", "applied"].map(|name| meta[name].as_u64());
+            assert!(read_index > Some(0) && read_index <= applied, "{meta}");
+            assert_eq!(cluster.node(id).value("x"), json!(round));
+        }
+    }
+    let response = cluster.node(leader).get_local("x").ok();
+    assert_eq!(response["meta"].get("read_index"), None);
+    let holders = (1..=3).filter(|&id| {
+        let status = cluster.node(id).status().unwrap();
+        status["lease_ms"].as_u64().is_some()
+    });
+    assert!(holders.count() <= 1, "at most one node should hold a lease");
+}
+
+const FREQUENT_SNAPSHOTS: [&str; 4] = ["--snapshot-entries", "20", "--snapshot-trailing", "5"];
+
+fn number(status: &Value, name: &str) -> u64 {
+    status[name].as_u64().unwrap()
+}
+
+fn lagging_node_installs_snapshot_and_all_recover_from_one() {
+    let mut cluster = Cluster::start(3, &FREQUENT_SNAPSHOTS);
+    let leader = cluster.leader();
+    let lagging = leader % 3 + 1;
+    cluster.node(leader).put("before", 1).ok();
+    cluster.kill(lagging);
+    for value in 0..120 {
+        let key = format!("key {}", value % 7);
+        cluster.node(leader).put(&key, value).ok();
+    }
+    let node = cluster.node(leader);
+    let status = node.await_status("it takes a late snapshot", |it| {
+        number(it, "snapshot") > 100
+    });
+    let kept = number(&status, "first") + 5 > number(&status, "snapshot");
+    assert!(kept, "{status}");
+
+    cluster.restart(lagging);
+    let node = cluster.node(lagging);
+    let status = node.await_status("it catches up", |it| number(it, "applied") > 120);
+    assert!(number(&status, "installed") > 0);
+    assert_eq!(node.value("key 0"), 119);
+
+    (1..=3).for_each(|id| cluster.kill(id));
+    (1..=3).for_each(|id| cluster.restart(id));
+    cluster.leader();
+    for id in 1..=3 {
+        assert_eq!(cluster.node(id).value("before"), 1, "node {id}");
+        let found = cluster.node(id).get("key 0").ok();
+        assert_has(&found, &json!({"value": 119, "version": 18}));
     }
 }

@@ -30,16 +30,8 @@ pub(crate) fn cases() -> Vec<crate::Case> {
 
 /// Returns the contents of every file under `dir`, by path.
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            files.extend(contents(&path));
-        } else {
-            files.insert(path.clone(), fs::read(&path).unwrap());
-        }
-    }
-    files
+    let read = |path: PathBuf| (path.clone(), fs::read(path).unwrap());
+    crate::purity::files(dir).into_iter().map(read).collect()
 }
 
 /// Starts a single node, sends it `writes` puts and kills it. Returns the cluster and the node's
@@ -63,13 +55,15 @@ fn failed_startup(cluster: &mut Cluster) -> (i32, String) {
     (status.code().unwrap(), cluster.log(1)[before..].to_owned())
 }
 
-/// Checks that the node exits with 65 and logs the reason for the first damage in `report`.
-/// Returns the log output.
-fn check_startup_reports_damage(cluster: &mut Cluster, report: &Value) -> String {
+/// Checks that `inspect` finds the node's data corrupt, and that the node exits with 65 and logs
+/// the reason for the first damage. Returns the list of damage and the log output.
+fn check_is_corrupt(cluster: &mut Cluster) -> (Value, String) {
+    let (code, report) = inspect(&cluster.data(1), &[]);
+    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
     let reason = report["damage"][0]["reason"].as_str().unwrap();
     let (code, message) = failed_startup(cluster);
     assert!(code == 65 && message.contains(reason), "{code} {message}");
-    message
+    (report["damage"].clone(), message)
 }
 
 fn inspect_reports_a_sound_directory_without_modifying_it() {
@@ -107,31 +101,22 @@ fn corruption_is_located_and_exits_with_65() {
     let file = fs::OpenOptions::new().write(true).open(&wal).unwrap();
     file.write_all_at(&[good[position] ^ 0x20], position as u64)
         .unwrap();
-    let (code, report) = inspect(&data, &[]);
-    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
-    let damage = &report["damage"][0];
-    assert_eq!(damage["file"], "wal/0000000000000001.wal");
-    let offset = damage["offset"].as_u64().unwrap();
+    let (damage, message) = check_is_corrupt(&mut cluster);
+    assert_eq!(damage[0]["file"], "wal/0000000000000001.wal");
+    let offset = damage[0]["offset"].as_u64().unwrap();
     assert!((position as u64).abs_diff(offset) < 200, "{damage}");
-    let message = check_startup_reports_damage(&mut cluster, &report);
     let mut numbers = message.split(|character: char| !character.is_ascii_digit());
-    assert!(
-        numbers.any(|number| number == offset.to_string()),
-        "{message}"
-    );
+    assert!(numbers.any(|it| it == offset.to_string()), "{message}");
 
     file.write_all_at(&good[position..=position], position as u64)
         .unwrap();
     file.set_len(good.len() as u64 - 4096).unwrap();
-    let (_, report) = inspect(&data, &[]);
-    check_startup_reports_damage(&mut cluster, &report);
-    insta::assert_snapshot!("truncated_segment", report["damage"].to_string());
+    let (damage, _) = check_is_corrupt(&mut cluster);
+    insta::assert_snapshot!("truncated_segment", damage.to_string());
 
     fs::write(data.join("identity"), "garbage").unwrap();
-    let (code, report) = inspect(&data, &[]);
-    assert_eq!(code, 65);
-    assert_eq!(report["damage"][0]["file"], "identity");
-    let message = check_startup_reports_damage(&mut cluster, &report);
+    let (damage, message) = check_is_corrupt(&mut cluster);
+    assert_eq!(damage[0]["file"], "identity");
     let identity = data.join("identity");
     assert!(message.contains(identity.to_str().unwrap()), "{message}");
 }
@@ -142,10 +127,8 @@ fn snapshot_reveals_a_lost_log_suffix() {
     let mut bytes = fs::read(&wal).unwrap();
     bytes[1000..].fill(0);
     fs::write(&wal, bytes).unwrap();
-    let (code, report) = inspect(&data, &[]);
-    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
-    check_startup_reports_damage(&mut cluster, &report);
-    let reason = report["damage"][0]["reason"].as_str().unwrap();
+    let (damage, _) = check_is_corrupt(&mut cluster);
+    let reason = damage[0]["reason"].as_str().unwrap();
     insta::assert_snapshot!(process::mask_numbers(reason));
 }
 
@@ -170,11 +153,9 @@ fn most_deeply_nested_value_survives_snapshot_and_restart() {
 fn log_without_identity_is_rejected() {
     let (mut cluster, data) = stopped(5, &[]);
     fs::remove_file(data.join("identity")).unwrap();
-    let (code, report) = inspect(&data, &[]);
-    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
-    assert_eq!(report["damage"][0]["file"], "identity");
-    check_startup_reports_damage(&mut cluster, &report);
-    insta::assert_snapshot!(report["damage"].to_string());
+    let (damage, _) = check_is_corrupt(&mut cluster);
+    assert_eq!(damage[0]["file"], "identity");
+    insta::assert_snapshot!(damage.to_string());
 }
 
 fn corrupt_snapshot_falls_back_without_data_loss() {

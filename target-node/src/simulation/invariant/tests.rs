@@ -164,12 +164,9 @@ fn detects_message_sent_before_persisting() {
         is_transfer: false,
         committed: LogId::ZERO,
     };
+    let log = |terms| disk(in_term(4), terms);
     for (body, has, lacks) in [
-        (
-            accepted_to(3),
-            disk(in_term(4), &[1, 1, 4]),
-            disk(in_term(4), &[1, 1]),
-        ),
+        (accepted_to(3), log(&[1, 1, 4]), log(&[1, 1])),
         (GRANTED, disk(voted(4, 2), &[]), disk(in_term(4), &[])),
         (vote, disk(voted(4, 1), &[]), disk(in_term(3), &[])),
     ] {
@@ -257,28 +254,17 @@ fn detects_indexes_out_of_order() {
         last: LogId::new(4, 5),
     };
     assert_eq!(check_order(1, &valid), Ok(()));
-    let base = LogId::new(1, 3);
-    let invalid = [
-        NodeState { base, ..valid },
-        NodeState {
-            snapshot: 4,
-            ..valid
-        },
-        NodeState {
-            applied: 5,
-            ..valid
-        },
-        NodeState { commit: 6, ..valid },
-        NodeState {
-            durable: 2,
-            ..valid
-        },
-        NodeState {
-            durable: 6,
-            ..valid
-        },
+    let corruptions: [fn(&mut NodeState); 6] = [
+        |it| it.base.index = 3,
+        |it| it.snapshot = 4,
+        |it| it.applied = 5,
+        |it| it.commit = 6,
+        |it| it.durable = 2,
+        |it| it.durable = 6,
     ];
-    for state in invalid {
+    for corrupt in corruptions {
+        let mut state = valid;
+        corrupt(&mut state);
         let result = check_order(1, &state);
         assert_eq!(invariant(result), Some(Invariant::Order), "{state:?}");
     }
@@ -299,12 +285,8 @@ fn detects_pre_vote_changing_term_or_vote() {
         (voted(5, 1), Some(Invariant::PreVoteIsFree)),
     ];
     for (hard_state, expected) in cases {
-        let result = check_steps(
-            &raft,
-            &pre_candidate(in_term(4)),
-            &pre_candidate(hard_state),
-            5,
-        );
+        let [before, now] = [in_term(4), hard_state].map(pre_candidate);
+        let result = check_steps(&raft, &before, &now, 5);
         assert_eq!(invariant(result), expected, "{hard_state:?}");
     }
 }

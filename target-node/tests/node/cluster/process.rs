@@ -341,7 +341,7 @@ impl Node {
 
     /// Returns the node's status, or `None` if the request fails.
     pub(crate) fn status(&self) -> Option<Value> {
-        let response = exchange(self.client, "GET", "/v1/status", b"", TIMEOUT).ok()?;
+        let response = self.fetch("/v1/status")?;
         (response.status == 200).then_some(response.body)
     }
 

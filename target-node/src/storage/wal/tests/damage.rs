@@ -7,50 +7,28 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// One corruption of a file's contents.
-#[derive(Clone, Debug)]
-enum Edit {
-    Set(usize, u8),
-    Zero(usize, usize),
-    Copy(usize, usize, usize),
-    Cut(usize),
-}
-
-fn edit() -> impl Strategy<Value = Edit> {
-    let offset = || 0_usize..1200;
-    prop_oneof![
-        (offset(), any::<u8>()).prop_map(|(at, byte)| Edit::Set(at, byte)),
-        (offset(), 1_usize..600).prop_map(|(at, length)| Edit::Zero(at, length)),
-        (offset(), offset(), 1_usize..200)
-            .prop_map(|(from, to, length)| Edit::Copy(from, to, length)),
-        (offset()).prop_map(Edit::Cut),
-    ]
-}
-
-fn apply(bytes: &mut [u8], edit: &Edit) {
-    let within = |offset: usize| offset.min(bytes.len());
-    match *edit {
-        Edit::Set(at, byte) => {
-            if let Some(offset) = bytes.get_mut(at) {
-                *offset = byte;
+/// Generates [`INTACT`] with a few bytes set, ranges zeroed or copied, or tails zeroed. Some repair
+/// tools zero a tail when they restore the size of a truncated file.
+fn corrupted() -> impl Strategy<Value = Vec<u8>> {
+    let edit = (
+        0..4,
+        0_usize..1200,
+        0_usize..1200,
+        1_usize..600,
+        any::<u8>(),
+    );
+    proptest::collection::vec(edit, 1..5).prop_map(|edits| {
+        let mut bytes = INTACT.to_vec();
+        for (kind, at, to, length, byte) in edits {
+            match kind {
+                0 => bytes[at] = byte,
+                1 => bytes[at..at + length].fill(0),
+                2 => bytes.copy_within(at..at + length.div_ceil(3), to),
+                _ => bytes[at..].fill(0),
             }
         }
-        Edit::Zero(at, length) => {
-            let range = within(at)..within(at + length);
-            bytes[range].fill(0);
-        }
-        Edit::Copy(from, to, length) => {
-            let length = length.min(bytes.len().saturating_sub(from.max(to)));
-            if length > 0 {
-                bytes.copy_within(from..from + length, to);
-            }
-        }
-        // Simulates a truncation followed by zero-filling to the old size, as some repair tools do.
-        Edit::Cut(at) => {
-            let range = within(at)..;
-            bytes[range].fill(0);
-        }
-    }
+        bytes
+    })
 }
 
 static INTACT: LazyLock<Vec<u8>> =
@@ -60,11 +38,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn corrupt_log_is_rejected_or_recovers_a_past_state(
-        edits in proptest::collection::vec(edit(), 1..5),
-    ) {
-        let mut bytes = INTACT.to_vec();
-        edits.iter().for_each(|edit| apply(&mut bytes, edit));
+    fn corrupt_log_is_rejected_or_recovers_a_past_state(bytes in corrupted()) {
         if let Ok((recovered, _)) = reread(&bytes) {
             let states = allowed(&Recovered::default(), &[history()], 0);
             prop_assert!(states.contains(&recovered), "{recovered:?}");
