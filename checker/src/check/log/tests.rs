@@ -9,7 +9,7 @@ use crate::anomaly::Scope;
 use crate::budget::Budget;
 use crate::check::{CheckError, CheckOptions, Checker, FileResult, ModelName, check_file};
 use crate::finding::Finding;
-use crate::finding::Validity::{Invalid, Unknown, Valid};
+use crate::finding::Validity::{Invalid, Valid};
 use crate::history::Event;
 
 use simulation::{Form, Simulation};
