@@ -270,11 +270,9 @@ pub enum HistoryError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::Request;
+    use crate::WorkloadName;
     use crate::samples::script;
-    use crate::{Key, WorkloadName};
     use ordeal_checker::finding::Validity;
-    use serde_json::{Value, json};
     use std::cell::Cell;
 
     #[test]

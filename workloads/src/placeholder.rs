@@ -164,9 +164,9 @@ impl Checker for Explained {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::WorkloadName;
     use crate::check::DEFAULT_BUDGET;
     use crate::samples::{history, script};
-    use crate::{Key, Request, WorkloadName};
     use ordeal_checker::history::EventError;
     use serde_json::json;
 
