@@ -24,7 +24,7 @@ use scene::Scene;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// What happened to the cluster during a run.
+/// The faults and status changes of a run.
 pub(crate) struct Course<'a> {
     pub(crate) faults: &'a [FaultView],
     pub(crate) observations: &'a [Observation],

@@ -60,7 +60,7 @@ impl FromStr for Serves {
     }
 }
 
-/// What the user has said about clients.
+/// The user's settings for clients.
 pub(crate) struct Request<'a> {
     pub(crate) serves: &'a [Serves],
     /// The usual port of the client's protocol, if that is known.
@@ -241,7 +241,7 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
     Ok(services)
 }
 
-/// Applies what each service's image declares, and looks for test commands.
+/// Applies the configuration of each service's image, and looks for test commands.
 fn inspect_images(services: &mut [Service], inspect: Inspect<'_>, import: &mut Import) {
     let mut configs = BTreeMap::new();
     for service in services {

@@ -19,7 +19,7 @@ pub struct Printed {
 /// The output so far, while [`capture`] is running.
 static CAPTURED: Mutex<Option<Printed>> = Mutex::new(None);
 
-/// Calls `work`, and returns what any thread printed meanwhile instead of writing it. Concurrent
+/// Calls `work`, and returns the output of all threads meanwhile instead of writing it. Concurrent
 /// calls run one after another.
 pub fn capture<T>(work: impl FnOnce() -> T) -> (T, Printed) {
     static TURN: std::sync::Mutex<()> = std::sync::Mutex::new(());

@@ -1,4 +1,4 @@
-//! Checks a finished run. This module does for `crate::checks` what a pure function cannot: it
+//! Checks a finished run. This module performs the side effects for `crate::checks`: it
 //! reads files, runs the programs of a custom workload, and measures the time.
 
 use crate::checks::{self, Events, History, Input, WorkloadResults};

@@ -1,7 +1,7 @@
 //! The names under which messages and reports show the nodes.
 //!
 //! A run and its files always have the nodes `n1`, `n2` and so on. If the nodes know each other by
-//! other names, text is translated just before it is shown. What a node has said stays as it is.
+//! other names, text is translated just before it is shown. A node's own output is unchanged.
 
 use ordeal_nemesis::Node;
 use serde::Serialize;

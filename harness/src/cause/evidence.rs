@@ -65,7 +65,7 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
         start <= invoked && completed <= end && fault.nodes.iter().any(|it| it == node)
     };
     let has_restarted = fault.restarted.iter().any(|it| scene.observer == Some(it));
-    // A node fails on what it finds at its start only after the fault has ended.
+    // A node finds damaged data at its start, and so fails only after the fault has ended.
     if end < scene.from && !(has_restarted && scene.is_from_node) {
         return if is_hit {
             Link::Preceded

@@ -14,7 +14,7 @@ pub(crate) fn is_loss(kind: &str) -> bool {
     kinds.split(' ').any(|it| it == kind)
 }
 
-/// What a history says about the operations of a verdict's anomalies.
+/// The times, nodes and outcomes of the operations in a verdict's anomalies.
 #[derive(Default)]
 pub(crate) struct Witnesses {
     /// The operations, by the index of their invocations.

@@ -1,4 +1,4 @@
-//! Collects what the checks need to know about a history, in one pass.
+//! Collects the facts about a history that the checks need, in one pass.
 
 use super::Input;
 use super::coverage::Coverage;

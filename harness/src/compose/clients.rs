@@ -202,10 +202,10 @@ fn notes(group: &Group<'_>, ports: &Ports, number: u16) -> Vec<String> {
     notes
 }
 
-/// Returns the message that lists the ports of `groups`, because it is not clear `what`.
-fn question(what: &str, groups: &[&Group<'_>], all: &[Service]) -> String {
+/// Returns the message that lists the ports of `groups`, to resolve the ambiguity `doubt`.
+fn question(doubt: &str, groups: &[&Group<'_>], all: &[Service]) -> String {
     let mut lines = vec![format!(
-        "it is not clear {what}; repeat the command with one of these, or with another \
+        "it is not clear {doubt}; repeat the command with one of these, or with another \
          SERVICE:PORT"
     )];
     for group in groups {

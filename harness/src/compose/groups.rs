@@ -75,10 +75,10 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
     groups
 }
 
-/// Returns what gives two services of one image different roles, if anything does.
+/// Returns the difference that gives two services of one image different roles, if there is one.
 fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
     let is_numbered = stem(&a.name) == stem(&b.name);
-    // A replica's script may wait for a peer or join it, and run what the image runs by default.
+    // A replica's script may wait for a peer or join it, and run the image's default command.
     let is_delayed = |one: &Service, other: &Service| {
         let mut texts = one.arguments().cloned().chain(one.script());
         is_numbered && !other.has_command() && texts.any(|it| has_word(&it, "sleep join"))

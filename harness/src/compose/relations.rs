@@ -131,7 +131,7 @@ fn lasting_kind(service: &Service, all: &[Service]) -> Kind {
     }
 }
 
-/// Returns the kind of `service`, and what the user should review about it.
+/// Returns the kind of `service`, and a note for the user to review.
 fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     const IS_JOB: &str = "looks like a job that ends; if not, remove `one_shot`";
     const MAY_BE_JOB: &str = "may be a job; if it ends, set `one_shot = true`";

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use toml::Value;
 
-/// What the roles of a compose file need to know about each other.
+/// The facts that the roles of a compose file share.
 struct Writer<'a> {
     project: &'a str,
     services: &'a [Service],

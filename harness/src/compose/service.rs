@@ -1,4 +1,4 @@
-//! A service of a compose file, with what is known about its image and its place among the others.
+//! A service of a compose file, with the facts about its image and its place among the others.
 
 use super::settings::Settings;
 use super::volumes::Attachment;

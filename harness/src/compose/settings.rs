@@ -19,7 +19,7 @@ const SHELL: &str = "sleep tail wait echo set cd export done fi esac";
 const VALUES_MAX: usize = 2000;
 const COMMANDS_MAX: usize = 200;
 
-/// What a service is told to do.
+/// The settings of a service.
 #[derive(Default)]
 pub(super) struct Settings {
     /// The program and the subcommands of each command of a script, or of the only command.

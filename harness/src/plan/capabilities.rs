@@ -1,5 +1,5 @@
-//! What the system under test can do and what it needs. The rest of the harness reads this, and
-//! does not ask where a target or a workload came from.
+//! The capabilities and requirements of the system under test. The rest of the harness reads these,
+//! and does not ask where a target or a workload came from.
 
 use super::Plan;
 use crate::maelstrom::Measurements;
@@ -25,7 +25,7 @@ pub(crate) struct Capabilities {
     pub(crate) has_deletes: bool,
     /// Whether requests must be spread evenly, without bursts.
     pub(crate) needs_steady_rate: bool,
-    /// Whether a read can be repeated without changing what later reads return.
+    /// Whether a read can be repeated without changing the results of later reads.
     pub(crate) can_repeat_reads: bool,
     /// Whether the clients are programs, which need the async runtime and write `clients.log`.
     pub(crate) has_client_programs: bool,

@@ -173,7 +173,7 @@ impl Plan {
             groups: self.active_groups(&model),
             workloads: mix.flat_map(Mix::parts).map(WorkloadName::as_str).collect(),
             has_failover: !self.capabilities().needs_promotion || self.promote_after.is_some(),
-            // A custom binary may not detect what the target's own node does.
+            // A custom binary may detect less corruption than the target's own node.
             detects_corruption: target.distrusts_disks() && self.node_binary.is_none(),
             obstacle: &|fault, group| self.obstacle(fault, (&model, group), target),
         };

@@ -53,7 +53,7 @@ impl PartialEq<Nemesis> for Nemeses {
 }
 
 impl Nemeses {
-    /// Returns the names of the built-in nemeses and themes, and of what `model` declares.
+    /// Returns the names of the built-in nemeses and themes, and the names that `model` declares.
     pub(crate) fn names(model: &ClusterModel) -> Vec<&str> {
         let mut names: Vec<&str> = names::nemeses().collect();
         names.extend(declared_names(model));

@@ -165,8 +165,8 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
     format!("{ok} ok ({under_faults} under faults), {fail} failed, {info} indeterminate")
 }
 
-/// Returns the labeled notes that limit what a run exercised. Of the tested and the untested fault
-/// classes, they list the fewer.
+/// Returns the labeled notes on the limits of a run's coverage. Of the tested and the untested
+/// fault classes, they list the fewer.
 pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String)> {
     // Few targets declare the added classes, so these are named only if they are missing.
     let is_named =

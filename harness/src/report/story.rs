@@ -1,4 +1,4 @@
-//! Tells what happened on one clock: faults, elections, operations and the output of the nodes.
+//! Lists a run's events on one clock: faults, elections, operations and the output of the nodes.
 
 use super::RunView;
 use super::figure::at;

@@ -25,9 +25,9 @@ struct Layout {
     is_brief: bool,
     /// Whether workloads that passed share one line.
     merges_rows: bool,
-    /// Whether checks that passed are left out, except for those that say what was tested.
+    /// Whether checks that passed are left out, except for those of the workloads and faults.
     hides_passed: bool,
-    /// Whether the notes on what a failed run left out are left out too.
+    /// Whether the notes on the limits of a failed run's coverage are left out too.
     hides_limits: bool,
     /// The number of lines of each paragraph about an anomaly, and of its paragraphs of details.
     anomaly_lines: usize,

@@ -65,7 +65,7 @@ pub(crate) trait Site {
     }
 }
 
-/// The parts of a run that follow what happens on its machines.
+/// The parts of a run that monitor its machines.
 pub(crate) struct Watchers {
     pub(super) cluster: Arc<ClusterView>,
     pub(super) live: Arc<Live>,

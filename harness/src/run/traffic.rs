@@ -1,4 +1,4 @@
-//! The link between episodes and workers: what to send and when, and which writes were answered.
+//! The link between episodes and workers: the requested traffic, and the answered writes.
 //!
 //! Most of an episode is spent in elections and restarts, where more requests would only cost CPU
 //! time. Workers therefore hurry only while their answers matter.

@@ -138,8 +138,8 @@ struct Player<'a> {
     has_given_up: bool,
     /// The number of writes that had been answered when the faults last changed.
     answered_at_mark: u64,
-    /// The node that stands in for the leader of each group that reports none.
-    stand_ins: BTreeMap<&'a str, Node>,
+    /// The substitute leader of each group that reports no leader.
+    substitute_leaders: BTreeMap<&'a str, Node>,
     /// The times for which the cluster has paused its service, in ascending order.
     elections: Vec<Duration>,
 }
@@ -165,7 +165,7 @@ pub fn play(
         is_held: false,
         has_given_up: false,
         answered_at_mark: 0,
-        stand_ins: BTreeMap::new(),
+        substitute_leaders: BTreeMap::new(),
         elections: Vec::new(),
     };
     let count = if limits.repeats {
@@ -231,7 +231,7 @@ impl Player<'_> {
 
     fn round(&mut self, number: usize, steps: &[RoundStep]) -> Flow {
         (self.round, self.record) = (number, RoundRecord::default());
-        self.stand_ins.clear();
+        self.substitute_leaders.clear();
         let result = steps.iter().try_for_each(|step| self.step(step));
         if matches!(result, Err(Break::Round)) {
             self.set_held(false)?;

@@ -18,12 +18,12 @@ use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed, sockets::listening};
 use crate::{mark::Mark, node::Node, sync::lock, sys};
 
 thread_local! {
-    /// The mark of the stand-in that this thread has entered.
+    /// The mark of the substitute namespace that this thread has entered.
     static ENTERED: Cell<Option<Mark>> = const { Cell::new(None) };
 }
 
 /// A substitute for a node's namespace, on a machine that forbids namespaces.
-pub(super) trait StandIn: Debug + Send + Sync {
+pub(super) trait SubstituteNamespace: Debug + Send + Sync {
     /// Gives the calling thread the node's view of the network, for good.
     fn enter(&self) -> io::Result<()>;
 
@@ -49,15 +49,15 @@ struct NamespaceHandle {
     renewals: u64,
     /// Whether all threads are inside already. Entering it again would need a privilege.
     is_current: bool,
-    stand_in: Option<Arc<dyn StandIn>>,
+    substitute: Option<Arc<dyn SubstituteNamespace>>,
 }
 
 impl NamespaceHandle {
     fn enter(&self) -> io::Result<()> {
-        match &self.stand_in {
-            Some(stand_in) => stand_in
+        match &self.substitute {
+            Some(substitute) => substitute
                 .enter()
-                .map(|()| ENTERED.set(Some(stand_in.mark()))),
+                .map(|()| ENTERED.set(Some(substitute.mark()))),
             None if self.is_current => Ok(()),
             None => Ok(setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)?),
         }
@@ -138,7 +138,7 @@ impl Namespace {
             fd,
             renewals,
             is_current: false,
-            stand_in: None,
+            substitute: None,
         };
         Ok(Self(Arc::new(Mutex::new(handle))))
     }
@@ -151,21 +151,21 @@ impl Namespace {
         Ok(namespace)
     }
 
-    /// Returns a handle that uses `stand_in` in place of a namespace.
-    pub(super) fn standing_in(stand_in: Arc<dyn StandIn>) -> io::Result<Self> {
+    /// Returns a handle that uses `substitute` in place of a namespace.
+    pub(super) fn with_substitute(substitute: Arc<dyn SubstituteNamespace>) -> io::Result<Self> {
         let namespace = Self::of_this_thread()?;
-        lock(&namespace.0).stand_in = Some(stand_in);
+        lock(&namespace.0).substitute = Some(substitute);
         Ok(namespace)
     }
 
     /// Returns the mark of the node's processes, if there is no real namespace to identify them.
     pub(crate) fn mark(&self) -> Option<Mark> {
-        self.handle().stand_in.map(|it| it.mark())
+        self.handle().substitute.map(|it| it.mark())
     }
 
-    /// Tells a stand-in that the node's sockets have changed, and returns those that listen.
+    /// Notifies a substitute that the node's sockets have changed, and returns those that listen.
     pub(crate) fn refresh(&self) -> Option<Vec<SocketAddrV4>> {
-        self.handle().stand_in.map(|it| it.refresh())
+        self.handle().substitute.map(|it| it.refresh())
     }
 
     /// Returns the listening TCP sockets. It lists them from inside, because `/proc/PID/net` is
@@ -248,7 +248,7 @@ impl Namespace {
     /// default disposition.
     pub fn contain(&self, command: &mut Command) {
         let handle = self.handle();
-        match handle.stand_in.map(|it| it.contain(command)) {
+        match handle.substitute.map(|it| it.contain(command)) {
             None => sys::enter_before_exec(command, handle.fd),
             Some(Ok(())) => {}
             Some(Err(error)) => sys::fail_before_exec(command, &error),

@@ -98,7 +98,7 @@ impl Relay {
             let engine = Engine::start(block, faults, tasks.handle());
             let namespaces = Node::first(nodes).map(|node| {
                 let others = others.clone();
-                Namespace::standing_in(Arc::new(Redirector {
+                Namespace::with_substitute(Arc::new(Redirector {
                     node: node.into(),
                     mark: mark.of_node(node),
                     block,

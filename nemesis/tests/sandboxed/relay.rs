@@ -1,4 +1,4 @@
-//! Tests the network that needs no namespaces. Threads stand in for the nodes' processes.
+//! Tests the network that needs no namespaces. Threads replace the nodes' processes.
 
 use std::{
     io::{ErrorKind, Read, Write},

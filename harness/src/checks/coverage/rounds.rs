@@ -126,7 +126,7 @@ impl<'a> ServiceCoverage<'a> {
     }
 }
 
-/// Returns true if the plan requires `fault`. Episodes record what they require, but schedules
+/// Returns true if the plan requires `fault`. Episodes record their requirements, but schedules
 /// never have: a fault is required if the user named its class, or else if it was bound to take
 /// effect and `--time` did not cut it off.
 fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {

@@ -136,7 +136,7 @@ impl<'a> ServiceCoverage<'a> {
     }
 }
 
-/// Returns the subject of a series that is uncovered only for lack of answers, and what it lacks.
+/// Returns the subject and the shortfalls of a series that is uncovered only for lack of answers.
 fn starved<T: Copy>(all: &[Series<'_, T>]) -> Option<(T, Vec<Shortfall>)> {
     lacking(all, Round::counts).find_map(|series| {
         let round = series.rounds.iter().find(|it| it.is_confirmed())?;

@@ -189,8 +189,8 @@ fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()>
     bind_read_only(&container.mounts[path], &target)
 }
 
-/// Mounts the directory that belongs at `path`. A `volume` starts with a copy of what it hides,
-/// or of another node's volume.
+/// Mounts the directory that belongs at `path`. A `volume` starts with a copy of the files that
+/// it hides, or of another node's volume.
 fn mount_directory(
     container: &Container,
     root: &Path,

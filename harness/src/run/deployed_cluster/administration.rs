@@ -26,7 +26,7 @@ pub(super) struct Administration {
     pub(super) is_polled: bool,
     /// The time that a new member may take to respond.
     pub(super) start_timeout: Duration,
-    /// The last leader and the number of leaders so far, which stands in for a missing term.
+    /// The last leader and the number of leaders so far, which replaces a missing term.
     pub(super) leaders: Mutex<(Option<Node>, u64)>,
 }
 

@@ -28,7 +28,7 @@ use std::{fs, io};
 /// The time that a node has to stop gracefully before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What contains this process and the nodes.
+/// The sandbox that contains this process and the nodes.
 pub(crate) enum Isolation {
     /// Namespaces, with the network backend that was selected in them.
     Namespaces(Sandbox, Backend),

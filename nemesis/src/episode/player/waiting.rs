@@ -175,7 +175,7 @@ impl Player<'_> {
     }
 
     /// Returns the nodes that claim to lead. In a group that reports no leader, a node that no
-    /// fault affects stands in for one round.
+    /// fault affects is the substitute for one round.
     fn leaders(&mut self) -> Vec<Node> {
         let (mut leaders, topology) = (self.cluster.observe(true).leaders, &self.model.topology);
         let open = self
@@ -194,7 +194,8 @@ impl Player<'_> {
                 members.retain(|node| !affected.contains(node));
             }
             let chosen = members.choose(&mut self.rng);
-            leaders.extend(chosen.map(|node| *self.stand_ins.entry(group).or_insert(*node)));
+            leaders
+                .extend(chosen.map(|node| *self.substitute_leaders.entry(group).or_insert(*node)));
         }
         leaders
     }

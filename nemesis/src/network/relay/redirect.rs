@@ -22,7 +22,7 @@ use super::{
 use crate::{
     intercept::{Interceptor, filter},
     mark::Mark,
-    network::{namespace::StandIn, sockets::Protocol},
+    network::{namespace::SubstituteNamespace, sockets::Protocol},
     node::{Edge, Endpoint},
     sync::lock,
     sys::{self, CallRule, Syscall, SyscallReply},
@@ -46,7 +46,7 @@ pub(super) struct Redirector {
 /// The number of sockets that are remembered. Nothing announces that one has been closed.
 const SOCKETS_MAX: usize = 1 << 16;
 
-impl StandIn for Redirector {
+impl SubstituteNamespace for Redirector {
     fn enter(&self) -> io::Result<()> {
         match filter(vec![Box::new(self.clone())], true)?.install() {
             // The thread has inherited the node's listener.
