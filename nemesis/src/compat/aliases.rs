@@ -28,53 +28,31 @@ pub use crate::scenario::Action as Act;
 /// Deprecated: renamed to [`StepStatus`](crate::scenario::StepStatus).
 pub use crate::scenario::StepStatus as StepWhat;
 
-/// The former name of [`Timeouts`](crate::injector::Timeouts).
-#[deprecated(note = "renamed to `Timeouts`")]
-pub type Patience = crate::injector::Timeouts;
+/// Defines deprecated type aliases. Each row is `Old => module::New;`.
+macro_rules! renamed_types {
+    ($($old:ident $(<$lifetime:lifetime>)? => $module:ident::$new:ident;)+) => {$(
+        #[doc = concat!(
+            "The former name of [`crate::", stringify!($module), "::", stringify!($new), "`]."
+        )]
+        #[deprecated = concat!("renamed to `", stringify!($new), "`")]
+        pub type $old $(<$lifetime>)? = crate::$module::$new $(<$lifetime>)?;
+    )+};
+}
 
-/// The former name of [`PacketSeed`](crate::network::PacketSeed).
-#[deprecated(note = "renamed to `PacketSeed`")]
-pub type FateSeed = crate::network::PacketSeed;
-
-/// The former name of [`SpawnOptions`](crate::process::SpawnOptions).
-#[deprecated(note = "renamed to `SpawnOptions`")]
-pub type Fittings = crate::process::SpawnOptions;
-
-/// The former name of [`UnexpectedExit`](crate::process::UnexpectedExit).
-#[deprecated(note = "renamed to `UnexpectedExit`")]
-pub type Death = crate::process::UnexpectedExit;
-
-/// The former name of [`PacketCounts`](crate::proof::PacketCounts).
-#[deprecated(note = "renamed to `PacketCounts`")]
-pub type Fates = crate::proof::PacketCounts;
-
-/// The former name of [`SkewedClock`](crate::proof::SkewedClock).
-#[deprecated(note = "renamed to `SkewedClock`")]
-pub type ClockSeen = crate::proof::SkewedClock;
-
-/// The former name of [`DiskHits`](crate::proof::DiskHits).
-#[deprecated(note = "renamed to `DiskHits`")]
-pub type DiskMet = crate::proof::DiskHits;
-
-/// The former name of [`LogIndexes`](crate::proof::LogIndexes).
-#[deprecated(note = "renamed to `LogIndexes`")]
-pub type LogKept = crate::proof::LogIndexes;
-
-/// The former name of [`NodeObservation`](crate::scenario::NodeObservation).
-#[deprecated(note = "renamed to `NodeObservation`")]
-pub type Seen = crate::scenario::NodeObservation;
-
-/// The former name of [`Observation`](crate::scenario::Observation).
-#[deprecated(note = "renamed to `Observation`")]
-pub type Sight = crate::scenario::Observation;
-
-/// The former name of [`Interpreter`](crate::scenario::Interpreter).
-#[deprecated(note = "renamed to `Interpreter`")]
-pub type Play<'a> = crate::scenario::Interpreter<'a>;
-
-/// The former name of [`StepPair`](crate::scenario::StepPair).
-#[deprecated(note = "renamed to `StepPair`")]
-pub type Close = crate::scenario::StepPair;
+renamed_types! {
+    Patience => injector::Timeouts;
+    FateSeed => network::PacketSeed;
+    Fittings => process::SpawnOptions;
+    Death => process::UnexpectedExit;
+    Fates => proof::PacketCounts;
+    ClockSeen => proof::SkewedClock;
+    DiskMet => proof::DiskHits;
+    LogKept => proof::LogIndexes;
+    Seen => scenario::NodeObservation;
+    Sight => scenario::Observation;
+    Play<'a> => scenario::Interpreter;
+    Close => scenario::StepPair;
+}
 
 /// The former name of [`backend`](crate::backend).
 #[deprecated(note = "renamed to `backend`")]
@@ -87,19 +65,10 @@ pub mod lever {
     pub use crate::backend::AdminError as OrderError;
     pub use crate::backend::{Admin, ClockReport, Observer};
 
-    /// The former name of [`ClockReport`].
-    #[deprecated(note = "renamed to `ClockReport`")]
-    pub type ClockTold = ClockReport;
-
-    /// The former name of [`FaultBackends`](crate::backend::FaultBackends).
-    #[deprecated(note = "renamed to `FaultBackends`")]
-    pub type Levers = crate::backend::FaultBackends;
-
-    /// The former name of [`NodeStatus`](crate::backend::NodeStatus).
-    #[deprecated(note = "renamed to `NodeStatus`")]
-    pub type Standing = crate::backend::NodeStatus;
-
-    /// The former name of [`ParseAdminCommandError`](crate::backend::ParseAdminCommandError).
-    #[deprecated(note = "renamed to `ParseAdminCommandError`")]
-    pub type OrderTextError = crate::backend::ParseAdminCommandError;
+    renamed_types! {
+        ClockTold => backend::ClockReport;
+        Levers => backend::FaultBackends;
+        Standing => backend::NodeStatus;
+        OrderTextError => backend::ParseAdminCommandError;
+    }
 }

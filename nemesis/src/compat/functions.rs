@@ -22,214 +22,75 @@ use crate::{
     schedule::Schedule,
 };
 
-/// The former name of [`planner::with_admin_commands`].
-#[deprecated(note = "renamed to `with_admin_commands`")]
-pub fn with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    planner::with_admin_commands(schedule, spec)
+/// Defines deprecated functions. Each row is `old(parameters) -> result => module::new;`.
+macro_rules! renamed_functions {
+    ($(
+        $old:ident $(<$lifetime:lifetime>)? ($($parameter:ident: $type:ty),* $(,)?)
+            $(-> $result:ty)? => $scope:ident::$new:ident;
+    )+) => {$(
+        #[doc = concat!("The former name of [`", stringify!($scope), "::", stringify!($new), "`].")]
+        #[deprecated = concat!("renamed to `", stringify!($new), "`")]
+        #[allow(clippy::needless_arbitrary_self_type, reason = "`self` is matched as a parameter")]
+        pub fn $old $(<$lifetime>)? ($($parameter: $type),*) $(-> $result)? {
+            $scope::$new($($parameter),*)
+        }
+    )+};
 }
 
-/// The former name of [`planner::with_background_faults`].
-#[deprecated(note = "renamed to `with_background_faults`")]
-pub fn with_everyday_trouble(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    planner::with_background_faults(schedule, spec)
+/// Defines deprecated methods. Each row is `Type: old(parameters) -> result => new;`.
+macro_rules! renamed_methods {
+    ($($owner:ty: $old:ident $parameters:tt $(-> $result:ty)? => $new:ident;)+) => {$(
+        impl $owner {
+            renamed_functions! { $old $parameters $(-> $result)? => Self::$new; }
+        }
+    )+};
 }
 
-/// The former name of [`planner::plan_with_compound_faults`].
-#[deprecated(note = "renamed to `plan_with_compound_faults`")]
-pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
-    planner::plan_with_compound_faults(spec)
+renamed_functions! {
+    with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule => planner::with_admin_commands;
+    with_everyday_trouble(schedule: Schedule, spec: &PlanSpec) -> Schedule
+        => planner::with_background_faults;
+    plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError>
+        => planner::plan_with_compound_faults;
+    expendable_most(count: u16) -> usize => atlas::max_expendable;
+    destroyed_most(schedule: &Schedule, count: u16) -> usize => atlas::max_destroyed;
+    telling<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str>
+        => process::most_relevant_line;
+    enter_until(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxError>
+        => sandbox::enter_with_cleanup;
 }
 
-/// The former name of [`atlas::max_expendable`].
-#[deprecated(note = "renamed to `max_expendable`")]
-pub fn expendable_most(count: u16) -> usize {
-    atlas::max_expendable(count)
-}
-
-/// The former name of [`atlas::max_destroyed`].
-#[deprecated(note = "renamed to `max_destroyed`")]
-pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
-    atlas::max_destroyed(schedule, count)
-}
-
-/// The former name of [`process::most_relevant_line`].
-#[deprecated(note = "renamed to `most_relevant_line`")]
-pub fn telling<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    process::most_relevant_line(lines)
-}
-
-/// The former name of [`sandbox::enter_with_cleanup`].
-#[deprecated(note = "renamed to `enter_with_cleanup`")]
-pub fn enter_until(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxError> {
-    sandbox::enter_with_cleanup(cleanup)
-}
-
-impl Processes {
-    /// The former name of [`Self::with_options`].
-    #[deprecated(note = "renamed to `with_options`")]
-    pub fn fitted(
+renamed_methods! {
+    Processes: fitted(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
         on_exit: impl Fn(UnexpectedExit) + Send + Sync + 'static,
         options: &SpawnOptions,
-    ) -> Self {
-        Self::with_options(network, commands, on_exit, options)
-    }
-
-    /// The former name of [`Self::with_prepare_hook`].
-    #[deprecated(note = "renamed to `with_prepare_hook`")]
-    pub fn prepared(
+    ) -> Self => with_options;
+    Processes: prepared(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
         on_exit: impl Fn(UnexpectedExit) + Send + Sync + 'static,
         prepare: Option<Prepare>,
-    ) -> Self {
-        Self::with_prepare_hook(network, commands, on_exit, prepare)
-    }
-}
-
-impl UnexpectedExit {
-    /// The former name of [`Self::exit_message`].
-    #[deprecated(note = "renamed to `exit_message`")]
-    pub fn last_words(&self) -> Option<&str> {
-        self.exit_message()
-    }
-
-    /// The former name of [`Self::is_self_terminated`].
-    #[deprecated(note = "renamed to `is_self_terminated`")]
-    pub fn is_by_itself(&self) -> bool {
-        self.is_self_terminated()
-    }
-
-    /// The former name of [`Self::mentions_out_of_memory`].
-    #[deprecated(note = "renamed to `mentions_out_of_memory`")]
-    pub fn tells_of_memory(&self) -> bool {
-        self.mentions_out_of_memory()
-    }
-}
-
-impl Row {
-    /// The former name of [`Self::is_optional`].
-    #[deprecated(note = "renamed to `is_optional`")]
-    pub fn is_spare(&self) -> bool {
-        self.is_optional()
-    }
-}
-
-impl Namespace {
-    /// The former name of [`Self::with_all_addresses`].
-    #[deprecated(note = "renamed to `with_all_addresses`")]
-    pub fn stand_in() -> io::Result<Self> {
-        Self::with_all_addresses()
-    }
-}
-
-impl OldConnection {
-    /// The former name of [`Self::await_resumption`].
-    #[deprecated(note = "renamed to `await_resumption`")]
-    pub fn resumes(self, timeout: Duration) -> Option<Duration> {
-        self.await_resumption(timeout)
-    }
-}
-
-impl DiskFaultKind {
-    /// The former name of [`Self::is_silent_loss`].
-    #[deprecated(note = "renamed to `is_silent_loss`")]
-    pub fn is_lie(self) -> bool {
-        self.is_silent_loss()
-    }
-
-    /// The former name of [`Self::needs_fuse`].
-    #[deprecated(note = "renamed to `needs_fuse`")]
-    pub fn takes_fuse(self) -> bool {
-        self.needs_fuse()
-    }
-
-    /// The former name of [`Self::affects_fsync`].
-    #[deprecated(note = "renamed to `affects_fsync`")]
-    pub fn is_about_fsync(self) -> bool {
-        self.affects_fsync()
-    }
-
-    /// The former name of [`Self::limits_space`].
-    #[deprecated(note = "renamed to `limits_space`")]
-    pub fn is_about_room(self) -> bool {
-        self.limits_space()
-    }
-
-    /// The former name of [`Self::is_detectable`].
-    #[deprecated(note = "renamed to `is_detectable`")]
-    pub fn is_noticed(self) -> bool {
-        self.is_detectable()
-    }
-}
-
-impl Nemesis {
-    /// The former name of [`Self::is_combined`].
-    #[deprecated(note = "renamed to `is_combined`")]
-    pub fn is_a_choice(self) -> bool {
-        self.is_combined()
-    }
-}
-
-impl Fault {
-    /// The former name of [`Self::is_background_latency`].
-    #[deprecated(note = "renamed to `is_background_latency`")]
-    pub fn is_distance(&self) -> bool {
-        self.is_background_latency()
-    }
-}
-
-impl FaultClass {
-    /// The former name of [`Self::uses_admin_commands`].
-    #[deprecated(note = "renamed to `uses_admin_commands`")]
-    pub fn is_offered_by_target(self) -> bool {
-        self.uses_admin_commands()
-    }
-}
-
-impl Targets {
-    /// The former name of [`Self::max_nodes`].
-    #[deprecated(note = "renamed to `max_nodes`")]
-    pub fn most(&self, count: u16) -> usize {
-        self.max_nodes(count)
-    }
-}
-
-impl Schedule {
-    /// The former name of [`Self::disk_fault_kinds`].
-    #[deprecated(note = "renamed to `disk_fault_kinds`")]
-    pub fn ailments(&self) -> BTreeSet<DiskFaultKind> {
-        self.disk_fault_kinds()
-    }
-
-    /// The former name of [`Self::admin_command_kinds`].
-    #[deprecated(note = "renamed to `admin_command_kinds`")]
-    pub fn orders(&self) -> BTreeSet<AdminCommandKind> {
-        self.admin_command_kinds()
-    }
-}
-
-impl Injector<'_> {
-    /// The former name of [`Self::retry_failed_heals`].
-    #[deprecated(note = "renamed to `retry_failed_heals`")]
-    pub fn heal_left(&self, records: &mut [FaultRecord]) {
-        self.retry_failed_heals(records);
-    }
-}
-
-impl Interpreter<'_> {
-    /// The former name of [`Self::observe`].
-    #[deprecated(note = "renamed to `observe`")]
-    pub fn look(&mut self, observed: &Observation, time_ns: u64) -> Turn {
-        self.observe(observed, time_ns)
-    }
-}
-
-impl Starved {
-    /// The former name of [`Self::reached_limit`].
-    #[deprecated(note = "renamed to `reached_limit`")]
-    pub fn met(&self) -> bool {
-        self.reached_limit()
-    }
+    ) -> Self => with_prepare_hook;
+    UnexpectedExit: last_words(self: &Self) -> Option<&str> => exit_message;
+    UnexpectedExit: is_by_itself(self: &Self) -> bool => is_self_terminated;
+    UnexpectedExit: tells_of_memory(self: &Self) -> bool => mentions_out_of_memory;
+    Row: is_spare(self: &Self) -> bool => is_optional;
+    Namespace: stand_in() -> io::Result<Self> => with_all_addresses;
+    OldConnection: resumes(self: Self, timeout: Duration) -> Option<Duration> => await_resumption;
+    DiskFaultKind: is_lie(self: Self) -> bool => is_silent_loss;
+    DiskFaultKind: takes_fuse(self: Self) -> bool => needs_fuse;
+    DiskFaultKind: is_about_fsync(self: Self) -> bool => affects_fsync;
+    DiskFaultKind: is_about_room(self: Self) -> bool => limits_space;
+    DiskFaultKind: is_noticed(self: Self) -> bool => is_detectable;
+    Nemesis: is_a_choice(self: Self) -> bool => is_combined;
+    Fault: is_distance(self: &Self) -> bool => is_background_latency;
+    FaultClass: is_offered_by_target(self: Self) -> bool => uses_admin_commands;
+    Targets: most(self: &Self, count: u16) -> usize => max_nodes;
+    Schedule: ailments(self: &Self) -> BTreeSet<DiskFaultKind> => disk_fault_kinds;
+    Schedule: orders(self: &Self) -> BTreeSet<AdminCommandKind> => admin_command_kinds;
+    Injector<'_>: heal_left(self: &Self, records: &mut [FaultRecord]) => retry_failed_heals;
+    Interpreter<'_>: look(self: &mut Self, observed: &Observation, time_ns: u64) -> Turn => observe;
+    Starved: met(self: &Self) -> bool => reached_limit;
 }
