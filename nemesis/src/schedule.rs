@@ -19,10 +19,10 @@ pub(crate) use self::fault_plan::FaultPlan;
 pub use crate::compat::{PlannedFault, Schedule};
 use crate::{
     fault::{
-        CommandTarget, DiskFaultKind, FaultAction, FaultSpec, InvalidFault, PacketEffect,
-        ScheduledFault, Shaping,
+        CommandTarget, DiskFaultKind, FaultAction, FaultSpec, PacketEffect, ScheduledFault, Shaping,
     },
     node::Node,
+    topology::Topology,
 };
 
 /// The reason that a schedule is invalid.
@@ -151,7 +151,7 @@ impl FaultPlan {
     ///
     /// Returns the first problem found, with the id of the fault.
     pub(crate) fn validate_uniform(&self, count: u16, time_ms: u64) -> Result<(), ScheduleError> {
-        let mut ids = BTreeSet::new();
+        let (mut ids, topology) = (BTreeSet::new(), Topology::uniform(count));
         let mut previous_ms = 0;
         for planned in &self.faults {
             let id = planned.id;
@@ -176,7 +176,7 @@ impl FaultPlan {
                     time_ms,
                 });
             }
-            validate_targets(id, &planned.fault, count)?;
+            planned.fault.check_nodes(id, &topology)?;
         }
         self.validate_overlaps(count)
     }
@@ -234,28 +234,4 @@ pub(crate) fn missing(fault: &FaultSpec, count: u16) -> BTreeSet<Node> {
     } else {
         BTreeSet::new()
     }
-}
-
-pub(crate) fn validate_targets(
-    id: u32,
-    fault: &FaultSpec,
-    count: u16,
-) -> Result<(), ScheduleError> {
-    let mut named = fault.named().into_iter();
-    if let Some(node) = named.find(|node| node.0 > count) {
-        return Err(ScheduleError::NoSuchNode { id, node, count });
-    }
-    fault.validate(count).map_err(|why| match why {
-        InvalidFault::NoOp => ScheduleError::NoOp {
-            id,
-            fault: fault.to_string(),
-            count,
-        },
-        InvalidFault::Members(why) => ScheduleError::Members {
-            id,
-            fault: fault.to_string(),
-            why,
-            count,
-        },
-    })
 }
