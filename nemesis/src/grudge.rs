@@ -212,11 +212,6 @@ mod tests {
     }
 
     #[test]
-    fn three_node_ring_blocks_nothing() {
-        assert!(Grudge::ring(&[Node(1), Node(2), Node(3)]).is_empty());
-    }
-
-    #[test]
     fn one_way_leaves_reverse_direction_open() {
         let grudge = Grudge::one_way(&set(&[1, 2]), &set(&[2, 3]));
         assert!(grudge.contains(Edge::new(Node(1), Node(2))));

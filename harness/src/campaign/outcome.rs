@@ -22,7 +22,7 @@ use std::path::PathBuf;
 const UNPLANNED_DEATHS: &str = "unplanned_deaths";
 
 /// One line of a campaign's journal.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CaseOutcome {
     /// The run's name: `raft-register-mixed-17`.
     pub(crate) case: String,
@@ -107,12 +107,7 @@ impl CaseOutcome {
                 cause: masked(&summary),
             }),
             summary,
-            operations: 0,
-            took_ms: 0,
-            kept: None,
-            events: BTreeMap::new(),
-            themes: BTreeSet::new(),
-            unprivileged: false,
+            ..CaseOutcome::default()
         }
     }
 

@@ -237,14 +237,9 @@ mod tests {
 
     #[test]
     fn failed_row_shows_reason_and_remedy() {
-        let row = Row {
-            fault: FaultClass::Kill,
-            backend: None,
-            effects: Vec::new(),
-            mechanism: "SIGKILL",
-            probe: "kill a process".into(),
-            result: Err("TUN devices are not available\nrun `sudo modprobe tun`".into()),
-        };
+        let error = "TUN devices are not available\nrun `sudo modprobe tun`";
+        let mut row = row(FaultClass::Kill, Err(error));
+        (row.mechanism, row.probe) = ("SIGKILL", "kill a process".into());
         insta::assert_snapshot!(row_text(&row));
     }
 }

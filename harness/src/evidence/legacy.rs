@@ -132,9 +132,7 @@ mod tests {
     fn fault_outcome_is_derived_from_its_last_event() {
         let planned = |id| ScheduledFault {
             id,
-            at_ms: 0,
-            for_ms: 1,
-            fault: "isolate n2".parse().unwrap(),
+            ..crate::tests::record("isolate n2", (0, 0)).planned
         };
         let events = [
             event(1, 10, FaultPhase::Injecting, false),

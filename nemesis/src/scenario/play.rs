@@ -376,6 +376,10 @@ mod tests {
 
     /// Returns an observation at `now_ms` of a healthy three-node cluster with n1 as the leader.
     fn observed(now_ms: u64) -> Observation {
+        led_by(Some(1), now_ms)
+    }
+
+    fn led_by(leader: Option<u16>, now_ms: u64) -> Observation {
         let node = |_| NodeObservation {
             runs: true,
             answers: true,
@@ -386,7 +390,7 @@ mod tests {
         };
         Observation {
             now_ms,
-            leaders: vec![Node(1)],
+            leaders: Vec::from_iter(leader.map(Node)),
             nodes: (0..3).map(node).collect(),
             ..Observation::default()
         }
@@ -434,10 +438,7 @@ mod tests {
             "let $old = $leader; inject kill $old as crash;
              wait leader is not $old within 2s; heal crash",
         );
-        let moved = |now_ms| Observation {
-            leaders: vec![Node(2)],
-            ..observed(now_ms)
-        };
+        let moved = |now_ms| led_by(Some(2), now_ms);
         let lines = transcript(
             &script,
             vec![
@@ -458,11 +459,8 @@ mod tests {
         let lines = transcript(&steps, vec![observed(0), observed(500), observed(1000)]);
         assert_eq!(lines.last().unwrap(), "1000 Missed(2)");
         let held = Script::of("expect leader is n1 for 1s");
-        let moved = Observation {
-            leaders: vec![Node(2)],
-            ..observed(700)
-        };
-        let interrupted = transcript(&held, vec![observed(0), moved]);
+
+        let interrupted = transcript(&held, vec![observed(0), led_by(Some(2), 700)]);
         assert!(interrupted[0].starts_with("700 1 Failed "));
         insta::assert_snapshot!([lines, interrupted].concat().join("\n"));
     }
@@ -500,12 +498,8 @@ mod tests {
 
     #[test]
     fn step_without_a_leader_is_missed() {
-        let leaderless = |now_ms| Observation {
-            leaders: Vec::new(),
-            ..observed(now_ms)
-        };
         let steps = Script::of("inject kill $leader");
-        let observations = vec![leaderless(0), leaderless(LEADER_TIMEOUT_MS)];
+        let observations = vec![led_by(None, 0), led_by(None, LEADER_TIMEOUT_MS)];
         let lines = transcript(&steps, observations);
         assert_eq!(lines.last().unwrap(), "5000 Missed(1)");
         insta::assert_snapshot!(lines.join("\n"));

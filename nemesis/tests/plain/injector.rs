@@ -443,25 +443,20 @@ impl Observer for LateObserver {
 #[test]
 fn node_killed_twice_recovers_with_latest_process() {
     let fixture = Fixture::default();
-    let injector = Injector {
-        nodes: NODES,
-        spares: 0,
-        levers: &fixture.backends(),
-        observer: &LateObserver(101),
-        clock: &|| 0,
-        sink: &|_| {},
-        stop: &fixture.stop,
-        seed: 1,
-        patience: Timeouts::default(),
-    };
-    // Inject directly, as a scenario does. Faults in a schedule would wait for the reservation.
-    let kill = |id| injector.inject(&planned(id, "0+20 kill n1"), &Stop::new());
-    let records = std::thread::scope(|scope| {
-        let first = scope.spawn(|| kill(1));
-        while fixture.processes.state(Node(1)) != (State::Running { pid: 100 }) {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        [kill(2), first.join().unwrap()]
+    let records = fixture.with_injector(NODES, &fixture.backends(), &[], |injector, _| {
+        let injector = Injector {
+            observer: &LateObserver(101),
+            patience: Timeouts::default(),
+            ..*injector
+        };
+        // Inject directly, as a scenario does. Faults in a schedule would wait for the reservation.
+        let kill = |id| injector.inject(&planned(id, "0+20 kill n1"), &Stop::new());
+        std::thread::scope(|scope| {
+            let first = scope.spawn(|| kill(1));
+            let is_restarted = || fixture.processes.state(Node(1)) == State::Running { pid: 100 };
+            eventually("n1 restarts", is_restarted);
+            [kill(2), first.join().unwrap()]
+        })
     });
     let pids = records.iter().map(|record| match &record.effect {
         Effect::Installed(Proof::Killed { processes }) => old_and_new_pid(&processes[0]),

@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU64;
 
 use ordeal_nemesis::{
     Skew,
-    backend::{ClockReport, Observer},
+    backend::ClockReport,
     clock::{ClockError, Clocks, Reading},
 };
 

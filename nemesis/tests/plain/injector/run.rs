@@ -63,6 +63,11 @@ fn backend_panic_is_indeterminate_and_unhealed() {
 fn event_round_trips_as_one_json_line() {
     let fixture = Fixture::default();
     let _ = fixture.run(&["0+5 one-way n1 -> n2 n3", "10+5 kill n1"]);
+    let _ = fixture.run(&["0+5 packets n1 -> n2: loss 5%"]);
+    let last = serde_json::to_string(&fixture.events_of(1).pop()).unwrap();
+    let proof =
+        r#""proof":{"kind":"shaped","edges":{"n1 -> n2":{"packets":2,"effects":{"loss":1}}}}"#;
+    assert!(last.contains(proof), "{last}");
     for event in fixture.events.lock().unwrap().iter() {
         let line = serde_json::to_string(event).unwrap();
         assert!(!line.contains('\n'));

@@ -22,21 +22,6 @@ fn packet_counts_confirm_a_packet_fault() {
 }
 
 #[test]
-fn packet_event_round_trips_through_json() {
-    let fixture = Fixture::default();
-    let _ = fixture.run(&["0+5 packets n1 -> n2: loss 5%"]);
-    let last = fixture.events.lock().unwrap().last().unwrap().clone();
-    let line = serde_json::to_string(&last).unwrap();
-    assert!(
-        line.contains(
-            r#""proof":{"kind":"shaped","edges":{"n1 -> n2":{"packets":2,"effects":{"loss":1}}}}"#
-        ),
-        "{line}"
-    );
-    assert_eq!(serde_json::from_str::<FaultEvent>(&line).unwrap(), last);
-}
-
-#[test]
 fn packet_fault_outlasts_a_partition_that_hides_it() {
     let mut fixture = Fixture::default();
     Arc::get_mut(&mut fixture.network)
