@@ -31,7 +31,7 @@ use crate::{
     clock::NodeClock,
     network::Namespace,
     node::Node,
-    process_tree::ProcessTree,
+    process_tree::{ProcessTree, raw},
     proof::Killed,
     sync::{lock, micros},
 };
@@ -89,6 +89,9 @@ pub(super) struct LiveProcess {
     pub(super) exit_request: Option<ExitRequest>,
     /// The byte offset in the log at which the output of this incarnation starts.
     pub(super) log_from: u64,
+    /// Whether a request found other processes after the root's exit, or killed some. If the root
+    /// exited successfully, they were a daemon, which the watcher thread may not have seen.
+    pub(super) had_others: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -160,6 +163,7 @@ impl Supervisor {
             earlier_refusal: None,
             exit_request: None,
             log_from,
+            had_others: false,
         });
         Ok(pid)
     }
@@ -244,6 +248,9 @@ impl Supervisor {
             let frozen = self.freeze(tree, FREEZE_TIMEOUT);
             scan = frozen.or_else(|_| tree.scan()).unwrap_or_default();
         }
+        if let ProcessState::Live(process) = &mut *self.lock() {
+            process.had_others |= scan.processes().any(|(pid, _)| pid != raw(tree.root()));
+        }
         let killed = tree.signal(&scan, Signal::KILL);
         killed.map_err(|source| self.call("pidfd_send_signal", source))
     }
@@ -273,7 +280,13 @@ impl Supervisor {
         state: &'a mut MutexGuard<'_, ProcessState>,
     ) -> Result<&'a mut LiveProcess, ProcessError> {
         let is = match &mut **state {
-            ProcessState::Live(process) => return Ok(process),
+            ProcessState::Live(process) => {
+                let tree = &process.tree;
+                if !process.had_others && tree.await_root_exit(Some(Duration::ZERO)) {
+                    process.had_others = tree.scan().is_ok_and(|scan| !scan.is_empty());
+                }
+                return Ok(process);
+            }
             ProcessState::Absent => "was never started".to_owned(),
             ProcessState::Ended(pid, _) => format!("is not running (pid {pid} was stopped)"),
             ProcessState::Died(exit) => format!("exited unexpectedly ({})", exit.status),

@@ -59,7 +59,7 @@ impl Supervisor {
             }
         }
         let root_status = status(tree, WaitIdOptions::NOWAIT);
-        let daemonized = self.await_descendants(tree, root_status);
+        let saw_daemon = self.await_descendants(tree, root_status);
         let mut state = self.lock();
         // Leftover descendants would hold ports that the restarted node needs.
         self.kill_descendants(tree);
@@ -70,12 +70,14 @@ impl Supervisor {
             log_from,
             limits,
             earlier_refusal,
+            had_others,
             ..
         }) = &*state
         else {
             unreachable!("only this incarnation's watcher thread leaves the Live state")
         };
         let pid = tree.number();
+        let daemonized = saw_daemon || (*had_others && root_status.success());
         let ended = status(tree, WaitIdOptions::empty());
         let status = if daemonized {
             format!("{ended}, and its background processes exited later")

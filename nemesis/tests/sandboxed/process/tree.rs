@@ -212,11 +212,24 @@ pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
     let pid = node.start();
     let server = node.logged("server ")[2];
     support::eventually("the root process has exited", || thread_states(pid) == "Z");
+    // A daemon that exits before anyone has seen it leaves no trace.
+    assert!(node.processes.memory(N1).unwrap() > 0);
     kill(Pid::from_raw(server.try_into().unwrap()), Signal::SIGKILL).unwrap();
     let exit = node.await_exit();
     assert_eq!(exit.pid, pid);
     // The root's exit status is followed by a remark about the daemon.
     assert!(exit.status.starts_with("exit status: 0,"), "{exit:?}");
+}
+
+pub(crate) fn kill_just_after_daemonizing_is_expected(sandbox: &Sandbox) {
+    let text = "setsid $NODE sleeps & until [ -e go ]; do :; done";
+    for _ in 0..20 {
+        let node = Single::new(sandbox, &script(text));
+        node.start();
+        fs::write(node.directory.path().join("go"), "").unwrap();
+        node.processes.kill(N1).unwrap();
+        node.assert_no_deaths();
+    }
 }
 
 pub(crate) fn children_of_a_failed_root_are_killed(sandbox: &Sandbox) {
