@@ -15,7 +15,7 @@ const RECENT_NS: u64 = 3_000_000_000;
 /// Returns the fault that stands out in `scene` and its start, if one does.
 pub(super) fn cause(scene: &Scene<'_>, course: &Course<'_>) -> Option<(Cause, Time)> {
     let strong = |until| best(scene, until, course).filter(|it| it.0.link >= Link::Active);
-    // A write that only seems to have survived, because it was overwritten, gives a false bound.
+    // A transaction that only seems to have survived, because it was overwritten, is a false bound.
     let later = || strong(scene.to).filter(|it| it.0.link >= Link::Removed);
     strong(scene.until)
         .or_else(later)

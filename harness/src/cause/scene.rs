@@ -5,6 +5,7 @@ use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, Time};
 use ordeal_workloads::pairing::{Operation, Pairing};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns true if an anomaly of `kind` means that the earliest of its operations was lost.
@@ -54,6 +55,7 @@ impl Witnesses {
             return Ok(all);
         }
         let mut writes: BTreeMap<_, (bool, Vec<_>)> = BTreeMap::new();
+        let mut final_values = BTreeSet::new();
         let mut record = |operation: Operation| {
             let (witness, invocation) = (Witness::of(&operation), &operation.invocation);
             // A declined compare-and-set has written nothing.
@@ -63,8 +65,11 @@ impl Witnesses {
                 if lost.contains(&invocation.index) {
                     *has_loss = true;
                 } else {
-                    kept.push((witness.invoked, witness.completed));
+                    kept.push((witness.invoked, witness.completed, replacement(invocation)));
                 }
+            }
+            if let Some(read) = operation.success().filter(|_| witness.is_final) {
+                final_values.insert(located(invocation, &read.value));
             }
             if wanted.contains(&invocation.index) {
                 all.seen.insert(invocation.index, witness);
@@ -76,10 +81,29 @@ impl Witnesses {
         }
         pairing.into_pending().for_each(record);
         let alike = writes.into_values().filter(|(has_loss, _)| *has_loss);
-        all.survivors = alike.flat_map(|(_, kept)| kept).collect();
+        // The checks cannot tell whether a write was lost before another one replaced it.
+        let survivors = (alike.flat_map(|(_, kept)| kept))
+            .filter(|(.., value)| value.as_ref().is_none_or(|it| final_values.contains(it)));
+        all.survivors = survivors.map(|(from, to, _)| (from, to)).collect();
         all.survivors.sort_unstable();
         Ok(all)
     }
+}
+
+/// Returns the key and the new value, if `invocation` replaces the whole value of a key.
+fn replacement(invocation: &Event) -> Option<String> {
+    let value = match invocation.f.as_str() {
+        "write" => &invocation.value,
+        "cas" => &invocation.value[1],
+        "delete" => &Value::Null,
+        _ => return None,
+    };
+    Some(located(invocation, value))
+}
+
+/// Returns a text that identifies `value` at the key of `invocation`.
+fn located(invocation: &Event, value: &Value) -> String {
+    json!([invocation.key, value]).to_string()
 }
 
 impl Witness {

@@ -14,8 +14,9 @@ fn ms(count: u64) -> Time {
 
 /// Returns the count, the start of the cause and the link of each group.
 ///
-/// An operation is a function, a node and a time, and takes 10 ms. The last may be a final read. An
-/// anomaly has a kind and positions in `operations`. A fault has a notation, nodes and an interval.
+/// An operation is a function, a node and a time. It takes 10 ms, and its value is the node. The
+/// last may be a final read. An anomaly has a kind and positions in `operations`. A fault has a
+/// notation, nodes and an interval.
 fn causes(
     operations: &[(&str, &str, u64)],
     anomalies: &[(&str, &[u64])],
@@ -26,7 +27,7 @@ fn causes(
             let phase = (*f == "final").then_some("final");
             let event = json!({
                 "index": index, "process": index, "type": kind, "f": f, "time": ms(at),
-                "node": node, "phase": phase,
+                "node": node, "value": node, "phase": phase,
             });
             Ok::<Event, Infallible>(from_value(event).unwrap())
         })
@@ -94,11 +95,11 @@ fn strongest_evidence_names_the_cause() {
 #[test]
 fn surviving_writes_bound_the_cause_of_a_loss() {
     let write = |at| ("write", "n1", at);
-    let operations = [
+    let mut operations = [
         write(1_000),
         write(5_000),
         write(7_000),
-        ("final", "n3", 30_000),
+        ("final", "n1", 30_000),
     ];
     let faults = [
         ("isolate n1", "n1", 1_100, 2_000),
@@ -112,6 +113,10 @@ fn surviving_writes_bound_the_cause_of_a_loss() {
     assert_eq!(found, [(1, cut), (1, blackout)]);
     let found = causes(&operations, &[all[2]], &faults[1..]);
     assert_eq!(found, [(1, blackout)], "no other fault explains it");
+    // The final read does not return the second write, so that one may have been lost too.
+    operations[1].1 = "n2";
+    let found = causes(&operations, &[all[0], all[2]], &faults);
+    assert_eq!(found, [(2, blackout)]);
 }
 
 #[test]
