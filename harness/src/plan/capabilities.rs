@@ -19,6 +19,8 @@ pub(crate) struct Capabilities {
     /// Whether the names of operations and anomalies have their built-in meaning, so that a
     /// reference model applies and the checks run no program.
     pub(crate) has_built_in_operations: bool,
+    /// Whether the plan's `workload` selects the operations that workers send.
+    pub(crate) has_named_workload: bool,
     /// Whether the target supports compare-and-set.
     pub(crate) has_cas: bool,
     /// Whether the target can delete a key.
@@ -49,7 +51,7 @@ pub(crate) struct Capabilities {
 }
 
 impl Plan {
-    /// Derives the capabilities.
+    /// Derives the capabilities. They are not cached, because callers may change a plan's fields.
     pub(crate) fn capabilities(&self) -> Capabilities {
         let system = self.system.as_ref();
         let (is_described, is_external) = (system.is_some(), self.external().is_some());
@@ -59,9 +61,11 @@ impl Plan {
             |it: &Description| it.client.unsupported.contains(&UnsupportedOperation::Cas);
         let is_other_mode =
             |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
+        let has_history = !system.is_some_and(|it| it.test_commands);
         Capabilities {
-            has_history: !system.is_some_and(|it| it.test_commands),
+            has_history,
             has_built_in_operations: self.custom.is_none(),
+            has_named_workload: has_history && !is_maelstrom,
             has_cas: !system.is_some_and(lacks_cas),
             has_deletes: system.is_some_and(|it| it.client.deletes),
             needs_steady_rate: is_maelstrom,
@@ -94,6 +98,17 @@ impl Plan {
     /// Returns the roles that the target declares.
     pub(crate) fn declared_roles(&self) -> Vec<Role> {
         self.system.iter().flat_map(Description::roles).collect()
+    }
+
+    /// Returns the nodes that run in a root file system of their own, with their roles.
+    pub(crate) fn containers(&self) -> Vec<(Node, Role)> {
+        let (topology, mut containers) = (self.topology(), Vec::new());
+        for role in self.declared_roles().iter().filter(|it| it.image.is_some()) {
+            let nodes = Node::first(self.processes());
+            let nodes = nodes.filter(|node| topology.role_of(*node).name == role.name);
+            containers.extend(nodes.map(|node| (node, role.clone())));
+        }
+        containers
     }
 
     /// Returns the workloads that the target serves, if the plan records them.

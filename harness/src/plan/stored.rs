@@ -98,8 +98,8 @@ impl Plan {
         if let Err(error) = plan.guarantees.check() {
             return invalid(error);
         }
-        let workload = Some(plan.workload.as_str())
-            .filter(|_| plan.maelstrom.is_none() && plan.capabilities().has_history);
+        let workload =
+            Some(plan.workload.as_str()).filter(|_| plan.capabilities().has_named_workload);
         if let Err(error) = check_custom(workload, plan.custom.as_ref()) {
             return invalid(error);
         }

@@ -52,22 +52,17 @@ impl DiskKind {
         clocks: Option<Arc<VdsoClocks>>,
     ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
         let (disks, prepare) = self.mount(plan, sandbox, directory, clocks)?;
-        let (topology, mut containers) = (plan.topology(), BTreeMap::new());
-        let roles = plan.declared_roles().into_iter();
-        for role in roles.filter(|role| role.image.is_some()) {
-            let nodes = Node::first(plan.processes());
-            for node in nodes.filter(|node| topology.role_of(*node).name == role.name) {
-                let sources = role.mounts.values();
-                let shared = sources.filter_map(|it| it.strip_prefix("{shared}"));
-                let watched = Watched {
-                    home: directory.node(node)?,
-                    scratch: role.scratch.clone(),
-                    shared: shared
-                        .map(|it| directory.file(&format!("shared{it}")))
-                        .collect(),
-                };
-                containers.insert(node, watched);
-            }
+        let mut containers = BTreeMap::new();
+        for (node, role) in plan.containers() {
+            let sources = role.mounts.values();
+            let shared = sources.filter_map(|it| it.strip_prefix("{shared}"));
+            let shared = shared.map(|it| directory.file(&format!("shared{it}")));
+            let watched = Watched {
+                home: directory.node(node)?,
+                shared: shared.collect(),
+                scratch: role.scratch,
+            };
+            containers.insert(node, watched);
         }
         Ok((Arc::new(WatchedDisks::new(disks, containers)), prepare))
     }

@@ -32,13 +32,8 @@ impl Runner<'_> {
         let (setting, timeout) = (self.setting, system.command_timeout());
         self.probers.clear();
         let mut containers = Vec::new();
-        let (topology, roles) = (self.plan.topology(), system.roles());
-        for role in roles.iter().filter(|role| role.image.is_some()) {
-            for node in Node::first(self.plan.nodes) {
-                if topology.role_of(node).name == role.name {
-                    containers.push((node, setting.directory.node(node)?));
-                }
-            }
+        for (node, _) in self.plan.containers() {
+            containers.push((node, setting.directory.node(node)?));
         }
         self.await_setup(&containers).await?;
         let rng = seed::derive(self.plan.seed, "test commands", 0);
