@@ -25,8 +25,8 @@
 //!    lower and an upper bound, and then the search only has to match the sums that were read.
 //! 2. A depth-first search looks for an order (Wing and Gong 1993) and memoizes dead ends (Lowe
 //!    2017). A narrow variant that backtracks early runs before the complete one.
-//! 3. A frontier search tracks every possible configuration from one completion to the next. A
-//!    relaxed variant finds violations cheaply, and the exact variant proves either result.
+//! 3. A frontier search tracks every possible configuration from one completion to the next. On
+//!    a short window it finds violations cheaply, and on the whole history it proves either result.
 //!
 //! Each algorithm is sound for the results that it reports, and an order that a search finds is
 //! replayed through the model before it is accepted. If no algorithm decides within the budget, the
@@ -61,7 +61,6 @@ mod backtrack;
 mod class;
 mod compact_frontier;
 mod counter;
-mod cut;
 mod dancing_links;
 #[cfg(test)]
 mod differential;

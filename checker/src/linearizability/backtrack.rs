@@ -28,7 +28,7 @@ pub(super) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
 
 pub(super) fn search(problem: &Problem<'_>, meter: &mut Meter) -> Option<Vec<u32>> {
     let mut steps = Vec::with_capacity(problem.calls.len());
-    for index in problem.indices() {
+    for index in 0..problem.len() {
         steps.push(problem.object.as_register(index)?);
     }
     // The placed operations, followed by the others in invocation order.

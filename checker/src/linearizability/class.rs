@@ -22,7 +22,6 @@ const IMPOSSIBLE: u32 = u32::MAX - 1;
 
 /// The operation classes of a problem, with a cache of the transitions between numbered states.
 pub(crate) struct Classes<'p> {
-    problem: &'p Problem<'p>,
     /// The class of each operation.
     pub(crate) of: Vec<u32>,
     /// For each operation, a number that it shares with all operations that have the same request,
@@ -39,10 +38,9 @@ pub(crate) struct Classes<'p> {
 
 impl<'p> Classes<'p> {
     /// Classifies the operations of `problem`. `states` may already contain states.
-    pub(crate) fn new(problem: &'p Problem<'p>, states: &'p mut dyn States) -> Self {
-        let kinds = problem.kinds();
+    pub(crate) fn new(problem: &Problem<'_>, states: &'p mut dyn States) -> Self {
+        let kinds = problem.object.kinds();
         let mut classes = Classes {
-            problem,
             of: kinds.class,
             op_number: kinds.op_number,
             can_fail: vec![false; kinds.is_read.len()],
@@ -109,7 +107,7 @@ impl<'p> Classes<'p> {
     #[inline(never)]
     fn first_step(&mut self, state: u32, index: u32, cell: usize) -> Option<u32> {
         let class = self.of[index as usize];
-        let next = self.states.step(state, self.problem.of_object(index));
+        let next = self.states.step(state, index);
         self.grow();
         if let Some(known) = self.table.get_mut(cell) {
             *known = next.unwrap_or(IMPOSSIBLE);

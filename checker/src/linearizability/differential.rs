@@ -6,8 +6,7 @@ use std::time::Instant;
 
 use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
-use super::cut;
-use super::frontier::{Frontier, FrontierOutcome, Scope};
+use super::frontier::{Frontier, FrontierOutcome};
 use super::meter::Meter;
 use super::object::Modelled;
 use super::portfolio;
@@ -83,14 +82,6 @@ impl<M: TestModel> Case<'_, M> {
         }
     }
 
-    fn answer(&mut self, algorithm: &'static str, answer: Option<Answer>) {
-        match answer {
-            Some(Answer::Order(order)) => self.order(algorithm, &order),
-            Some(Answer::Refuted { .. }) => self.verdict(algorithm, false),
-            Some(Answer::Spent { .. }) | None => {}
-        }
-    }
-
     fn monitors(&mut self) {
         let problem = self.problem;
         if let Some(order) = backtrack::search(problem, &mut meter()) {
@@ -125,71 +116,36 @@ impl<M: TestModel> Case<'_, M> {
         }
     }
 
-    fn frontier(&self, scope: impl Fn(u32, &[u32]) -> Option<Scope>) -> Option<FrontierOutcome> {
+    fn frontier(&mut self) {
         let table = &mut *self.problem.object.states();
         let mut classes = Classes::new(self.problem, table);
-        let states = reachable(&mut classes).unwrap_or_default();
         let init = classes.init();
-        let scope = scope(init, &states)?;
-        Some(Frontier::new(self.problem, &mut classes, scope).run(&mut meter()))
+        match Frontier::new(self.problem, &mut classes, None).run(&[init], &mut meter()) {
+            FrontierOutcome::Survived { order, .. } => self.order("frontier", &order),
+            FrontierOutcome::Refuted(_) => self.verdict("frontier", false),
+            FrontierOutcome::Spent => panic!("frontier exhausted its budget: {}", self.label),
+        }
     }
 
-    fn frontiers(&mut self) {
-        let all = 0..self.problem.events.len();
-        for (name, is_relaxed) in [("frontier", false), ("relaxed frontier", true)] {
-            // With an unbounded state space, reusing indeterminate operations would never
-            // terminate.
-            let scope = |init, states: &[u32]| {
-                let scope = Scope {
-                    events: all.clone(),
-                    states: vec![init],
-                    is_relaxed,
-                };
-                (!is_relaxed || !states.is_empty()).then_some(scope)
-            };
-            match self.frontier(scope) {
-                Some(FrontierOutcome::Survived(end_states)) if !is_relaxed => {
-                    for rank in 0..end_states.states.len() {
-                        self.order(name, &end_states.path(rank).order);
-                    }
-                }
-                Some(FrontierOutcome::Refuted(_)) => self.verdict(name, false),
-                _ => assert!(is_relaxed, "{name} exhausted its budget: {}", self.label),
-            }
+    /// Runs the algorithms that need the list of all reachable states.
+    fn with_few_states(&mut self) {
+        let table = &mut *self.problem.object.states();
+        let mut classes = Classes::new(self.problem, table);
+        let Some(states) = reachable(&mut classes) else {
+            return;
+        };
+        if let Some(index) = impossible(&mut classes, &states) {
+            self.core("impossible results", &[index]);
         }
-        for start in all.clone() {
-            let end = (start + 1 + self.label.len() % 9).min(all.end);
-            let window = |_, states: &[u32]| {
-                let scope = Scope {
-                    events: start..end,
-                    states: states.to_vec(),
-                    is_relaxed: true,
-                };
-                (!states.is_empty()).then_some(scope)
-            };
-            if let Some(FrontierOutcome::Refuted(_)) = self.frontier(window) {
+        let events = self.problem.events.len();
+        for start in 0..events {
+            let window = start..(start + 1 + self.label.len() % 9).min(events);
+            let frontier = Frontier::new(self.problem, &mut classes, Some(window));
+            if let FrontierOutcome::Refuted(_) = frontier.run(&states, &mut meter()) {
                 self.verdict("windows", false);
             }
         }
-    }
-
-    fn impossible(&mut self) {
-        let table = &mut *self.problem.object.states();
-        let mut classes = Classes::new(self.problem, table);
-        let states = reachable(&mut classes);
-        let index = states.and_then(|states| impossible(&mut classes, &states));
-        if let Some(index) = index {
-            self.core("impossible results", &[index]);
-        }
-    }
-
-    /// Runs the compact frontier twice, to test the reuse of its buffers and counted classes.
-    fn compact_frontiers(&mut self) {
-        let table = &mut *self.problem.object.states();
-        let mut classes = Classes::new(self.problem, table);
-        if reachable(&mut classes).is_none() {
-            return;
-        }
+        // The second run tests the reuse of the buffers and counted classes.
         let mut compact_frontier = CompactFrontier::default();
         for name in ["compact frontier", "second compact frontier"] {
             let events = self.problem.events.iter().copied();
@@ -202,15 +158,14 @@ impl<M: TestModel> Case<'_, M> {
     }
 
     fn all(&mut self) {
-        self.answer("sums", sum::decide(self.problem, &mut meter()));
-        self.compact_frontiers();
-        self.searches();
-        self.frontiers();
-        for piece_min in 1..4 {
-            let answer = cut::decide(self.problem, piece_min, &mut meter(), 5_000);
-            self.answer("pieces", answer);
+        match sum::decide(self.problem, &mut meter()) {
+            Some(Answer::Order(order)) => self.order("sums", &order),
+            Some(Answer::Refuted { .. }) => self.verdict("sums", false),
+            Some(Answer::Spent { .. }) | None => {}
         }
-        self.impossible();
+        self.with_few_states();
+        self.searches();
+        self.frontier();
         match portfolio::decide(self.problem, &mut meter()) {
             Answer::Order(order) => self.order("portfolio", &order),
             Answer::Refuted { .. } => self.verdict("portfolio", false),
@@ -294,7 +249,7 @@ pub(super) fn verify<M: TestModel<Key = ()>>(
 
 /// For a model and an algorithm, the minimum numbers of valid and invalid verdicts per 600
 /// histories. These guard against an algorithm that passes by never deciding.
-const EXPECTED: [(&str, &str, [u64; 2]); 19] = [
+const EXPECTED: [(&str, &str, [u64; 2]); 15] = [
     ("registers_with_cas", "backtracking", [50, 0]),
     ("registers_with_cas", "compact frontier", [50, 20]),
     ("registers_with_cas", "second compact frontier", [50, 20]),
@@ -304,11 +259,7 @@ const EXPECTED: [(&str, &str, [u64; 2]); 19] = [
     ("registers_of_distinct_values", "zones", [50, 20]),
     ("queues_of_distinct_values", "queue", [50, 20]),
     ("sets_of_distinct_elements", "set", [50, 20]),
-    ("registers_with_cas", "pieces", [50, 10]),
-    ("stacks", "pieces", [50, 10]),
     ("registers_with_cas", "windows", [0, 10]),
-    ("registers_with_cas", "relaxed frontier", [0, 10]),
-    ("locks", "relaxed frontier", [0, 10]),
     ("registers_of_distinct_values", "tight", [10, 1]),
     ("stacks", "tight", [10, 1]),
     ("sets", "tight", [10, 0]),

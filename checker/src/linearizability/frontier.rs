@@ -19,13 +19,16 @@
 //! linearized operations, one dominates the other if it has used no more indeterminate operations
 //! of any class. It can take every step that the other can, so the other is dropped.
 //!
-//! Two relaxations only add orders, and so are **sound for invalid only**:
+//! A search of a *window*, a range of events, has two relaxations. They only add orders, and so are
+//! **sound for invalid only**:
 //!
 //! - Indeterminate operations may be used any number of times.
 //! - The search may start in the middle of the history, in any reachable state. Operations in
 //!   flight at that point may or may not have taken effect.
 
 mod configuration;
+
+use std::ops::Range;
 
 use smallvec::SmallVec;
 
@@ -39,61 +42,32 @@ use configuration::{
 /// The result of a frontier search.
 pub(crate) enum FrontierOutcome {
     /// At least one configuration survived every return.
-    Survived(EndStates),
-    /// No configuration survived some return. Holds the longest path up to that return.
-    Refuted(Path),
+    Survived {
+        /// The possible end states. The list is complete only if no operation is indeterminate.
+        states: Vec<u32>,
+        /// An order that leads to the first of them.
+        order: Vec<u32>,
+    },
+    /// No configuration survived some return. Holds the longest order up to that return.
+    Refuted(Vec<u32>),
     /// The budget is exhausted.
     Spent,
-}
-
-/// A sequence of operations from one of the start states.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Path {
-    /// The position of the start state in [`Scope::states`].
-    pub(crate) start: usize,
-    /// The operations, in order.
-    pub(crate) order: Vec<u32>,
-}
-
-/// Every state in which the operations can end, each with a path to it.
-pub(crate) struct EndStates {
-    pub(crate) states: Vec<u32>,
-    /// For each state, the last node of its path.
-    last: Vec<u32>,
-    nodes: Vec<(u32, u32)>,
-}
-
-impl EndStates {
-    /// Returns a path to `self.states[rank]`.
-    pub(crate) fn path(&self, rank: usize) -> Path {
-        path(&self.nodes, self.last[rank])
-    }
-}
-
-/// The part of a problem to search.
-#[derive(Clone, Debug)]
-pub(crate) struct Scope {
-    /// The range of events to search, as positions in `Problem::events`.
-    pub(crate) events: std::ops::Range<usize>,
-    /// The possible start states.
-    pub(crate) states: Vec<u32>,
-    /// Whether an indeterminate operation may be used more than once.
-    pub(crate) is_relaxed: bool,
 }
 
 pub(crate) struct Frontier<'c, 'p> {
     problem: &'p Problem<'p>,
     classes: &'c mut Classes<'p>,
-    scope: Scope,
+    /// The range of `Problem::events` to search, or `None` for an exact search of all events.
+    window: Option<Range<usize>>,
     slots: Vec<u32>,
     /// The in-flight operations that will return, ordered by return.
     live: Vec<u32>,
-    /// For each operation, whether it was in flight at the start of the scope, and so may already
+    /// For each operation, whether it was in flight at the start of the window, and so may already
     /// have taken effect.
     is_optional: Vec<bool>,
     /// The indeterminate operations invoked so far, by class.
     open: Vec<(u32, Vec<u32>)>,
-    /// The tree of paths, as (parent, operation). A root is ([`NOWHERE`], position of its state).
+    /// The tree of paths, as (parent, operation). The parent of a root is [`NOWHERE`].
     nodes: Vec<(u32, u32)>,
 }
 
@@ -101,8 +75,9 @@ impl<'c, 'p> Frontier<'c, 'p> {
     pub(crate) fn new(
         problem: &'p Problem<'p>,
         classes: &'c mut Classes<'p>,
-        scope: Scope,
+        window: Option<Range<usize>>,
     ) -> Self {
+        let start = window.as_ref().map_or(0, |window| window.start);
         let mut frontier = Frontier {
             slots: super::class::slots(problem),
             is_optional: vec![false; problem.calls.len()],
@@ -111,16 +86,14 @@ impl<'c, 'p> Frontier<'c, 'p> {
             live: Vec::new(),
             open: Vec::new(),
             nodes: Vec::new(),
-            scope,
+            window,
         };
         for index in 0..problem.len() {
             let (call, ret) = (
                 problem.calls[index as usize],
                 problem.returns[index as usize],
             );
-            if (call as usize) < frontier.scope.events.start
-                && ret as usize >= frontier.scope.events.start
-            {
+            if (call as usize) < start && ret as usize >= start {
                 frontier.is_optional[index as usize] = ret != OPEN;
                 frontier.call(index);
             }
@@ -128,9 +101,9 @@ impl<'c, 'p> Frontier<'c, 'p> {
         frontier
     }
 
-    pub(crate) fn run(mut self, meter: &mut Meter) -> FrontierOutcome {
-        let starts = (0..).zip(&self.scope.states);
-        self.nodes.extend(starts.map(|(rank, _)| (NOWHERE, rank)));
+    /// Searches for the orders that begin in any of the states `starts`.
+    pub(crate) fn run(mut self, starts: &[u32], meter: &mut Meter) -> FrontierOutcome {
+        self.nodes.resize(starts.len(), (NOWHERE, NOWHERE));
         let fresh = |(node, state)| Configuration {
             state,
             before: NOWHERE,
@@ -138,9 +111,8 @@ impl<'c, 'p> Frontier<'c, 'p> {
             used: UsedOpenOps::new(),
             node,
         };
-        let starts = (0..).zip(self.scope.states.iter().copied());
-        let mut frontier: Vec<_> = starts.map(fresh).collect();
-        for rank in self.scope.events.clone() {
+        let mut frontier: Vec<_> = (0..).zip(starts.iter().copied()).map(fresh).collect();
+        for rank in self.window.clone().unwrap_or(0..self.problem.events.len()) {
             let event = self.problem.events[rank];
             let index = event.operation();
             if !event.is_return() {
@@ -162,13 +134,11 @@ impl<'c, 'p> Frontier<'c, 'p> {
             frontier = next;
         }
         let mut is_known = rustc_hash::FxHashSet::default();
-        let ends = frontier.iter().filter(|end| is_known.insert(end.state));
-        let (states, last) = ends.map(|end| (end.state, end.node)).unzip();
-        FrontierOutcome::Survived(EndStates {
-            states,
-            last,
-            nodes: self.nodes,
-        })
+        let states = frontier.iter().map(|end| end.state);
+        FrontierOutcome::Survived {
+            states: states.filter(|state| is_known.insert(*state)).collect(),
+            order: path(&self.nodes, frontier[0].node),
+        }
     }
 
     fn call(&mut self, index: u32) {
@@ -322,7 +292,7 @@ impl<'c, 'p> Frontier<'c, 'p> {
                 before: from.state,
                 ..from.clone()
             };
-            if !self.scope.is_relaxed {
+            if self.window.is_none() {
                 count_up(&mut successor.used, class);
             }
             self.link(&mut successor, index);
@@ -333,14 +303,13 @@ impl<'c, 'p> Frontier<'c, 'p> {
 }
 
 /// Returns the path from a root to `node`.
-fn path(nodes: &[(u32, u32)], mut node: u32) -> Path {
+fn path(nodes: &[(u32, u32)], mut node: u32) -> Vec<u32> {
     let mut order = Vec::new();
     loop {
         let (parent, by) = nodes[node as usize];
         if parent == NOWHERE {
             order.reverse();
-            let start = by as usize;
-            return Path { start, order };
+            return order;
         }
         order.push(by);
         node = parent;

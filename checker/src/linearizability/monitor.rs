@@ -14,11 +14,16 @@
 //! constrain those in flight. An invocation at the same instant as a completion is concurrent with
 //! it, so a completion is checked only after the clock has advanced.
 //!
-//! **Latency.** For the first [`STRIDE`] operations on a key after a cut point ([`super::cut`]),
-//! every completion triggers a check, so a violation is reported at the earliest possible moment. A
-//! longer stretch occurs if the key always has an operation in flight, or after an indeterminate
-//! write. It is checked each time it grows by 1/[`STRIDE`], and at the next cut point. A violation
-//! that cannot be found within the budget is left to [`Monitor::finish`].
+//! A *cut point* is a moment at which a key has no operation in flight. Every earlier operation
+//! precedes every later one, so later checks need only the states that are possible at that point.
+//! [`super::frontier`] finds them all, because it prunes only orders that end in the same state as
+//! an order that it keeps.
+//!
+//! **Latency.** For the first [`STRIDE`] operations on a key after a cut point, every completion
+//! triggers a check, so a violation is reported at the earliest possible moment. A longer stretch
+//! occurs if the key always has an operation in flight, or after an indeterminate write. It is
+//! checked each time it grows by 1/[`STRIDE`], and at the next cut point. A violation that cannot
+//! be found within the budget is left to [`Monitor::finish`].
 //!
 //! **Cost.** The time per check depends only on the operations since the key's last cut point.
 //! Memory grows with the whole history, because an explanation may need any operation.
@@ -26,12 +31,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use super::class::Classes;
 use super::facts::Location;
+use super::frontier::{Frontier, FrontierOutcome};
 use super::meter::Meter;
-use super::object::{Modelled, StateTable};
+use super::object::{Modelled, StateTable, States};
 use super::portfolio;
 use super::problem::{Answer, Problem, counts};
-use super::{Contradiction, Decision, Linearizability, check, check_key, cut, cycle_in};
+use super::{Contradiction, Decision, Linearizability, check, check_key, cycle_in};
 use crate::budget::Budget;
 use crate::finding::{Anomaly, Validity};
 use crate::history::{
@@ -44,6 +51,8 @@ use crate::model::{Model, RegisterStep};
 const STRIDE: usize = 32;
 /// The maximum number of configurations that one incremental check visits.
 const VISITS_MAX: u64 = 50_000;
+/// The maximum number of possible states at a cut point.
+const STATES_MAX: usize = 64;
 
 /// An incremental linearizability checker, which reports a violation as soon as it is certain.
 ///
@@ -262,21 +271,13 @@ impl<M: Model> Monitor<M> {
     /// Returns whether the operations since the last cut point have a valid order, or `None` if the
     /// search from those states exhausts its budget.
     fn is_explained(&self, watched: &WatchedKey<M::State>) -> Option<bool> {
+        if watched.starts.is_some() {
+            return Some(!self.end_states(watched)?.is_empty());
+        }
         let operations = self.operations(&watched.indices[watched.from..]);
         let object = Modelled::new(&self.model, &operations);
-        let problem = Problem::new(&object);
-        let mut meter = self.meter();
-        match &watched.starts {
-            Some(starts) => {
-                let mut states = StateTable::of(&object, starts);
-                let end_states = cut::ends(&problem, &mut states, &mut meter);
-                end_states.map(|end_states| !end_states.is_empty())
-            }
-            None => {
-                let answer = portfolio::decide(&problem, &mut meter);
-                Some(!matches!(answer, Answer::Refuted { .. }))
-            }
-        }
+        let answer = portfolio::decide(&Problem::new(&object), &mut self.meter());
+        Some(!matches!(answer, Answer::Refuted { .. }))
     }
 
     /// Returns the possible states after the operations since the last cut point, or `None` if the
@@ -287,9 +288,17 @@ impl<M: Model> Monitor<M> {
         let starts = watched.starts.as_deref().unwrap_or(&init);
         let object = Modelled::new(&self.model, &operations);
         let mut states = StateTable::of(&object, starts);
-        let end_states = cut::ends(&Problem::new(&object), &mut states, &mut self.meter())?;
-        let end_states = end_states.iter().map(|end| states.get(*end).clone());
-        Some(end_states.collect())
+        let starts = Vec::from_iter((0..).take(states.count()));
+        let problem = Problem::new(&object);
+        let classes = &mut Classes::new(&problem, &mut states);
+        let outcome = Frontier::new(&problem, classes, None).run(&starts, &mut self.meter());
+        match outcome {
+            FrontierOutcome::Survived { states: ends, .. } => {
+                Some(ends.iter().map(|end| states.get(*end).clone()).collect())
+            }
+            FrontierOutcome::Refuted(_) => Some(Vec::new()),
+            FrontierOutcome::Spent => None,
+        }
     }
 
     /// Checks `key` if enough operations have completed since its last check.
@@ -314,7 +323,7 @@ impl<M: Model> Monitor<M> {
         }
         match self.end_states(watched) {
             Some(end_states) if end_states.is_empty() => self.explain(key, watched),
-            Some(end_states) if end_states.len() <= cut::STATES_MAX => {
+            Some(end_states) if end_states.len() <= STATES_MAX => {
                 watched.from = watched.indices.len();
                 watched.starts = Some(end_states);
                 watched.unchecked = 0;

@@ -12,8 +12,6 @@
 mod modelled;
 mod states;
 
-use std::ops::Range;
-
 use super::OperationSummary;
 use crate::history::{OperationId, Process, Relaxation, Time};
 use crate::model::{CounterStep, Mark, QueueStep, RegisterStep, SetStep};
@@ -72,14 +70,14 @@ pub(crate) trait Object: Sync {
     /// Returns true if the two operations have the same function and arguments.
     fn has_same_op(&self, one: u32, other: u32) -> bool;
 
-    /// Groups the operations in `indices` into classes of equal operations.
-    fn kinds(&self, indices: Range<u32>) -> ClassNumbers;
+    /// Groups the operations into classes of equal operations.
+    fn kinds(&self) -> ClassNumbers;
 
     /// Creates an empty table for the states of this object.
     fn states(&self) -> Box<dyn States + '_>;
 
     /// Returns true if the model can run `order` from its initial state.
-    fn allows(&self, order: &mut dyn Iterator<Item = u32>) -> bool;
+    fn allows(&self, order: &[u32]) -> bool;
 
     /// Replays the valid order `order`, and tests which operations in `next` can follow it.
     fn replay(&self, order: &[u32], next: &[u32]) -> Replay;

@@ -5,12 +5,9 @@
 //!     └─▶ bounds on observed writes
 //!           └─▶ impossible results
 //!                 └─▶ compact frontier ─▶ ┌ sums, of a counter                 (both)    ┐
-//!                                         │ piece by piece, if it is long      (both)    │
 //!                                         │ depth-first, narrow, with jumps    (valid)   │
-//!                                         │ frontier in windows, relaxed       (invalid) │ ×8 each
-//!                                         │ frontier, relaxed                  (invalid) │  round
-//!                                         │ piece by piece, if it is not       (both)    │
-//!                                         │ depth-first                        (valid)   │
+//!                                         │ frontier in windows                (invalid) │ ×8 each
+//!                                         │ depth-first                        (valid)   │  round
 //!                                         └ frontier, exact                    (both)    ┘
 //! ```
 //!
@@ -25,8 +22,7 @@ use super::backtrack;
 use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
 use super::counter;
-use super::cut;
-use super::frontier::{Frontier, FrontierOutcome, Scope};
+use super::frontier::{Frontier, FrontierOutcome};
 use super::meter::{Limit, Meter};
 use super::problem::{Answer, MonitorOutcome, Problem};
 use super::queue;
@@ -41,8 +37,7 @@ use super::zone;
 const FIRST_SLICE: u64 = 4_000;
 /// The factor by which each algorithm's limit on configurations grows from one round to the next.
 const GROWTH: u64 = 8;
-/// The number of operations above which a history skips the compact frontier search, and is checked
-/// piece by piece early in each round.
+/// The number of operations above which a history skips the compact frontier search.
 const LONG: u32 = 5_000;
 /// The number of backjumps allowed without progress in the first round.
 const FIRST_JUMPS: u32 = 24;
@@ -134,13 +129,10 @@ impl<'p> Portfolio<'_, 'p> {
             };
             let decided = self
                 .sums()
-                .or_else(|| self.pieces(true))
                 .or_else(|| self.search(narrow))
                 .or_else(|| self.windows())
-                .or_else(|| self.frontier(true))
-                .or_else(|| self.pieces(false))
                 .or_else(|| self.search(Heuristics::default()))
-                .or_else(|| self.frontier(false));
+                .or_else(|| self.frontier());
             if let Some(answer) = decided {
                 return answer;
             }
@@ -189,18 +181,6 @@ impl<'p> Portfolio<'_, 'p> {
         self.attempt(2, |problem, _, meter| sum::decide(problem, meter))
     }
 
-    /// Checks the history piece by piece. This runs early (`is_first`) for long histories, which
-    /// tend to have many hard sections, and late for short ones, which usually have none.
-    fn pieces(&mut self, is_first: bool) -> Option<Answer> {
-        if self.meter.is_spent() || is_first != (self.problem.len() > LONG) {
-            return None;
-        }
-        let slice = self.slice;
-        self.attempt(4, |problem, _, meter| {
-            cut::decide(problem, cut::PIECE_MIN, meter, slice)
-        })
-    }
-
     fn refuted(&mut self) -> Answer {
         Answer::refuted_after(std::mem::take(&mut self.deepest))
     }
@@ -229,38 +209,24 @@ impl<'p> Portfolio<'_, 'p> {
     }
 
     /// Runs a frontier search on the whole history.
-    fn frontier(&mut self, is_relaxed: bool) -> Option<Answer> {
-        let has_open = (0..self.problem.len()).any(|index| self.problem.is_open(index));
-        // With an unbounded state space, reusing indeterminate operations would never terminate.
-        let is_worth_it = !is_relaxed || has_open && self.states.is_some();
-        if self.meter.is_spent() || !is_worth_it {
+    fn frontier(&mut self) -> Option<Answer> {
+        if self.meter.is_spent() {
             return None;
         }
-        let scope = Scope {
-            events: 0..self.problem.events.len(),
-            states: vec![self.classes.init()],
-            is_relaxed,
-        };
-        match self.scope(scope) {
-            FrontierOutcome::Survived(end_states) => {
-                let order = end_states.path(0).order;
-                // A relaxed search may have used an indeterminate operation twice.
-                (!is_relaxed || self.problem.replays(&order)).then_some(Answer::Order(order))
-            }
+        let outcome = self.attempt(0, |problem, classes, meter| {
+            let init = classes.init();
+            Frontier::new(problem, classes, None).run(&[init], meter)
+        });
+        match outcome {
+            FrontierOutcome::Survived { order, .. } => Some(Answer::Order(order)),
             FrontierOutcome::Refuted(deepest) => {
-                if !is_relaxed && deepest.order.len() > self.deepest.len() {
-                    self.deepest = deepest.order;
+                if deepest.len() > self.deepest.len() {
+                    self.deepest = deepest;
                 }
                 Some(self.refuted())
             }
             FrontierOutcome::Spent => None,
         }
-    }
-
-    fn scope(&mut self, scope: Scope) -> FrontierOutcome {
-        self.attempt(0, |problem, classes, meter| {
-            Frontier::new(problem, classes, scope).run(meter)
-        })
     }
 
     /// Looks for a violation in short ranges of events ("windows") around the point at which the
@@ -278,12 +244,10 @@ impl<'p> Portfolio<'_, 'p> {
             }
             last_start = start;
             let end = (stuck + 2 * WINDOWS[0]).min(self.problem.events.len());
-            let scope = Scope {
-                events: start..end,
-                states: states.clone(),
-                is_relaxed: true,
-            };
-            if matches!(self.scope(scope), FrontierOutcome::Refuted(_)) {
+            let outcome = self.attempt(0, |problem, classes, meter| {
+                Frontier::new(problem, classes, Some(start..end)).run(&states, meter)
+            });
+            if matches!(outcome, FrontierOutcome::Refuted(_)) {
                 return Some(self.refuted());
             }
         }
@@ -320,4 +284,33 @@ fn live_counts(problem: &Problem<'_>) -> Vec<u32> {
     }
     counts.push(live);
     counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::Budget;
+    use crate::history::{HistoryBuilder, Outcome};
+    use crate::linearizability::object::Modelled;
+    use crate::model::{SequenceOp, SequenceRet, Stack};
+    use crate::support::Record;
+
+    /// Twelve concurrent pushes leave 12! possible stacks. Then a pop returns a later push's value.
+    #[test]
+    fn tightening_refutes_a_history_that_exhausts_the_searches() {
+        let mut history = HistoryBuilder::new();
+        (0..12).for_each(|id| history.begin(id, 0, SequenceOp::Put(id.cast_signed())));
+        (0..12).for_each(|id| history.end(id, 1, Outcome::Ok(SequenceRet::Done)));
+        history.begin(0, 2, SequenceOp::Take);
+        history.end(0, 3, Outcome::Ok(SequenceRet::Taken(Some(12))));
+        history.begin(0, 4, SequenceOp::Put(12));
+        let history = history.finish();
+        let operations = Vec::from_iter(history.operations());
+        let object = Modelled::new(&Stack, &operations);
+        let problem = Problem::new(&object);
+        let meter = || Meter::new(Budget::states(20_000), std::time::Instant::now());
+        let [with, without] = [decide, run_searches].map(|run| run(&problem, &mut meter()));
+        assert!(matches!(with, Answer::Refuted { .. }));
+        assert!(matches!(without, Answer::Spent { .. }));
+    }
 }

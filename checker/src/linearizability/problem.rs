@@ -9,12 +9,10 @@
 //! An indeterminate operation has no return, and is called *open* in this module's identifiers. At
 //! equal times, calls rank before returns, so operations that only touch are concurrent.
 
-use std::ops::Range;
-
-use super::object::{ClassNumbers, Object};
+use super::object::Object;
 use crate::history::{Operation, OperationId, Outcome, Time};
 use crate::indirect::sort_nearly_sorted;
-use crate::model::{Mark, Model};
+use crate::model::Model;
 
 /// The indices of operations that cannot be linearized together.
 pub(super) type ConflictSet = Vec<u32>;
@@ -76,8 +74,6 @@ pub(crate) fn counts<M: Model>(model: &M, operation: &Operation<M::Op, M::Ret>) 
 pub(crate) struct Problem<'a> {
     /// The operations and their model.
     pub(crate) object: &'a dyn Object,
-    /// The index of this problem's first operation in `object`.
-    first: u32,
     /// All calls and returns, in order. The position of an event is its *rank*.
     pub(crate) events: Vec<PackedEvent>,
     /// The position in `events` of each operation's call.
@@ -107,11 +103,6 @@ impl PackedEvent {
     pub(crate) fn is_return(self) -> bool {
         self.0 & 1 == 1
     }
-
-    /// Returns the event with its operation index made relative to `first`.
-    fn relative_to(self, first: u32) -> Self {
-        PackedEvent(self.0 - (first << 1))
-    }
 }
 
 impl<'a> Problem<'a> {
@@ -129,7 +120,7 @@ impl<'a> Problem<'a> {
             .filter_map(|index| Some((object.returned(index)?, index)))
             .collect();
         sort_nearly_sorted(&mut returned, |returned| *returned);
-        let mut problem = Problem::empty(object, 0..count, count as usize + returned.len());
+        let mut problem = Problem::empty(object, count as usize + returned.len());
         let mut returned = returned.into_iter().peekable();
         for index in 0..count {
             let invoked = object.invoked(index);
@@ -144,35 +135,21 @@ impl<'a> Problem<'a> {
         problem
     }
 
-    /// Creates a problem for the operations `indices`, with capacity for `events` events.
-    fn empty(object: &'a dyn Object, indices: Range<u32>, events: usize) -> Self {
+    /// Creates a problem with capacity for `events` events.
+    fn empty(object: &'a dyn Object, events: usize) -> Self {
+        let count = object.count() as usize;
         Problem {
             object,
-            first: indices.start,
             events: Vec::with_capacity(events),
-            calls: vec![0; indices.len()],
-            returns: vec![OPEN; indices.len()],
+            calls: vec![0; count],
+            returns: vec![OPEN; count],
         }
     }
 
     /// Returns a problem with the same operations and the given sequence of events.
     pub(crate) fn with_events(&self, events: impl Iterator<Item = PackedEvent>) -> Self {
-        let mut problem = Problem::empty(self.object, self.indices(), self.events.len());
+        let mut problem = Problem::empty(self.object, self.events.len());
         events.for_each(|event| problem.push(event));
-        problem
-    }
-
-    /// Returns the subproblem that consists of the range `events`. No operation may be in flight at
-    /// either end.
-    pub(crate) fn part(&self, events: Range<usize>) -> Self {
-        let calls = events.clone().filter(|at| !self.events[*at].is_return());
-        let count = u32::try_from(calls.count()).expect("asserted by Problem::new");
-        let first = self.events[events.start].operation();
-        let begin = self.first + first;
-        let mut problem = Problem::empty(self.object, begin..begin + count, events.len());
-        for event in &self.events[events] {
-            problem.push(event.relative_to(first));
-        }
         problem
     }
 
@@ -191,46 +168,19 @@ impl<'a> Problem<'a> {
         u32::try_from(self.calls.len()).expect("asserted by Problem::new")
     }
 
-    /// Returns the indices of this problem's operations in `object`.
-    pub(crate) fn indices(&self) -> Range<u32> {
-        self.first..self.first + self.len()
-    }
-
-    /// Converts an index in this problem to an index in `object`.
-    pub(crate) fn of_object(&self, index: u32) -> u32 {
-        self.first + index
-    }
-
     /// Returns true if operation `index` is indeterminate, so that an order may omit it.
     pub(crate) fn is_open(&self, index: u32) -> bool {
         self.returns[index as usize] == OPEN
     }
 
-    pub(crate) fn marks(&self, index: u32, visit: &mut dyn FnMut(Mark)) {
-        self.object.marks(self.of_object(index), visit);
-    }
-
-    pub(crate) fn kinds(&self) -> ClassNumbers {
-        self.object.kinds(self.indices())
-    }
-
     pub(crate) fn ids(&self, indices: &[u32]) -> Vec<OperationId> {
-        let ids = indices
-            .iter()
-            .map(|index| self.object.id(self.of_object(*index)));
-        ids.collect()
-    }
-
-    /// Returns true if `order` is a legal sequence of operations for the model.
-    pub(crate) fn allows(&self, order: &[u32]) -> bool {
-        let mut order = order.iter().map(|index| self.of_object(*index));
-        self.object.allows(&mut order)
+        indices.iter().map(|index| self.object.id(*index)).collect()
     }
 
     /// Returns true if `order` is a linearization: it is legal for the model, includes every
     /// completed operation, and respects real-time order.
     pub(crate) fn replays(&self, order: &[u32]) -> bool {
-        self.is_in_time(order) && self.allows(order)
+        self.is_in_time(order) && self.object.allows(order)
     }
 
     /// Like [`Problem::replays`], but does not consult the model.

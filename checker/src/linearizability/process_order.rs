@@ -118,7 +118,7 @@ impl<'p> ProcessOrderSearch<'p> {
     fn new(problem: &'p Problem<'p>) -> Self {
         let mut last: FxHashMap<Process, u32> = FxHashMap::default();
         let previous = (0..problem.len()).map(|index| {
-            let process = problem.object.process(problem.of_object(index));
+            let process = problem.object.process(index);
             let previous = last.get(&process).copied().unwrap_or(NONE);
             if problem.returns[index as usize] != OPEN {
                 last.insert(process, index);
@@ -217,7 +217,7 @@ impl<'p> ProcessOrderSearch<'p> {
         let (problem, states) = (self.problem, &mut self.states);
         let fits = |index: &u32| states.step(here.state, *index).is_some();
         let mut next: Vec<u32> = free.into_iter().filter(fits).collect();
-        let is_read = |index: &&u32| problem.object.is_read(problem.of_object(**index));
+        let is_read = |index: &&u32| problem.object.is_read(**index);
         if let Some(read) = next.iter().find(is_read) {
             return vec![*read];
         }

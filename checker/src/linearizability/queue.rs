@@ -84,7 +84,7 @@ fn bound(ranks: &[u32], index: u32) -> u64 {
 
 /// Checks `problem` if its model is a FIFO queue and all enqueued values are distinct.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
-    let as_queue = |index| problem.object.as_queue(problem.of_object(index));
+    let as_queue = |index| problem.object.as_queue(index);
     let steps = (0..problem.len()).map(|index| match as_queue(index) {
         None if !problem.is_open(index) => Err(()),
         step => Ok(step),

@@ -113,7 +113,7 @@ enum OpKind {
 
 /// Checks `problem` if its model is a set and no element is added twice or removed twice.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
-    let steps = problem.indices().map(|index| problem.object.as_set(index));
+    let steps = (0..problem.len()).map(|index| problem.object.as_set(index));
     let Some(steps) = steps.collect::<Option<Vec<SetStep<'_>>>>() else {
         return MonitorOutcome::Undecided;
     };

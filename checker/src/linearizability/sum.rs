@@ -73,7 +73,7 @@ const SUM_MAX: i64 = i64::MAX / 4;
 /// Returns each operation as a counter step, or `None` if the model is not a counter or sums could
 /// overflow. Read results are clamped to ±[`SUM_MAX`], which no sum can reach.
 pub(super) fn steps(problem: &Problem<'_>) -> Option<Vec<CounterStep>> {
-    let steps = problem.indices().map(|index| {
+    let steps = (0..problem.len()).map(|index| {
         let step = problem.object.as_counter(index)?;
         Some(match step {
             CounterStep::Read(seen) => CounterStep::Read(seen.clamp(-SUM_MAX, SUM_MAX)),

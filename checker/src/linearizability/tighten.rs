@@ -35,7 +35,7 @@ const MANY: u32 = u32::MAX;
 pub(super) fn tightened<'a>(problem: &Problem<'a>) -> Result<Option<Problem<'a>>, ConflictSet> {
     let mut writers: FxHashMap<(i64, i64), u32> = FxHashMap::default();
     for index in 0..problem.len() {
-        problem.marks(index, &mut |mark| {
+        problem.object.marks(index, &mut |mark| {
             if let Mark::Left(part, value) = mark {
                 let writer = writers.entry((part, value)).or_insert(index);
                 *writer = if *writer == index { index } else { MANY };
@@ -74,7 +74,7 @@ fn observes_unwritten_mark(
     index: u32,
 ) -> bool {
     let mut is_unwritten = false;
-    problem.marks(index, &mut |mark| {
+    problem.object.marks(index, &mut |mark| {
         if let Mark::Seen(part, value) = mark {
             is_unwritten |= !writers.contains_key(&(part, value));
         }
@@ -125,7 +125,7 @@ impl ReturnBounds<'_> {
     /// of a value that it observed or needed.
     fn seen_by(&self, index: u32) -> Vec<u32> {
         let mut seen = Vec::new();
-        self.problem.marks(index, &mut |mark| {
+        self.problem.object.marks(index, &mut |mark| {
             if let Mark::Seen(part, value) | Mark::Needed(part, value) = mark {
                 let writer = self.writers.get(&(part, value)).copied();
                 seen.extend(writer.filter(|writer| *writer != MANY && *writer != index));

@@ -138,7 +138,7 @@ impl<'p> RegisterHistory<'p> {
             if !meter.tick(BYTES * values.len()) {
                 return None;
             }
-            let step = problem.object.as_register(problem.of_object(index))?;
+            let step = problem.object.as_register(index)?;
             let mut number = |value: Option<i64>| {
                 let next = u32::try_from(values.len()).expect("at most two values an operation");
                 let number = *numbers.entry(value).or_insert(next);

@@ -69,7 +69,7 @@ impl ExplanationBudget {
         states_max: u64,
         run: impl FnOnce(&mut Meter) -> T,
     ) -> (T, u64) {
-        let (count, classes) = (u64::from(problem.len()), problem.kinds().is_read);
+        let (count, classes) = (u64::from(problem.len()), problem.object.kinds().is_read);
         let changes = classes.iter().filter(|is_read| !**is_read).count();
         // `Model::fold` may examine every operation at each step.
         let visit = 1 + count * changes.clamp(1, BREADTH_MAX) as u64;

@@ -231,7 +231,7 @@ impl<'o> Orders<'o> {
             let bits = known.iter().enumerate();
             bits.map(|(n, node)| u32::from(is_in(*node)) << n).sum()
         };
-        let classes = relaxed.kinds(0..relaxed.count()).class;
+        let classes = relaxed.kinds().class;
         let mut repeated = FxHashSet::default();
         let moves = (0_u32..).zip(facts).filter_map(|(at, &(index, _))| {
             let (is_node, is_once) = ((at as usize) < nodes, (at as usize) < nodes + ONCE_MAX);

@@ -109,7 +109,7 @@ fn needed_only(
         let is_out: FxHashSet<u32> = range.iter().copied().collect();
         let rest = order.iter().copied().filter(|at| !is_out.contains(at));
         let rest: Vec<u32> = rest.collect();
-        if problem.allows(&rest) {
+        if problem.object.allows(&rest) {
             order = rest;
         } else if range.len() > 1 {
             let (first, second) = range.split_at(range.len() / 2);

@@ -1,7 +1,6 @@
 //! The implementation of [`Object`] for any [`Model`].
 
 use std::borrow::Cow;
-use std::ops::Range;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
@@ -208,7 +207,8 @@ impl<M: Model> Object for Modelled<'_, M> {
         self.operation(one).op() == self.operation(other).op()
     }
 
-    fn kinds(&self, indices: Range<u32>) -> ClassNumbers {
+    fn kinds(&self) -> ClassNumbers {
+        let indices = 0..self.count();
         let capacity = indices.len().min(50);
         let mut ops = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
         let mut classes = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
@@ -235,15 +235,9 @@ impl<M: Model> Object for Modelled<'_, M> {
         Box::new(StateTable::new(self))
     }
 
-    fn allows(&self, order: &mut dyn Iterator<Item = u32>) -> bool {
-        let mut state = self.model.init();
-        for index in order {
-            match self.step(&state, index) {
-                Some(next) => state = next,
-                None => return false,
-            }
-        }
-        true
+    fn allows(&self, order: &[u32]) -> bool {
+        let step = |state, index: &u32| self.step(&state, *index);
+        order.iter().try_fold(self.model.init(), step).is_some()
     }
 
     fn replay(&self, order: &[u32], next: &[u32]) -> Replay {

@@ -26,9 +26,6 @@ pub(crate) trait States {
     /// Returns the estimated size of the table, in bytes.
     fn bytes(&self) -> usize;
 
-    /// Removes all states except `states`, and renumbers those from 0.
-    fn keep(&mut self, states: &[u32]);
-
     /// Calls [`Model::describe_state`].
     fn describe(&self, state: u32) -> String;
 
@@ -118,14 +115,6 @@ impl<M: Model> States for StateTable<'_, '_, M> {
         table_bytes(self.numbers.len(), self.numbers.capacity(), entry)
             + self.states.len() * size_of::<M::State>()
             + self.heap
-    }
-
-    fn keep(&mut self, states: &[u32]) {
-        let kept: Vec<M::State> = states
-            .iter()
-            .map(|state| self.get(*state).clone())
-            .collect();
-        *self = StateTable::of(self.object, &kept);
     }
 
     fn describe(&self, state: u32) -> String {
