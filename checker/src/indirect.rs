@@ -1,14 +1,10 @@
-//! A sort and a map that operate on indices, so that their code is compiled only once.
+//! A sort that operates on indices, so that its code is compiled only once.
 //!
-//! The standard library's versions are monomorphized for each type and closure, at about 10 kB of
-//! code each. Only inner loops use them.
+//! The standard library's sorts are monomorphized for each type and closure, at about 10 kB of code
+//! each. Only inner loops use them.
 
-use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::hash::Hash;
-
-use rustc_hash::FxHashMap;
 
 /// Sorts a slice by computing and applying a permutation.
 pub(crate) trait SortIndirectly<T> {
@@ -71,75 +67,6 @@ pub(crate) fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> BT
     map
 }
 
-/// A map whose hash table stores indices, so that it is shared by all value types.
-pub(crate) struct IndirectMap<K, V> {
-    indices: FxHashMap<K, usize>,
-    values: Vec<Option<V>>,
-    free: Vec<usize>,
-}
-
-impl<K, V> Default for IndirectMap<K, V> {
-    fn default() -> Self {
-        Self {
-            indices: FxHashMap::default(),
-            values: Vec::new(),
-            free: Vec::new(),
-        }
-    }
-}
-
-impl<K: Ord + Hash, V> IndirectMap<K, V> {
-    pub(crate) fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
-    where
-        K: Borrow<Q>,
-    {
-        self.values[*self.indices.get(key)?].as_ref()
-    }
-
-    /// Returns the slot for the value of `key`, which is `None` if the key is new.
-    pub(crate) fn slot(&mut self, key: K) -> &mut Option<V> {
-        let index = claim(&mut self.indices, &mut self.free, key);
-        if index == self.values.len() {
-            self.values.push(None);
-        }
-        &mut self.values[index]
-    }
-
-    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
-        let index = self.indices.remove(key)?;
-        self.free.push(index);
-        self.values[index].take()
-    }
-
-    /// Removes and returns all entries, in key order.
-    pub(crate) fn take_all(&mut self) -> Vec<(K, V)> {
-        let Self {
-            indices,
-            mut values,
-            ..
-        } = std::mem::take(self);
-        in_key_order(indices)
-            .into_iter()
-            .filter_map(|(key, index)| Some((key, values[index].take()?)))
-            .collect()
-    }
-}
-
-#[inline(never)]
-fn in_key_order<K: Ord>(indices: FxHashMap<K, usize>) -> Vec<(K, usize)> {
-    let mut entries = Vec::from_iter(indices);
-    entries.sort_unstable();
-    entries
-}
-
-#[inline(never)]
-fn claim<K: Eq + Hash>(indices: &mut FxHashMap<K, usize>, free: &mut Vec<usize>, key: K) -> usize {
-    let next = indices.len();
-    *indices
-        .entry(key)
-        .or_insert_with(|| free.pop().unwrap_or(next))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -165,21 +92,6 @@ mod tests {
         for mut items in sequences().chain([reversed]) {
             sort_nearly_sorted(&mut items, |item| *item);
             assert!(items.is_sorted(), "{items:?}");
-        }
-    }
-
-    #[test]
-    fn indirect_map_matches_btree_map() {
-        for items in sequences() {
-            let (mut map, mut tree) = (IndirectMap::default(), BTreeMap::new());
-            for (key, at) in items {
-                match at % 3 {
-                    2 => assert_eq!(map.remove(&key), tree.remove(&key)),
-                    _ => assert_eq!(map.slot(key).replace(at), tree.insert(key, at)),
-                }
-                assert_eq!(map.get(&key), tree.get(&key));
-            }
-            assert_eq!(map.take_all(), Vec::from_iter(tree));
         }
     }
 }

@@ -33,6 +33,17 @@ pub struct CheckResult {
     pub explanation: Option<String>,
 }
 
+impl CheckResult {
+    /// Creates a result without an explanation.
+    pub(super) fn new(file: &FileState, finding: Finding) -> Self {
+        CheckResult {
+            events: file.source.events(),
+            finding,
+            explanation: None,
+        }
+    }
+}
+
 /// A checker that receives a history one event at a time, and checks it at the end. It stores each
 /// operation in a few bytes.
 ///

@@ -10,6 +10,7 @@ mod unique_ids;
 
 use std::collections::btree_map::{BTreeMap, Entry};
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::file_state::FileState;
@@ -20,7 +21,7 @@ use super::{CheckOptions, CheckResult, Checker, EventError, EventSink, ModelName
 use crate::anomaly::Scope;
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
-use crate::indirect::IndirectMap;
+use crate::indirect::map_of;
 use merge::{ObjectResult, merge};
 
 pub(super) use bank::Bank;
@@ -55,7 +56,7 @@ pub(super) struct CheckSink {
     new_check: Box<dyn Fn() -> Box<dyn Check> + Send>,
     checks: BTreeMap<String, Box<dyn Check>>,
     /// The pending invocation of each process, with its event number.
-    pending: IndirectMap<Process, (Event, u64)>,
+    pending: FxHashMap<Process, (Event, u64)>,
     lines: InvocationLines,
     operations: u64,
 }
@@ -80,7 +81,7 @@ impl CheckSink {
         Box::new(CheckSink {
             new_check: Box::new(new_check),
             checks: BTreeMap::new(),
-            pending: IndirectMap::default(),
+            pending: FxHashMap::default(),
             lines: InvocationLines::default(),
             operations: 0,
         })
@@ -130,14 +131,11 @@ impl EventSink for CheckSink {
         line: usize,
         event: &Event,
     ) -> Result<(), EventError> {
-        match event.kind {
-            EventKind::Invoke => file.clients.invoke(line, event)?,
-            _ => file.clients.complete(line, event)?,
-        }
-        let at = file.source.read(line, event);
+        let at = file.read(line, event)?;
         self.lines.record(at);
         let result = if event.kind == EventKind::Invoke {
-            *self.pending.slot(event.process) = Some((event.clone(), at.event));
+            self.pending
+                .insert(event.process, (event.clone(), at.event));
             self.invoke(&file.initial, event)
         } else if let Some((invocation, began)) = self.pending.remove(&event.process) {
             self.complete((&invocation, began), (event, at.event))
@@ -159,7 +157,7 @@ impl EventSink for CheckSink {
     }
 
     fn finish(mut self: Box<Self>, file: &mut FileState, _: &Budget) -> CheckResult {
-        for (_, (invocation, began)) in self.pending.take_all() {
+        for (invocation, began) in map_of(self.pending.drain()).into_values() {
             let indeterminate = Event {
                 kind: EventKind::Info,
                 value: Value::Null,
@@ -175,11 +173,7 @@ impl EventSink for CheckSink {
         let results = checks.map(|(key, check)| (key, check.finish())).collect();
         let mut finding = merge(results, &self.lines, file);
         finding.counts.operations = Some(self.operations);
-        CheckResult {
-            events: file.source.events(),
-            finding,
-            explanation: None,
-        }
+        CheckResult::new(file, finding)
     }
 }
 

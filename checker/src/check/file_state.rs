@@ -2,11 +2,13 @@
 
 use super::clients::ClientStates;
 use super::clock::EventOrder;
+use super::error::EventError;
 use super::initial::Initial;
 use super::level::Level;
-use super::source::SourceFile;
+use super::source::{SourceFile, SourcePosition};
 use super::values::Values;
 use crate::finding::Names;
+use crate::history::{Event, EventKind};
 
 /// The options of a check, and everything that is known about a history except its operations. The
 /// checker owns it and lends it to its sink.
@@ -27,6 +29,19 @@ pub(super) struct FileState {
 }
 
 impl FileState {
+    /// Validates that the client of `event` may perform it, and returns its position.
+    pub(super) fn read(
+        &mut self,
+        line: usize,
+        event: &Event,
+    ) -> Result<SourcePosition, EventError> {
+        match event.kind {
+            EventKind::Invoke => self.clients.invoke(line, event)?,
+            _ => self.clients.complete(line, event)?,
+        }
+        Ok(self.source.read(line, event))
+    }
+
     /// Returns the table that maps interned values and named clients back to their original form.
     pub(super) fn names(&self) -> Names<'_> {
         Names {

@@ -31,7 +31,7 @@ use super::{CheckOptions, CheckResult, Checker, EventError, EventSink, ModelName
 use crate::anomaly::Scope;
 use crate::budget::Budget;
 use crate::finding::{Finding, Validity};
-use crate::history::{Event, EventKind};
+use crate::history::Event;
 use crate::indirect::SortIndirectly;
 use analysis::{Analysis, Report};
 use history::Clock;
@@ -75,11 +75,7 @@ impl LogSink {
             order::check(&analysis, &mut report);
             cycles::check(&analysis, &mut report);
         }
-        CheckResult {
-            events: file.source.events(),
-            finding: self.finding(report),
-            explanation: None,
-        }
+        CheckResult::new(file, self.finding(report))
     }
 
     fn finding(&self, report: Report<'_>) -> Finding {
@@ -126,11 +122,7 @@ impl EventSink for LogSink {
         line: usize,
         event: &Event,
     ) -> Result<(), EventError> {
-        match event.kind {
-            EventKind::Invoke => file.clients.invoke(line, event)?,
-            _ => file.clients.complete(line, event)?,
-        }
-        let at = file.source.read(line, event);
+        let at = file.read(line, event)?;
         let result = self.reader.read(event, at);
         result.map_err(|error| event_error(line, event, &error).into())
     }

@@ -25,7 +25,7 @@ use super::{CheckResult, EventError, EventSink};
 use crate::budget::Budget;
 use crate::finding::Anomaly;
 use crate::history::{Event, EventKind, Process};
-use crate::indirect::IndirectMap;
+use crate::indirect::map_of;
 use crate::linearizability::facts::CitedOperation;
 use failed::FailedOperations;
 use packed::{Invocation, PackedOperations};
@@ -111,7 +111,7 @@ pub(super) struct ObjectSink {
     model: &'static dyn ErasedModel,
     keys: Keys,
     failed: FailedOperations,
-    pending: IndirectMap<Process, Pending>,
+    pending: FxHashMap<Process, Option<Pending>>,
     duplicate_reads: Vec<DuplicateRead>,
     /// The event numbers of the invocations whose operations belong to the final phase.
     finals: Vec<u64>,
@@ -131,8 +131,8 @@ impl EventSink for ObjectSink {
         }
         // The slot of a process that continues is kept for its next operation.
         let mut pending = match event.kind {
-            EventKind::Info => self.pending.remove(&event.process),
-            _ => self.pending.slot(event.process).take(),
+            EventKind::Info => self.pending.remove(&event.process).flatten(),
+            _ => self.pending.get_mut(&event.process).and_then(Option::take),
         };
         let has_result = match &mut pending {
             Some(pending) => self.parse_result(file, pending, event),
@@ -140,8 +140,7 @@ impl EventSink for ObjectSink {
         };
         let has_result =
             has_result.map_err(|error| event_error(line, event, &error.message(file, event)))?;
-        file.clients.complete(line, event)?;
-        let at = file.source.read(line, event);
+        let at = file.read(line, event)?;
         let Some(pending) = &pending else {
             return Ok(());
         };
@@ -174,7 +173,7 @@ impl EventSink for ObjectSink {
 
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
         // Operations that never completed are indeterminate.
-        for (_, pending) in self.pending.take_all() {
+        for pending in map_of(self.pending.drain()).into_values().flatten() {
             self.store(file, &pending, None);
         }
         if self.model.has_owners() {
@@ -208,7 +207,7 @@ impl ObjectSink {
             model,
             keys: Keys::default(),
             failed: FailedOperations::default(),
-            pending: IndirectMap::default(),
+            pending: FxHashMap::default(),
             duplicate_reads: Vec::new(),
             finals: Vec::new(),
             default_level: None,
@@ -230,9 +229,8 @@ impl ObjectSink {
             let message = format!("lock models need process numbers below {limit}, found {number}");
             return Err(event_error(line, event, &message).into());
         }
-        file.clients.invoke(line, event)?;
-        let at = file.source.read(line, event);
-        *self.pending.slot(process) = Some(Pending {
+        let at = file.read(line, event)?;
+        *self.pending.entry(process).or_default() = Some(Pending {
             function: function_hash(event),
             key: self.keys.index(event),
             process,

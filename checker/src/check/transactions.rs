@@ -1,5 +1,7 @@
 //! Feeds a history file to the transaction checker.
 
+use rustc_hash::FxHashMap;
+
 use super::clock::EventOrder;
 use super::file_state::FileState;
 use super::initial::Initial;
@@ -10,7 +12,7 @@ use crate::budget::Budget;
 use crate::finding::Validity;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
-use crate::indirect::IndirectMap;
+use crate::indirect::map_of;
 use crate::transaction::{self, Kind, Level, Name, OutcomeKind, Precedence, Step, TransactionLog};
 
 /// The transactions that have been read from a file so far.
@@ -20,7 +22,7 @@ pub(super) struct Transactions {
     log: TransactionLog,
     /// The pending transaction of each process: its position in the log, the time of its
     /// invocation, and its steps.
-    pending: IndirectMap<Process, (usize, Time, Vec<Step>)>,
+    pending: FxHashMap<Process, (usize, Time, Vec<Step>)>,
     lines: InvocationLines,
     /// The time of the most recent event.
     latest: Time,
@@ -34,7 +36,7 @@ impl Transactions {
             kind,
             level,
             log: TransactionLog::new(kind),
-            pending: IndirectMap::default(),
+            pending: FxHashMap::default(),
             lines: InvocationLines::default(),
             latest: Time(0),
             has_increasing_times: true,
@@ -76,12 +78,7 @@ impl Transactions {
         for anomaly in &mut finding.anomalies {
             locations.resolve(anomaly, rank);
         }
-        let result = CheckResult {
-            events: file.source.events(),
-            finding,
-            explanation: None,
-        };
-        (result, is_certain)
+        (CheckResult::new(file, finding), is_certain)
     }
 
     /// Checks the log with its events ordered by their position in the file. If `has_times` is
@@ -109,11 +106,9 @@ impl EventSink for Transactions {
         self.latest = time;
         if event.kind == EventKind::Invoke {
             let steps = self.steps(line, event)?;
-            file.clients.invoke(line, event)?;
+            self.lines.record(file.read(line, event)?);
             let rank = self.log.invoke(process, time);
-            *self.pending.slot(process) = Some((rank, time, steps));
-            let at = file.source.read(line, event);
-            self.lines.record(at);
+            self.pending.insert(process, (rank, time, steps));
             return Ok(());
         }
         let completion = match event.kind {
@@ -125,7 +120,7 @@ impl EventSink for Transactions {
         {
             return Err(event_error(line, event, &error).into());
         }
-        file.clients.complete(line, event)?;
+        file.read(line, event)?;
         let (rank, _, invoked) = self
             .pending
             .remove(&process)
@@ -137,7 +132,6 @@ impl EventSink for Transactions {
         };
         let steps = completion.unwrap_or(invoked);
         self.log.complete(rank, time, outcome, &steps);
-        file.source.read(line, event);
         Ok(())
     }
 
@@ -152,7 +146,7 @@ impl EventSink for Transactions {
     }
 
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
-        for (_, (rank, since, steps)) in self.pending.take_all() {
+        for (rank, since, steps) in map_of(self.pending.drain()).into_values() {
             self.log.complete(rank, since, OutcomeKind::Info, &steps);
         }
         // A complete history names its processes. One that does not is treated as an excerpt of a

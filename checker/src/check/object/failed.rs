@@ -20,16 +20,12 @@ const REPORTED_MAX: usize = 2;
 /// are tested.
 const TRIED_MAX: usize = 16;
 
-/// The failed operations that could have changed the state, by key.
+/// The failed operations that could have changed the state, by key, stored as if they succeeded.
 #[derive(Default)]
 pub(super) struct FailedOperations {
-    keys: FxHashMap<String, KeyFailures>,
+    keys: FxHashMap<String, PackedOperations>,
     count: usize,
 }
-
-/// The failed operations of one key, stored as if they had succeeded.
-#[derive(Default)]
-struct KeyFailures(PackedOperations);
 
 /// A failed operation that would explain a violation, and its position in the file.
 type FailureWitness<'a> = (Encoded<'a>, SourceSpan);
@@ -48,7 +44,7 @@ impl FailedOperations {
             Some(failures) => failures,
             None => self.keys.entry(key.to_owned()).or_default(),
         };
-        failures.0.push(invocation, Some(end));
+        failures.push(invocation, Some(end));
     }
 
     /// Returns the failed operations that resolve `contradiction`. If there are none, returns a
@@ -69,12 +65,12 @@ impl FailedOperations {
             return Vec::new();
         };
         let end = contradiction.iter().filter_map(Operation::returned).max();
-        let mut failures = failed.0.delayed(by, delay);
+        let mut failures = failed.delayed(by, delay);
         failures.retain(|one| Some(one.invoked()) <= end);
         for one in &mut failures {
             *one = Operation::new(one.id(), one.process(), *one.op(), one.invoked(), None);
         }
-        let needed = failed.required(&failures, contradiction, search);
+        let needed = required(failed, &failures, contradiction, search);
         if !needed.is_empty() {
             return needed;
         }
@@ -83,42 +79,40 @@ impl FailedOperations {
         failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
         failures.truncate(TRIED_MAX);
         // Each failed operation is optional, so if all together do not explain it, none does alone.
-        let needed = failed.required(&failures, history, search);
+        let needed = required(failed, &failures, history, search);
         if needed.len() < 2 {
             return needed;
         }
-        let alone = |one| failed.required(one, history, search).pop();
+        let alone = |one| required(failed, one, history, search).pop();
         Vec::from_iter(failures.chunks(1).find_map(alone))
     }
 }
 
-impl KeyFailures {
-    /// Searches for a valid order of `contradiction` with `failures` added as indeterminate
-    /// operations, and returns the failures that the order uses.
-    fn required<'a>(
-        &self,
-        failures: &[Encoded<'a>],
-        contradiction: &[Encoded<'a>],
-        search: &Search<'_>,
-    ) -> Vec<FailureWitness<'a>> {
-        if failures.is_empty() {
-            return Vec::new();
-        }
-        // The id of a failure is the number of its invocation in the file.
-        let mut all: Vec<_> = contradiction.iter().map(|one| (one, None)).collect();
-        all.extend(failures.iter().map(|one| (one, Some(one.id().0 as u64))));
-        all.sort_indirectly(|(one, _)| one.invoked());
-        let mut operations: Vec<_> = all.iter().map(|(one, _)| (*one).clone()).collect();
-        for (rank, operation) in operations.iter_mut().enumerate() {
-            operation.renumber(OperationId(rank));
-        }
-        let order = search(operations.clone()).unwrap_or_default();
-        let witnesses = order.into_iter().filter_map(|id| {
-            let began = all[id.0].1?;
-            let mut spans = self.0.spans(OrderBy::Position, 0).into_iter();
-            let span = spans.find(|span| span.begin.event == began)?;
-            Some((operations[id.0].clone(), span))
-        });
-        witnesses.take(REPORTED_MAX).collect()
+/// Searches for a valid order of `contradiction` with `failures` added as indeterminate
+/// operations, and returns the failures that the order uses.
+fn required<'a>(
+    failed: &PackedOperations,
+    failures: &[Encoded<'a>],
+    contradiction: &[Encoded<'a>],
+    search: &Search<'_>,
+) -> Vec<FailureWitness<'a>> {
+    if failures.is_empty() {
+        return Vec::new();
     }
+    // The id of a failure is the number of its invocation in the file.
+    let mut all: Vec<_> = contradiction.iter().map(|one| (one, None)).collect();
+    all.extend(failures.iter().map(|one| (one, Some(one.id().0 as u64))));
+    all.sort_indirectly(|(one, _)| one.invoked());
+    let mut operations: Vec<_> = all.iter().map(|(one, _)| (*one).clone()).collect();
+    for (rank, operation) in operations.iter_mut().enumerate() {
+        operation.renumber(OperationId(rank));
+    }
+    let order = search(operations.clone()).unwrap_or_default();
+    let witnesses = order.into_iter().filter_map(|id| {
+        let began = all[id.0].1?;
+        let mut spans = failed.spans(OrderBy::Position, 0).into_iter();
+        let span = spans.find(|span| span.begin.event == began)?;
+        Some((operations[id.0].clone(), span))
+    });
+    witnesses.take(REPORTED_MAX).collect()
 }

@@ -85,14 +85,14 @@ impl<'a> Levels<'a> {
                 let mut finding = self.finding(level, Validity::Invalid, Details::new(&facts));
                 finding.anomalies = duplicates;
                 self.describe(&mut finding, &[]);
-                return self.result(finding);
+                return CheckResult::new(self.objects.file, finding);
             }
             Level::Sequential => self.sequential_finding(),
             Level::Eventual => self.eventual_finding(),
             _ => self.session_finding(level),
         };
         self.describe(&mut finding, &self.strongest());
-        self.result(finding)
+        CheckResult::new(self.objects.file, finding)
     }
 
     /// Adds the levels that hold to the `finding` of a linearizability check.
@@ -233,14 +233,6 @@ impl<'a> Levels<'a> {
             ("keys".into(), json!(self.objects.keys.len())),
         ]);
         finding
-    }
-
-    fn result(&self, finding: Finding) -> CheckResult {
-        CheckResult {
-            events: self.objects.file.source.events(),
-            finding,
-            explanation: None,
-        }
     }
 
     /// Creates an anomaly that involves the operations at `origins`, with the revealing one first.

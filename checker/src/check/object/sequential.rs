@@ -62,11 +62,7 @@ pub(super) fn check(
         ("keys".into(), json!(totals.keys)),
         ("level".into(), json!("sequential")),
     ]);
-    CheckResult {
-        events: record.file.source.events(),
-        finding,
-        explanation: None,
-    }
+    CheckResult::new(record.file, finding)
 }
 
 /// Searches all keys together, without explaining the result.

@@ -11,7 +11,6 @@ use super::sequential;
 use crate::budget::Budget;
 use crate::check::CheckResult;
 use crate::check::facts::level::Citation;
-use crate::finding::Validity;
 use crate::indirect::SortIndirectly;
 use crate::linearizability::facts::CitedOperation;
 use crate::trace::{Object, Origin};
@@ -81,12 +80,7 @@ impl ObjectRecord<'_> {
         }
     }
 
-    /// Searches all interleavings of the clients.
-    pub(super) fn is_sequential(&self, budget: &Budget) -> Validity {
-        sequential::validity(self, budget)
-    }
-
-    /// Checks for linearizability, and then searches like [`Self::is_sequential`].
+    /// Checks for linearizability, and then searches all interleavings of the clients.
     pub(super) fn explain_sequential(&self, budget: &Budget) -> CheckResult {
         let (_, totals) = check_keys(self, Vec::new(), self.order(), budget);
         sequential::check(self, &totals, budget)

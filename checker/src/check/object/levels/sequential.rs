@@ -9,6 +9,7 @@ use crate::check::facts::Sequential;
 use crate::check::facts::level::{Regression, Unorderable};
 use crate::check::level::Level;
 use crate::check::object::case::HYPOTHESIS_BUDGET;
+use crate::check::object::sequential::validity;
 use crate::finding::{Anomaly, Details, Finding, Validity};
 use crate::linearizability::facts::Totals;
 use crate::sequential::counter;
@@ -82,9 +83,9 @@ impl Levels<'_> {
     pub(super) fn sequential_validity(&self) -> Validity {
         *self.sequential.get_or_init(|| match self.scheduled() {
             Validity::Unknown if self.operations() <= SHORT_HISTORY => {
-                self.objects.is_sequential(&HYPOTHESIS_BUDGET)
+                validity(self.objects, &HYPOTHESIS_BUDGET)
             }
-            validity => validity,
+            scheduled => scheduled,
         })
     }
 
