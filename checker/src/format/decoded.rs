@@ -219,7 +219,7 @@ impl<R: BufRead> Read for Zstd<R> {
     }
 }
 
-/// A reader that converts UTF-16 to UTF-8.
+/// A reader that converts UTF-16 to UTF-8. A byte order mark remains for the next layer.
 struct Utf16<R> {
     input: R,
     is_big_endian: bool,
@@ -230,8 +230,6 @@ struct Utf16<R> {
     text: String,
     /// The number of bytes of `text` that have been returned.
     consumed: usize,
-    /// Whether the first character, which may be a byte order mark, has been decoded.
-    has_started: bool,
 }
 
 impl<R: BufRead> Utf16<R> {
@@ -243,7 +241,6 @@ impl<R: BufRead> Utf16<R> {
             high: None,
             text: String::new(),
             consumed: 0,
-            has_started: false,
         }
     }
 
@@ -272,10 +269,7 @@ impl<R: BufRead> Utf16<R> {
                     format!("invalid UTF-16: {error}"),
                 )
             })?;
-            if c != '\u{feff}' || self.has_started {
-                self.text.push(c);
-            }
-            self.has_started = true;
+            self.text.push(c);
         }
         Ok(bytes > 0)
     }

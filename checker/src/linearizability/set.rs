@@ -121,10 +121,7 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
         set.find_lifetimes();
         match set.order(meter) {
             Err(MonitorOutcome::Undecided) if set.assume_ineffective_removes() => {
-                match set.order(meter) {
-                    Ok(order) => Ok(order),
-                    Err(_) => Err(MonitorOutcome::Undecided),
-                }
+                set.order(meter).or(Err(MonitorOutcome::Undecided))
             }
             result => result,
         }

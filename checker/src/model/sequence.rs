@@ -44,33 +44,6 @@ pub enum QueueStep {
     Empty,
 }
 
-fn step(
-    state: &VecDeque<i64>,
-    op: SequenceOp,
-    ret: Option<&SequenceRet>,
-    take: fn(&mut VecDeque<i64>) -> Option<i64>,
-) -> Option<VecDeque<i64>> {
-    let mut next = state.clone();
-    match (op, ret) {
-        (SequenceOp::Put(value), None | Some(SequenceRet::Done)) => next.push_back(value),
-        (SequenceOp::Take, None) => {
-            take(&mut next);
-        }
-        (SequenceOp::Take, Some(SequenceRet::Taken(taken))) if take(&mut next) == *taken => {}
-        _ => return None,
-    }
-    Some(next)
-}
-
-/// Emits the marks of an operation: a value can be removed only after it was inserted.
-fn marks(op: SequenceOp, ret: Option<&SequenceRet>, emit: &mut dyn FnMut(Mark)) {
-    match (op, ret) {
-        (SequenceOp::Put(value), _) => emit(Mark::Left(0, value)),
-        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => emit(Mark::Seen(0, *value)),
-        (SequenceOp::Take, _) => {}
-    }
-}
-
 fn as_queue(op: SequenceOp, ret: Option<&SequenceRet>) -> Option<QueueStep> {
     match (op, ret) {
         (SequenceOp::Put(value), None | Some(SequenceRet::Done)) => Some(QueueStep::Put(value)),
@@ -80,19 +53,9 @@ fn as_queue(op: SequenceOp, ret: Option<&SequenceRet>) -> Option<QueueStep> {
     }
 }
 
-/// Implements [`Model::helps`]. An indeterminate insertion helps only if a known removal returned
-/// its value. An indeterminate removal helps only if there is a known insertion whose value it can
-/// remove.
-fn helps(op: SequenceOp, known: &[(&SequenceOp, &SequenceRet)]) -> bool {
-    known.iter().any(|(other, ret)| match (op, other) {
-        (SequenceOp::Put(value), _) => **ret == SequenceRet::Taken(Some(value)),
-        (SequenceOp::Take, other) => matches!(other, SequenceOp::Put(_)),
-    })
-}
-
 /// Implements [`Model`] for a sequence from which `$take` removes the next element.
 macro_rules! sequence {
-    ($object:ty, $take:expr, $as_queue:expr) => {
+    ($object:ty, $take:ident, $as_queue:expr) => {
         impl Model for $object {
             type Op = SequenceOp;
             type Ret = SequenceRet;
@@ -109,7 +72,18 @@ macro_rules! sequence {
                 op: &SequenceOp,
                 ret: Option<&SequenceRet>,
             ) -> Option<VecDeque<i64>> {
-                step(state, *op, ret, $take)
+                let mut next = state.clone();
+                match (op, ret) {
+                    (SequenceOp::Put(value), None | Some(SequenceRet::Done)) => {
+                        next.push_back(*value);
+                    }
+                    (SequenceOp::Take, None) => {
+                        next.$take();
+                    }
+                    (SequenceOp::Take, Some(SequenceRet::Taken(it))) if next.$take() == *it => {}
+                    _ => return None,
+                }
+                Some(next)
             }
 
             fn key(&self, _: &SequenceOp) {}
@@ -122,21 +96,31 @@ macro_rules! sequence {
                 $as_queue(*op, ret)
             }
 
+            /// A value can be removed only after it was inserted.
             fn marks(
                 &self,
                 op: &SequenceOp,
                 ret: Option<&SequenceRet>,
                 emit: &mut dyn FnMut(Mark),
             ) {
-                marks(*op, ret, emit);
+                match (op, ret) {
+                    (SequenceOp::Put(value), _) => emit(Mark::Left(0, *value)),
+                    (_, Some(SequenceRet::Taken(Some(value)))) => emit(Mark::Seen(0, *value)),
+                    (SequenceOp::Take, _) => {}
+                }
             }
 
             fn state_bytes(&self, state: &VecDeque<i64>) -> usize {
                 size_of::<i64>() * state.capacity()
             }
 
+            /// An indeterminate insertion helps only if a known removal returned its value. An
+            /// indeterminate removal helps only if there is a known insertion.
             fn helps(&self, op: &SequenceOp, known: &[(&SequenceOp, &SequenceRet)]) -> bool {
-                helps(*op, known)
+                known.iter().any(|(other, ret)| match op {
+                    SequenceOp::Put(value) => **ret == SequenceRet::Taken(Some(*value)),
+                    SequenceOp::Take => matches!(other, SequenceOp::Put(_)),
+                })
             }
 
             describe_without_names!();
@@ -144,5 +128,5 @@ macro_rules! sequence {
     };
 }
 
-sequence!(FifoQueue, VecDeque::pop_front, as_queue);
-sequence!(Stack, VecDeque::pop_back, |_, _| None);
+sequence!(FifoQueue, pop_front, as_queue);
+sequence!(Stack, pop_back, |_, _| None);

@@ -67,12 +67,6 @@ impl Elements {
         counts
     }
 
-    /// Returns true if `others` is a prefix of these elements.
-    #[cfg(test)]
-    pub(super) fn starts_with(&self, others: &Elements) -> bool {
-        self.0.starts_with(&others.0)
-    }
-
     /// Returns true if there are no elements.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -171,9 +165,9 @@ mod tests {
             prop_assert_eq!(encoded.iter().collect::<Vec<_>>(), values.clone());
             prop_assert_eq!(encoded.len(), values.len());
             prop_assert_eq!(encoded.cmp(&other), values.cmp(&others));
-            prop_assert_eq!(encoded.starts_with(&other), values.starts_with(&others));
+            prop_assert_eq!(encoded.0.starts_with(&other.0), values.starts_with(&others));
             let longer: Elements = values.iter().chain(&others).copied().collect();
-            prop_assert!(longer.starts_with(&encoded));
+            prop_assert!(longer.0.starts_with(&encoded.0));
         }
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct TransactionLog {
     entries: Vec<LoggedTransaction>,
     steps: Vec<u8>,
     /// Whether the steps were rewritten so that no read is ambiguous about an initial value.
-    is_disambiguated: bool,
+    pub(super) is_disambiguated: bool,
     /// False if the times only encode an order, in which case they are not reported.
     pub(crate) has_clock: bool,
 }
@@ -248,11 +248,6 @@ impl TransactionLog {
 impl TransactionLog {
     pub(super) fn kind(&self) -> Kind {
         self.kind
-    }
-
-    /// Returns true if this log was created by [`TransactionLog::with_steps`].
-    pub(super) fn is_disambiguated(&self) -> bool {
-        self.is_disambiguated
     }
 
     pub(super) fn len(&self) -> usize {

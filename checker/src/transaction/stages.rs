@@ -90,7 +90,7 @@ fn analyze_once<'h>(
     let mut violations = Violations::new(describer, goal.requested());
     let mut objects = ObjectHistories::gather(log, effort, &mut violations);
     let is_gathered = objects.committed.len() == log.len();
-    if is_gathered && !log.is_disambiguated() {
+    if is_gathered && !log.is_disambiguated {
         initial_value::mark(&mut objects);
     }
     let mut analysis = Analysis {

@@ -174,7 +174,7 @@ mod tests {
                 prop_assert_eq!(Version::from_bytes(version.to_bytes()), *version);
                 for (other, another) in lists.iter().zip(&seen) {
                     prop_assert_eq!(version == another, list == other);
-                    let begins = other.starts_with(list);
+                    let begins = other.bytes().starts_with(list.bytes());
                     prop_assert_eq!(versions.is_prefix(*version, *another), begins);
                 }
             }

@@ -180,9 +180,10 @@ impl Bisection<'_, '_> {
             self.forget_all(second)
         };
         let halves = [(first, without_first), (second, without_second)];
-        let kept = halves.into_iter();
         ranges.extend(
-            kept.filter(|(half, without)| !half.is_empty() && *without != Validity::Invalid),
+            halves
+                .into_iter()
+                .filter(|(_, without)| *without != Validity::Invalid),
         );
     }
 
