@@ -130,19 +130,9 @@ fn run_in_child(cell: &str, seed: u64, seconds: u64) -> CellResult {
     );
     let is_decided =
         verdict == expected && megabytes <= MEGABYTES_MAX && microseconds <= seconds * 1_000_000;
-    let time = match microseconds {
-        0..1_000_000 => format!("{}.{}ms", microseconds / 1000, microseconds % 1000 / 100),
-        _ => format!(
-            "{}.{:02}s",
-            microseconds / 1_000_000,
-            microseconds % 1_000_000 / 10_000
-        ),
-    };
-    let label = if is_decided {
-        format!("{time} {megabytes}M")
-    } else {
-        format!("?{time} {megabytes}M")
-    };
+    let mark = if is_decided { "" } else { "?" };
+    let time = Duration::from_micros(microseconds);
+    let label = format!("{mark}{time:.1?} {megabytes}M");
     CellResult {
         is_decided,
         label,

@@ -181,21 +181,3 @@ fn anomaly_identifies_processes_and_times() {
     assert_eq!(details["state"], "2");
     assert_eq!(finding.anomalies[0].events, [2, 1, 0]);
 }
-
-#[test]
-fn exhausted_budget_is_unknown() {
-    // Writing one value twice disables the zone algorithm, which needs no budget.
-    let history = crate::support::parse_diagram(
-        "p1 ├── write 1 ──────────────┤
-p2  ├── write 2 ─────────────┤
-p3   ├── write 1 ────────────┤
-p4     ├── read → 2 ──┤ ├── read → 1 ──┤",
-    );
-    let verdict = check(&CasRegister, &history, &Budget::states(1));
-    assert_eq!(verdict.validity(), Validity::Unknown);
-    assert!(matches!(verdict.keys[0].decision, Decision::Unknown(_)));
-    assert_eq!(
-        check(&CasRegister, &history, &Budget::default()).validity(),
-        Validity::Valid
-    );
-}

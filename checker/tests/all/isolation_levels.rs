@@ -70,12 +70,10 @@ impl Database {
     /// Returns one of the three latest states or, if `laxity` allows, an intermediate state.
     fn state(&mut self) -> State {
         if self.laxity > 2 && !self.intermediate.is_empty() && self.random.chance(2) {
-            let at = self.random.below(self.intermediate.len() as u64);
-            return self.intermediate[usize::try_from(at).unwrap()].clone();
+            return self.intermediate[self.random.index(self.intermediate.len())].clone();
         }
-        let back = self.random.below(3.min(self.states.len() as u64));
-        let last = self.states.len() - 1;
-        self.states[last - usize::try_from(back).unwrap()].clone()
+        let back = self.random.index(3.min(self.states.len()));
+        self.states[self.states.len() - 1 - back].clone()
     }
 
     fn corrupt(&mut self, seen: &mut Vec<i64>) {

@@ -7,7 +7,6 @@
 //! that they share no code with the checker.
 
 use std::fmt::Debug;
-use std::marker::PhantomData;
 
 use crate::support::generator::{HistoryGenerator, each_generator, object, random_history};
 use crate::support::{TestModel, seeds};
@@ -21,39 +20,23 @@ use stateright::semantics::vec::{VecOp, VecRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 use todc_utils::{Action, History as Actions, Specification, WGLChecker};
 
-/// Adapts a [`Model`] to stateright. An indeterminate operation has the result `None`.
-struct StaterightSpec<'m, M: Model> {
-    model: &'m M,
-    state: M::State,
-}
+/// Adapts a [`Model`] to stateright and todc. An indeterminate operation has the result `None`.
+#[derive(Clone)]
+struct Spec<M: Model>(M::State);
 
-impl<M: Model> Clone for StaterightSpec<'_, M> {
-    fn clone(&self) -> Self {
-        StaterightSpec {
-            model: self.model,
-            state: self.state.clone(),
-        }
-    }
-}
-
-impl<M: TestModel> SequentialSpec for StaterightSpec<'_, M> {
+impl<M: TestModel + Default> SequentialSpec for Spec<M> {
     type Op = M::Op;
     type Ret = Option<M::Ret>;
 
     fn invoke(&mut self, op: &M::Op) -> Option<M::Ret> {
-        let next = self.model.step(&self.state, op, None);
-        self.state = next.expect("an operation without a result is always legal");
+        let is_legal = self.is_valid_step(op, &None);
+        assert!(is_legal, "an operation without a result is always legal");
         None
     }
 
     fn is_valid_step(&mut self, op: &M::Op, ret: &Option<M::Ret>) -> bool {
-        match self.model.step(&self.state, op, ret.as_ref()) {
-            Some(next) => {
-                self.state = next;
-                true
-            }
-            None => false,
-        }
+        let next = M::default().step(&self.0, op, ret.as_ref());
+        next.map(|next| self.0 = next).is_some()
     }
 }
 
@@ -96,10 +79,7 @@ where
     tester.is_consistent()
 }
 
-/// Adapts a [`Model`] to todc.
-struct TodcSpec<M>(PhantomData<M>);
-
-impl<M: TestModel + Default> Specification for TodcSpec<M> {
+impl<M: TestModel + Default> Specification for Spec<M> {
     type State = M::State;
     type Operation = (M::Op, Option<M::Ret>);
 
@@ -127,22 +107,19 @@ fn by_todc<M: TestModel + Default>(operations: &[&Operation<M::Op, M::Ret>]) -> 
         };
         (index, action)
     });
-    WGLChecker::<TodcSpec<M>>::is_linearizable(Actions::from_actions(actions.collect()))
+    WGLChecker::<Spec<M>>::is_linearizable(Actions::from_actions(actions.collect()))
 }
 
-fn compare_with_both<M: TestModel + Default>(name: &str, generator: &HistoryGenerator<M>) {
+fn compare_with_both<M: TestModel + Default + Clone>(name: &str, generator: &HistoryGenerator<M>) {
     let (mut stateright, mut todc) = ([0; 2], [0; 2]);
     for seed in seeds(0..2_000) {
         let history = random_history(generator, seed);
         let is_valid = is_valid(&generator.model, &history);
         let keys = by_key(&generator.model, &history);
-        let object = StaterightSpec {
-            model: &generator.model,
-            state: generator.model.init(),
-        };
         let verdict = keys.iter().all(|operations| {
             let ret = |ret: &M::Ret| Some(ret.clone());
-            by_stateright(object.clone(), operations, M::Op::clone, ret)
+            let object = Spec::<M>(generator.model.init());
+            by_stateright(object, operations, M::Op::clone, ret)
         });
         assert_eq!(verdict, is_valid, "stateright, seed {seed}: {history:?}");
         stateright[usize::from(!verdict)] += 1;

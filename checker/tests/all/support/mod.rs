@@ -321,7 +321,7 @@ pub(crate) fn assert_minimal_by<M: TestModel>(
 }
 
 /// A counter that may apply each addition once or twice.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Stutter;
 
 impl Nondeterministic for Stutter {

@@ -27,17 +27,14 @@ pub(crate) fn starts(kind: Kind, all: &[Transaction]) -> Vec<State> {
                 );
             }
         }
-        starts = starts
-            .into_iter()
-            .flat_map(|start| {
-                let with = held.iter().map(|value| {
-                    let mut start = start.clone();
-                    start.insert(name.clone(), vec![*value]);
-                    start
-                });
-                with.chain([start.clone()]).collect::<Vec<_>>()
-            })
-            .collect();
+        for start in std::mem::take(&mut starts) {
+            for value in &held {
+                let mut with = start.clone();
+                with.insert(name.clone(), vec![*value]);
+                starts.push(with);
+            }
+            starts.push(start);
+        }
     }
     starts
 }
