@@ -1,8 +1,8 @@
 //! Tests admin commands against the bundled node. The test verifies their effects independently of
 //! the harness, in the nodes' own logs.
 
-use crate::Results;
 use crate::script::{LIGHT, script};
+use crate::{Array, Results};
 use serde_json::Value;
 
 tests! {
@@ -93,7 +93,7 @@ fn assert_leadership_transfer(logs: &[String; 3]) {
 /// Asserts that n1 took a snapshot while keeping its log, and that all nodes then compacted their
 /// logs.
 fn assert_log_compaction(logs: &[String; 3], proofs: &[Value]) {
-    let [snapshot, compaction] = [4, 5].map(|index| proofs[index]["nodes"].as_array().unwrap());
+    let [snapshot, compaction] = [4, 5].map(|index| proofs[index]["nodes"].items());
     let assert_taken = |log: &str, extent: &Value| {
         let line = format!("took a snapshot at {}@", extent["snapshot"][1]);
         assert!(log.contains(&line), "{extent}\n{log}");

@@ -3,22 +3,19 @@
 
 use crate::leaks::Machine;
 use crate::script::{DEADLINE, assert_contains, assert_error};
-use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, words};
+use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, unshared, words};
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 tests! {
-    unknown_names_are_rejected_with_the_known_ones,
+    invalid_flags_are_rejected_with_their_values,
     invalid_workload_mix_is_rejected,
-    out_of_range_numbers_are_rejected,
-    cluster_too_small_for_its_nemesis_is_rejected,
     malformed_plan_is_rejected_with_its_location,
     flag_that_conflicts_with_planned_faults_is_rejected,
     unwritable_results_directory_is_rejected,
-    unusable_node_binary_is_rejected,
     node_startup_failure_quotes_its_output: Cluster(3),
     address_in_use_is_named_in_the_error,
     missing_namespace_permission_is_a_harness_error,
@@ -37,20 +34,36 @@ fn assert_rejected(flags: &[&str], values: &[&str]) {
     assert_eq!(output.status.code(), Some(64), "{flags:?}: {message}");
     assert_contains(&message, values);
     assert!(!message.contains("panicked"), "{flags:?}: {message}");
-    assert!(
-        !results.path().join("runs").exists(),
-        "{flags:?} created a run directory"
-    );
+    results.assert_no_run();
 }
 
-fn unknown_names_are_rejected_with_the_known_ones() {
-    assert_rejected(&["--workload", "casino"], &["casino", "register", "set"]);
-    assert_rejected(&["--target", "paxos"], &["paxos", "raft"]);
-    assert_rejected(&["--nemesis", "storm"], &["storm", "mixed"]);
-    assert_rejected(
-        &["--defect", "slow"],
-        &["slow", "read_leader_local", "ack_on_append"],
-    );
+fn invalid_flags_are_rejected_with_their_values() {
+    for (flags, values) in [
+        ("--workload casino", "casino register set"),
+        ("--target paxos", "paxos raft"),
+        ("--nemesis storm", "storm mixed"),
+        ("--defect slow", "slow read_leader_local ack_on_append"),
+        ("--nodes 0", "nodes 0 50"),
+        ("--nodes 2000", "nodes 2000 50"),
+        ("--nodes -3", "--nodes -3"),
+        ("--time -5s", "--time -5s"),
+        ("--time 0s", "time 0s 1s 1day"),
+        ("--time 9000h", "time 1day"),
+        ("--time soon", "--time soon"),
+        ("--rate 0", "rate 0"),
+        ("--concurrency 0", "concurrency 0"),
+        ("--op-timeout 0ms", "op_timeout 0s"),
+        ("--patient 5000", "patient 5000"),
+        ("--long-timeout-clients 5000", "long_timeout_clients 5000"),
+        ("--storm", "--storm"),
+        ("--nodes 1 --nemesis halves", "halves 50"),
+        ("--nemesis lying-fsync", "--unsurvivable"),
+        ("--node-binary /etc/passwd", "/etc/passwd"),
+    ] {
+        assert_rejected(&words(flags), &words(values));
+    }
+    let absent = "/nowhere/node";
+    assert_rejected(&["--node-binary", absent], &[absent, "No such file"]);
 }
 
 fn invalid_workload_mix_is_rejected() {
@@ -66,29 +79,6 @@ fn invalid_workload_mix_is_rejected() {
     let unread = ["--workload", &queue, "--readers", "2"];
     assert_rejected(&unread, &["readers", "2"]);
     assert_rejected(&["--workload", "./nowhere.toml"], &["nowhere.toml"]);
-}
-
-fn out_of_range_numbers_are_rejected() {
-    assert_rejected(&["--nodes", "0"], &["nodes", "0", "50"]);
-    assert_rejected(&["--nodes", "2000"], &["nodes", "2000", "50"]);
-    assert_rejected(&["--nodes", "-3"], &["--nodes", "-3"]);
-    assert_rejected(&["--time", "-5s"], &["--time", "-5s"]);
-    assert_rejected(&["--time", "0s"], &["time", "0s", "1s", "1day"]);
-    assert_rejected(&["--time", "9000h"], &["time", "1day"]);
-    assert_rejected(&["--time", "soon"], &["--time", "soon"]);
-    assert_rejected(&["--rate", "0"], &["rate", "0"]);
-    assert_rejected(&["--concurrency", "0"], &["concurrency", "0"]);
-    assert_rejected(&["--op-timeout", "0ms"], &["op_timeout", "0s"]);
-    assert_rejected(&["--patient", "5000"], &["patient", "5000"]);
-    assert_rejected(
-        &["--long-timeout-clients", "5000"],
-        &["long_timeout_clients", "5000"],
-    );
-    assert_rejected(&["--storm"], &["--storm"]);
-}
-
-fn cluster_too_small_for_its_nemesis_is_rejected() {
-    assert_rejected(&["--nodes", "1", "--nemesis", "halves"], &["halves", "50"]);
 }
 
 fn malformed_plan_is_rejected_with_its_location() {
@@ -136,14 +126,6 @@ fn unwritable_results_directory_is_rejected() {
     }
 }
 
-fn unusable_node_binary_is_rejected() {
-    assert_rejected(
-        &["--node-binary", "/nowhere/node"],
-        &["/nowhere/node", "No such file"],
-    );
-    assert_rejected(&["--node-binary", "/etc/passwd"], &["/etc/passwd"]);
-}
-
 fn node_startup_failure_quotes_its_output() {
     let (results, before) = (Results::new(), Machine::snapshot());
     let directory = Results::new();
@@ -164,25 +146,18 @@ fn address_in_use_is_named_in_the_error() {
     node.arg(format!("--listen-client={taken}"));
     node.arg(format!("--data-dir={}", data.path().join("data").display()));
     // `ordeal node` has its own exit codes; 69 means that a resource is already in use.
-    assert_error(
-        &node.stdin(Stdio::null()).finish(),
-        69,
-        &[&taken.to_string()],
-    );
+    let output = node.stdin(Stdio::null()).finish();
+    assert_error(&output, 69, &[&taken.to_string()]);
 }
 
 fn missing_namespace_permission_is_a_harness_error() {
     prerequisite::namespaces();
-    let results = Results::new();
     // A user namespace that may not create other namespaces resembles a locked-down container.
     let forbid = "for kind in user pid net mnt; do \
-                  echo 0 > /proc/sys/user/max_${kind}_namespaces; done; exec \"$0\" \"$@\"";
-    let output = Command::new("unshare")
-        .args(["--user", "--map-root-user", "sh", "-c", forbid])
-        .arg(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["run", "--sandbox", "namespaces", "--results"])
-        .arg(results.path())
-        .exits(70);
+                  echo 0 > /proc/sys/user/max_${kind}_namespaces; done; :";
+    let (results, mut run) = (Results::new(), unshared("--user --map-root-user", forbid));
+    run.args(["run", "--sandbox", "namespaces", "--results"]);
+    let output = run.arg(results.path()).exits(70);
     let message = stderr(&output);
     assert!(message.contains("namespace"), "{message}");
     assert!(!message.contains("panicked"), "{message}");
@@ -219,14 +194,9 @@ fn plan_with_an_unavailable_fault_is_rejected() {
 /// Without a TUN device, the userspace switch uses packet sockets.
 fn doctor_finds_a_network_without_tun() {
     prerequisite::namespaces();
-    let hide = "mount -t tmpfs none /dev/net && exec \"$@\"";
-    let mut command = Command::new("unshare");
-    command.args(["--user", "--map-root-user", "--mount"]);
-    command.args(["sh", "-c", hide, "sh"]);
-    command.arg(env!("CARGO_BIN_EXE_ordeal")).arg("doctor");
-    let place = Results::new();
-    let doctor = command.current_dir(place.path()).exits(0);
-    let table = stdout(&doctor);
+    let (place, hide) = (Results::new(), "mount -t tmpfs none /dev/net");
+    let mut command = place.enter(unshared("--user --map-root-user --mount", hide));
+    let table = stdout(&command.arg("doctor").exits(0));
     assert!(row(&table, "partition").contains("switch"), "{table}");
 }
 
@@ -240,9 +210,7 @@ fn row<'a>(table: &'a str, class: &str) -> &'a str {
 fn doctor_confirms_the_basic_fault_classes() {
     prerequisite::namespaces();
     // The doctor also tests that it can write results to its working directory.
-    let place = Results::new();
-    let doctor = ordeal(&["doctor"]).current_dir(place.path()).exits(0);
-    let table = stdout(&doctor);
+    let table = stdout(&Results::new().exits("doctor", 0));
     for class in ["sandbox", "kill", "pause", "partition", "packet"] {
         let status = row(&table, class).split_whitespace().nth(1);
         assert_eq!(status, Some("yes"), "{class}: {table}");

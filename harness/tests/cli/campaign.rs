@@ -1,14 +1,14 @@
 //! Campaigns: resuming, sharding, merging and rejecting bad input.
 
+use crate::leaks::send;
 use crate::script::{assert_contains, assert_error, assert_exit, wait_until};
 use crate::simulation::simulated_ordeal;
-use crate::{Finish, Results, ordeal, stderr, stdout};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::{Finish, Results, ordeal, read, stderr, stdout};
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command};
 
 tests! {
     killed_campaign_resumes_and_shards_merge,
@@ -49,7 +49,7 @@ fn journal(directory: &Path) -> Vec<Value> {
 /// Sends `signal` to `child` once the journal has `runs` entries, and returns its exit code.
 fn signal_after(runs: usize, directory: &Path, mut child: Child, signal: Signal) -> Option<i32> {
     wait_until("the runs", || journal(directory).len() >= runs);
-    kill(Pid::from_raw(child.id().try_into().unwrap()), signal).unwrap();
+    send(child.id(), signal);
     child.wait().unwrap().code()
 }
 
@@ -63,31 +63,26 @@ fn run(results: &Results, flags: &str) -> Command {
 fn killed_campaign_resumes_and_shards_merge() {
     let results = Results::new();
     let file = results.write("nightly.toml", CAMPAIGN);
-    let directory = results.path().join("campaigns/nightly");
-    let first = campaign(&results, &file, &[]).stderr(Stdio::null()).spawn();
-    signal_after(1, &directory, first.unwrap(), Signal::SIGKILL);
+    let directory = results.at("campaigns/nightly");
+    let first = campaign(&results, &file, &[]).start();
+    signal_after(1, &directory, first, Signal::SIGKILL);
     let before = journal(&directory);
     campaign(&results, &file, &[]).exits(1);
     let after = journal(&directory);
     assert_eq!((after.len(), &after[..before.len()]), (4, &before[..]));
     for run in &after {
-        let kept = run["kept"]
-            .as_str()
-            .map(|kept| directory.join(kept).join("report.html"));
-        assert_eq!(
-            run["exit"] != 0,
-            kept.is_some_and(|page| page.is_file()),
-            "{run}"
-        );
+        let has_report = |kept| directory.join(kept).join("report.html").is_file();
+        let is_kept = run["kept"].as_str().is_some_and(has_report);
+        assert_eq!(run["exit"] != 0, is_kept, "{run}");
     }
-    let page = fs::read_to_string(directory.join("index.html")).unwrap();
+    let page = read(directory.join("index.html"));
     assert!(page.contains("simulated-set-isolate-leader-early_ack-1"));
     assert_shards_merge(&results, &directory, &after);
 }
 
 /// Splits the journal into two shards, and asserts that merging them gives the same summary.
 fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
-    let parts = ["one", "two"].map(|name| results.path().join("campaigns").join(name));
+    let parts = ["one", "two"].map(|name| results.at("campaigns").join(name));
     for (index, part) in parts.iter().enumerate() {
         fs::create_dir(part).unwrap();
         fs::copy(whole.join("cases.jsonl"), part.join("cases.jsonl")).unwrap();
@@ -98,22 +93,19 @@ fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
             .map(|run| format!("{run}\n"));
         fs::write(part.join("journal.jsonl"), own.collect::<String>()).unwrap();
     }
-    let merge = |parts: &[PathBuf]| -> Output {
-        let into = results.path().join("campaigns/nightly-merged");
-        ordeal(&["merge", "--into"]).arg(into).args(parts).finish()
+    let merged = results.at("campaigns/nightly-merged");
+    let merge = |parts: &[PathBuf]| {
+        let mut command = ordeal(&["merge", "--into"]);
+        command.arg(&merged).args(parts).finish()
     };
     assert_exit(&merge(&parts), 1);
-    let counts = |directory: &str| {
-        let text = fs::read_to_string(results.path().join("campaigns").join(directory)).unwrap();
+    let counts = |directory: &Path| {
+        let text = read(directory.join("summary.md"));
         let table = text.lines().filter(|line| line.starts_with('|'));
         table.map(str::to_owned).collect::<Vec<_>>()
     };
-    assert_eq!(
-        counts("nightly-merged/summary.md"),
-        counts("nightly/summary.md")
-    );
+    assert_eq!(counts(&merged), counts(whole));
     merge(&parts[..1]);
-    let merged = results.path().join("campaigns/nightly-merged");
     assert_eq!(journal(&merged).len(), 2);
 }
 
@@ -121,14 +113,11 @@ fn shard_executes_only_its_own_seeds() {
     let results = Results::new();
     let flags = "--runs 3 --seed 7 --time 3s --nodes 1 --nemesis none --shard 1/2 --jobs 2";
     let output = run(&results, flags).finish();
-    let directory = results.path().join("campaigns/seeds-7");
+    let directory = results.at("campaigns/seeds-7");
     let runs = journal(&directory);
     assert_eq!(runs.len(), 1, "{}", stderr(&output));
     assert_eq!(runs[0]["case"], "simulated-mixed-none-7");
-    assert_eq!(
-        output.status.code().map(i64::from),
-        runs[0]["exit"].as_i64()
-    );
+    assert_eq!(runs[0]["exit"], output.status.code().unwrap());
     let resume = "campaigns/seeds-7 --shard 1/2 --jobs 2\n";
     assert_contains(&stderr(&output), &[resume]);
     // A finished campaign only prints its summary again.
@@ -141,14 +130,14 @@ fn shard_executes_only_its_own_seeds() {
 fn shards_that_exhaust_their_budget_merge() {
     let results = Results::new();
     let run = "[run]\nnodes = 1\ntime = '3s'\nrate = 100\nnemesis = 'none'\ntarget = 'simulated'";
-    let file = results.write("nightly.toml", &format!("seeds = 2\n{run}"));
+    let file = results.write("nightly.toml", format!("seeds = 2\n{run}"));
     let flags = ["--shard", "1/1", "--budget", "1ms"];
     let shard = campaign(&results, &file, &flags).finish();
-    let directory = results.path().join("campaigns/nightly");
-    let skipped = fs::read_to_string(directory.join("skipped.jsonl")).unwrap();
+    let directory = results.at("campaigns/nightly");
+    let skipped = read(directory.join("skipped.jsonl"));
     assert_eq!(skipped.lines().count() + journal(&directory).len(), 2);
     let mut merge = ordeal(&["merge", "--into"]);
-    merge.arg(results.path().join("merged")).arg(&directory);
+    merge.arg(results.at("merged")).arg(&directory);
     assert_eq!(merge.finish().status, shard.status);
     // A killed shard does not write this file.
     fs::remove_file(directory.join("skipped.jsonl")).unwrap();
@@ -159,15 +148,9 @@ fn budget_takes_new_seeds_until_it_ends() {
     let results = Results::new();
     let flags = "--seed 7 --time 1s --nodes 1 --nemesis none --jobs 1 --budget";
     let search = |budget| run(&results, &format!("{flags} {budget}"));
-    let directory = results.path().join("campaigns/seeds-7");
-    let child = search("1h")
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn();
-    assert_eq!(
-        signal_after(2, &directory, child.unwrap(), Signal::SIGTERM),
-        Some(143)
-    );
+    let directory = results.at("campaigns/seeds-7");
+    let code = signal_after(2, &directory, search("1h").start(), Signal::SIGTERM);
+    assert_eq!(code, Some(143));
     let runs = journal(&directory);
     for (seed, run) in (7..).zip(&runs) {
         assert_eq!(run["case"], format!("simulated-mixed-none-{seed}"));
@@ -181,17 +164,13 @@ fn summary_lists_the_pairs_of_theme_and_setting() {
     let results = Results::new();
     let output = run(&results, "--runs 2 --seed 1 --time 3s --concurrency 5").exits(0);
     assert!(stdout(&output).contains("pairs"), "{}", stdout(&output));
-    let summary = fs::read_to_string(results.path().join("campaigns/seeds-1/summary.md")).unwrap();
+    let summary = read(results.at("campaigns/seeds-1/summary.md"));
     // These seeds select 3 and 5 nodes, and their time is too short for most themes.
     for (nodes, is_covered) in [(3, true), (4, false), (5, true)] {
-        let row = summary
-            .lines()
-            .find(|it| it.contains(&format!(", {nodes} nodes |")));
-        assert_eq!(
-            row.expect(&summary).contains("but not"),
-            is_covered,
-            "{summary}"
-        );
+        let setting = format!(", {nodes} nodes |");
+        let row = summary.lines().find(|it| it.contains(&setting));
+        let has_exceptions = row.expect(&summary).contains("but not");
+        assert_eq!(has_exceptions, is_covered, "{summary}");
     }
 }
 
@@ -206,5 +185,5 @@ fn invalid_input_is_rejected_before_any_run() {
     for command in ["merge", "replay", "shrink"] {
         assert_error(&ordeal(&[command, &none]).finish(), 64, &[&none]);
     }
-    assert!(!results.path().join("campaigns").exists());
+    assert!(!results.at("campaigns").exists());
 }

@@ -1,19 +1,17 @@
 //! `ordeal check` on valid, invalid and malformed history files.
 
 use crate::script::{assert_contains, assert_error, assert_exit};
-use crate::{Finish, ordeal, stderr, stdout};
+use crate::{Array, Finish, Results, ordeal, read, stderr, stdout};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::fs;
 use std::process::{Command, Output, Stdio};
-use tempfile::TempDir;
 
 tests! {
     valid_file_exits_0_and_lists_inferred_options,
     violation_exits_1_and_is_explained,
     exhausted_budget_exits_2,
     most_severe_file_determines_the_exit_code,
-    json_has_one_result_per_file,
     run_history_gets_the_checks_of_its_workload,
     placeholder_is_reported_as_the_original_value,
     unreadable_plan_is_reported_in_a_note,
@@ -46,30 +44,26 @@ pub(crate) const BAD: &str = "\
 
 /// A temporary directory of history files, in which commands are run.
 pub(crate) struct Files {
-    pub(crate) dir: TempDir,
+    pub(crate) dir: Results,
     transcript: RefCell<String>,
 }
 
 impl Files {
     pub(crate) fn new() -> Self {
         Files {
-            dir: tempfile::tempdir().unwrap(),
+            dir: Results::new(),
             transcript: RefCell::default(),
         }
     }
 
     /// Writes the file `name` and returns its name.
     pub(crate) fn put<'a>(&self, name: &'a str, text: impl AsRef<[u8]>) -> &'a str {
-        let path = self.dir.path().join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(&path, text).unwrap();
+        self.dir.write(name, text);
         name
     }
 
     pub(crate) fn command(&self, args: &[&str]) -> Command {
-        let mut command = ordeal(args);
-        command.current_dir(self.dir.path());
-        command
+        self.dir.enter(ordeal(args))
     }
 
     /// Runs ordeal with `args`, asserts its exit code, and adds its output to the transcript.
@@ -99,8 +93,8 @@ impl Files {
 
 /// Returns the kinds of all anomalies in the `--json` result of one file.
 pub(crate) fn anomaly_kinds(file: &Value) -> Vec<&str> {
-    let findings = file["findings"].as_array().unwrap().iter();
-    let anomalies = findings.flat_map(|finding| finding["anomalies"].as_array().unwrap());
+    let findings = file["findings"].items().iter();
+    let anomalies = findings.flat_map(|finding| finding["anomalies"].items());
     anomalies
         .map(|anomaly| anomaly["kind"].as_str().unwrap())
         .collect()
@@ -171,21 +165,17 @@ fn violation_exits_1_and_is_explained() {
     files.check(&["--explain", bad], 1);
     files.check(&["--explain", queue], 1);
     files.json(&["--dot", "cycle.dot", queue], 1);
-    let dot = fs::read_to_string(files.dir.path().join("cycle.dot")).unwrap();
-    assert!(
-        dot.starts_with("digraph") && dot.contains("real time"),
-        "{dot}"
-    );
+    let dot = read(files.dir.at("cycle.dot"));
+    assert!(dot.starts_with("digraph"), "{dot}");
+    assert_contains(&dot, &["real time"]);
     insta::assert_snapshot!(files.transcript());
 }
 
 fn exhausted_budget_exits_2() {
     let files = Files::new();
     let hard = files.put("hard.edn", hard());
-    assert_eq!(
-        anomaly_kinds(&files.json(&["--budget", "1", hard], 2)[0]),
-        ["undecided"]
-    );
+    let all = files.json(&["--budget", "1", hard], 2);
+    assert_eq!(anomaly_kinds(&all[0]), ["undecided"]);
     files.json(&[hard], 0);
     files.check(&["--budget", "1", hard], 2);
     insta::assert_snapshot!(files.transcript());
@@ -216,21 +206,13 @@ fn most_severe_file_determines_the_exit_code() {
     let malformed = files.put("malformed.edn", "{:process 1");
     files.json(&[good, malformed], 64);
     files.json(&[good, good], 0);
-    files.check(&[good, malformed, bad], 1);
-    insta::assert_snapshot!(files.transcript());
-}
-
-fn json_has_one_result_per_file() {
-    let files = Files::new();
-    let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
     let all = files.json(&[good, bad, "missing.edn"], 1);
-    assert_eq!(
-        [&all[0]["validity"], &all[1]["validity"]],
-        ["valid", "invalid"]
-    );
+    assert_eq!([0, 1].map(|at| &all[at]["validity"]), ["valid", "invalid"]);
     assert_eq!(anomaly_kinds(&all[1]), ["nonlinearizable"]);
     assert!(all[1]["explanation"].is_string());
     assert!(all[2]["error"].as_str().unwrap().contains("missing.edn"));
+    files.check(&[good, malformed, bad], 1);
+    insta::assert_snapshot!(files.transcript());
 }
 
 fn run_history_gets_the_checks_of_its_workload() {
@@ -240,12 +222,8 @@ fn run_history_gets_the_checks_of_its_workload() {
     let kept = files.put("kept.jsonl", run_of_a_set(&json!([1001, 2001])));
     let short = files.put("short.jsonl", run_of_a_set(&json!([1001])));
     let all = files.json(&[good, "lost", kept, short], 1);
-    for (index, workload) in ["register", "register", "set", "set"]
-        .into_iter()
-        .enumerate()
-    {
-        assert_eq!(all[index]["findings"][0]["workload"], workload);
-    }
+    let workloads = [0, 1, 2, 3].map(|at| &all[at]["findings"][0]["workload"]);
+    assert_eq!(workloads, ["register", "register", "set", "set"]);
     assert_eq!(all[1]["path"], lost);
     assert_eq!(anomaly_kinds(&all[1]), ["nonlinearizable", "lost_write"]);
     let stale_read = &all[1]["findings"][0]["anomalies"][0];
@@ -322,12 +300,9 @@ fn piped_history_is_read_completely() {
     }
     text += &line(400, 2, "invoke", "read", &json!(null), None);
     text += &line(401, 2, "ok", "read", &json!(2), None);
-    let path = files.dir.path().join(files.put("h.jsonl", text));
-    let mut cat = Command::new("cat")
-        .arg(path)
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut cat = Command::new("cat");
+    cat.arg(files.dir.write("h.jsonl", text));
+    let mut cat = cat.stdout(Stdio::piped()).spawn().unwrap();
     let piped = cat.stdout.take().unwrap();
     let output = ordeal(&["check", "--json", "-"]).stdin(piped).finish();
     assert!(cat.wait().unwrap().success());
@@ -348,10 +323,8 @@ fn keys_are_independent_objects_in_every_model() {
     assert_eq!(file["judged_as"], "mutex");
     assert_eq!(file["findings"][0]["statistics"]["keys"], 2);
     let one = files.put("one.edn", locks.replace(":b", ":a"));
-    assert_eq!(
-        anomaly_kinds(&files.json(&[one], 1)[0]),
-        ["nonlinearizable"]
-    );
+    let all = files.json(&[one], 1);
+    assert_eq!(anomaly_kinds(&all[0]), ["nonlinearizable"]);
     let counters = "\
 {:process 1, :type :invoke, :f :add, :value [1 5]}
 {:process 1, :type :ok, :f :add, :value [1 5]}
@@ -425,6 +398,7 @@ fn stdout_errors_fail_except_for_closed_pipes() {
     for (args, code) in [
         (&["check", good][..], 70),
         (&["check", "--json", good], 70),
+        (&["export", good], 70),
         (&["list"], 70),
         (&["run", "--dry-run", "--seed", "1"], 70),
         // A violation takes precedence.

@@ -1,17 +1,17 @@
 //! `ordeal target check`: it detects clients that misreport broken connections, and leaks nothing
 //! however it exits.
 
-use crate::leaks::processes_of;
+use crate::leaks::{processes_of, send};
 use crate::own_target::StarterTarget;
+use crate::prerequisite::as_root;
 use crate::script::{assert_contains, assert_exit, wait_until};
 use crate::systems::is_not_installed;
-use crate::{Finish, ordeal, prerequisite, stderr, stdout};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, geteuid};
+use crate::{Finish, Results, has_text, ordeal, prerequisite, read, stderr, stdout, unshared};
+use nix::sys::signal::Signal;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 tests! {
     faulty_clients_that_use_peers_are_detected: Cluster(8),
@@ -48,7 +48,7 @@ fn faulty_clients_that_use_peers_are_detected() {
         "sys.argv[1][6:].split(\",\")[-1]",
     );
     let client = starter.path().join("client.py");
-    let source = fs::read_to_string(&client).unwrap();
+    let source = read(&client);
     let honest = "{\"info\": repr(error)}";
     let text = starter.checked(&["--nodes", "2", "--option", "reads=primary"], 0);
     assert!(line(&text, UNREACHABLE).starts_with("ok"), "{text}");
@@ -98,13 +98,10 @@ pub(crate) fn assert_client_passes(system: &str, served: &[toml::Value]) {
 }
 
 fn false_failure_is_detected_for_every_operation() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut new = ordeal(&["target", "new", "--like", "etcd"]);
-    new.arg(dir.path()).exits(0);
-    let client = dir.path().join("client.py");
-    let text = fs::read_to_string(&client).unwrap();
+    let dir = Results::new();
+    dir.exits("target new --like etcd etcd", 0);
+    let client = dir.at("etcd/client.py");
     let honest = "answer = {\"info\" if sent else \"fail\"";
-    assert!(text.contains(honest));
     // For these operations the client reports `fail` instead of `info`.
     let lies = [
         "txn", "transfer", "enqueue", "dequeue", "release", "generate",
@@ -114,10 +111,10 @@ fn false_failure_is_detected_for_every_operation() {
         "if self.taken is not None:",
         "if \"info\" in answer and self.taken is not None:",
     );
-    let text = text.replace(honest, &lie).replace(more.0, more.1);
+    assert!(has_text(&client, honest));
+    let text = read(&client).replace(honest, &lie).replace(more.0, more.1);
     fs::write(&client, text).unwrap();
-    let mut check = ordeal(&["target", "check"]);
-    let output = check.arg(dir.path()).finish();
+    let output = dir.ordeal("target check ./etcd").finish();
     let text = stdout(&output) + &stderr(&output);
     if is_not_installed("etcd", &output) {
         prerequisite::missing("etcd", &text);
@@ -162,17 +159,11 @@ fn check_honors_versions_node_counts_and_noexec() {
     let (from, to) = ("\"python3\", \"{dir}/client.py\"", "\"{dir}/client\"");
     starter.change("target.toml", from, to);
     starter.declare("files = [\"client.py\"]");
-    let user = ["--user", "--map-root-user"];
-    let mount = "mount -t tmpfs -o noexec none \"$TMPDIR\" && exec \"$@\"";
-    let mut command = Command::new("unshare");
-    command.args(user.iter().filter(|_| !geteuid().is_root()));
-    command.args(["--mount", "sh", "-c", mount, "sh"]);
+    let mount = "mount -t tmpfs -o noexec none \"$TMPDIR\"";
+    let mut command = unshared(&format!("{} --mount", as_root()), mount);
     let temporary = tempfile::tempdir().unwrap();
-    command.args([env!("CARGO_BIN_EXE_ordeal"), "target", "check"]);
-    command.args(["--option", "reads=local"]);
-    command
-        .env("TMPDIR", temporary.path())
-        .env("PATH", prerequisite::path());
+    command.args(["target", "check", "--option", "reads=local"]);
+    command.env("TMPDIR", temporary.path());
     command.arg(starter.path()).exits(0);
 }
 
@@ -218,19 +209,10 @@ fn interrupted_check_leaks_nothing_after_clean() {
         (Signal::SIGTERM, Some(143)),
         (Signal::SIGKILL, None),
     ] {
-        let child = starter
-            .check()
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
-        let mut child = child.unwrap();
-        let log = || {
-            let latest = starter.left().pop()?.join("runs/latest/nodes/n1/log.txt");
-            fs::read_to_string(latest).ok()
-        };
-        wait_until("the node", || {
-            log().is_some_and(|log| log.contains("asleep"))
-        });
+        let mut child = starter.check().start();
+        let is_asleep =
+            |dir: &PathBuf| has_text(dir.join("runs/latest/nodes/n1/log.txt"), "asleep");
+        wait_until("the node", || starter.left().iter().any(is_asleep));
         let clean = |flags: &[&str]| {
             let dir = starter.path();
             let mut command = ordeal(&["clean", "--results"]);
@@ -240,8 +222,7 @@ fn interrupted_check_leaks_nothing_after_clean() {
         };
         clean(&[]);
         assert_eq!(starter.left().len(), 1, "the check is still running");
-        let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
-        kill(pid, signal).unwrap();
+        send(child.id(), signal);
         assert_eq!(child.wait().unwrap().code(), code, "{signal}");
         if signal == Signal::SIGKILL {
             // The kernel kills the remaining processes.

@@ -1,8 +1,9 @@
 //! `ordeal clean` removes the leftovers that a run's record names, old runs on request, and nothing
 //! else.
 
+use crate::leaks::{child_of, start_of};
 use crate::script::wait_until;
-use crate::{Finish, Results, ordeal, prerequisite, stderr, words};
+use crate::{Finish, Results, has_text, ordeal, prerequisite, stderr, words};
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -23,17 +24,9 @@ fn left_behind() -> Child {
 
 /// Waits for the namespace's init process and returns its pid.
 fn init_of(unshare: u32) -> u32 {
-    let children = format!("/proc/{unshare}/task/{unshare}/children");
-    let child = || fs::read_to_string(&children).unwrap().trim().to_owned();
-    let name = || fs::read_to_string(format!("/proc/{}/comm", child())).unwrap_or_default();
-    wait_until("the namespace", || name().trim() == "sleep");
-    child().parse().unwrap()
-}
-
-fn started_at(pid: u32) -> u64 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let fields = stat.rsplit_once(") ").unwrap().1;
-    fields.split(' ').nth(19).unwrap().parse().unwrap()
+    let is_sleep = |pid| has_text(format!("/proc/{pid}/comm"), "sleep");
+    wait_until("the namespace", || child_of(unshare).is_some_and(is_sleep));
+    child_of(unshare).unwrap()
 }
 
 fn removes_leftovers_but_not_reused_pids() {
@@ -41,7 +34,7 @@ fn removes_leftovers_but_not_reused_pids() {
     let mut unshare = left_behind();
     let init = init_of(unshare.id());
     let namespace = fs::read_link(format!("/proc/{init}/ns/pid")).unwrap();
-    let run = results.path().join("runs/x");
+    let run = results.at("runs/x");
     let data = run.join("nodes/n1/data");
     fs::create_dir_all(&data).unwrap();
     let clean = |outer: u32, outer_at: u64, init_at: u64| {
@@ -55,23 +48,18 @@ fn removes_leftovers_but_not_reused_pids() {
         let cleaned = ordeal(&["clean", "--results", path]).exits(0);
         stderr(&cleaned)
     };
-    let me = std::process::id();
+    let (me, started_at) = (std::process::id(), |pid| start_of(pid).unwrap());
     let log = clean(me, started_at(me), started_at(init));
     assert!(data.exists(), "the run is still active: {log}");
 
     let log = clean(me, started_at(me) + 1, started_at(init) + 1);
     assert!(!data.exists(), "{log}");
-    assert!(
-        unshare.try_wait().unwrap().is_none(),
-        "a process with another start time was killed: {log}"
-    );
+    let status = unshare.try_wait().unwrap();
+    assert_eq!(status, None, "a reused pid was killed: {log}");
 
     let log = clean(me, started_at(me) + 1, started_at(init));
     assert!(log.contains(&init.to_string()), "{log}");
-    assert!(
-        !unshare.wait().unwrap().success(),
-        "the init process survived"
-    );
+    assert!(!unshare.wait().unwrap().success(), "init survived");
 }
 
 /// Creates a run directory with a 1 MiB log and, if `validity` is given, a verdict.
@@ -93,7 +81,7 @@ fn old_run(runs: &Path, second: u32, validity: Option<&str>) -> PathBuf {
 
 fn keeps_recent_violated_and_running_runs() {
     let (results, outside) = (Results::new(), tempfile::tempdir().unwrap());
-    let runs = results.path().join("runs");
+    let runs = results.at("runs");
     let running = old_run(&runs, 0, None);
     let held = File::open(&running).unwrap();
     held.try_lock().unwrap();
@@ -131,10 +119,9 @@ fn keeps_recent_violated_and_running_runs() {
     assert!(outside.path().join("precious").exists(), "{log}");
 
     let log = clean(&["--runs", "--keep", "0", "--violated"]);
-    assert!(
-        !violated.exists() && !unreadable.exists() && !last.exists(),
-        "{log}"
-    );
+    for gone in [violated, unreadable, last] {
+        assert!(!gone.exists(), "{log}");
+    }
     assert!(running.exists(), "{log}");
     let latest = fs::read_link(runs.join("latest")).unwrap();
     assert_eq!(latest, Path::new(running.file_name().unwrap()));

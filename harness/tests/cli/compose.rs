@@ -3,7 +3,8 @@
 use crate::image::builder::{Image, Layer};
 use crate::image::{SETUP_COMPLETE, User};
 use crate::rootless::Rootless;
-use crate::{finding, prerequisite, transcript};
+use crate::script::assert_contains;
+use crate::{Array, Finish, finding, has_text, read, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -72,6 +73,11 @@ secrets: {key: {file: ./key}}
 configs: {motd: {content: "in $COMPOSE_PROJECT_NAME"}}
 "#;
 
+/// Returns the result of the conversion.
+fn description(user: &User) -> String {
+    read(user.path("new/target.toml"))
+}
+
 fn services_become_roles_and_ignored_keys_are_listed() {
     let user = User::current();
     let config = json!({"ExposedPorts": {"80/tcp": {}}});
@@ -84,18 +90,10 @@ fn services_become_roles_and_ignored_keys_are_listed() {
     user.write("db.env", "FROM_FILE=file\nQUOTED='$a b'\nCOLON: $FROM_FILE");
     user.write("raw.env", "RAW='ab$cd'");
     user.write("conf/file", "");
-    let output = user
-        .command(NEW)
-        .env("FROM_SHELL", "shell")
-        .output()
-        .unwrap();
-    let description = fs::read_to_string(user.path("new/target.toml")).unwrap();
-    let text = format!("{}\n{description}", transcript(&output));
+    let output = user.command(NEW).env("FROM_SHELL", "shell").finish();
+    let text = format!("{}\n{}", transcript(&output), description(&user));
     insta::assert_snapshot!(text.replace(user.results().path().to_str().unwrap(), "DIR"));
-    assert_eq!(
-        fs::read(user.path("new/mounts/10-motd")).unwrap(),
-        b"in shop"
-    );
+    assert_eq!(read(user.path("new/mounts/10-motd")), "in shop");
     user.expect(0, "run --target ./new --dry-run");
 }
 
@@ -135,10 +133,8 @@ fn invalid_compose_files_name_the_key() {
     });
     assert!(!user.path("new").exists());
     user.expect(64, &format!("{NEW} --serves typo:80"));
-    assert!(
-        user.expect(0, &format!("{NEW} --serves a:80"))
-            .contains("to a on port 80")
-    );
+    let printed = user.expect(0, &format!("{NEW} --serves a:80"));
+    assert_contains(&printed, &["to a on port 80"]);
     let directory = user.results().path().to_str().unwrap();
     insta::assert_snapshot!(errors.join("\n").replace(directory, "DIR"));
 }
@@ -172,10 +168,8 @@ fn convert_set_up(user: &User, setup: &str, commands: &[(&str, &str)]) {
         .script("ready", SETUP_COMPLETE);
     Image::new(&config, &[layer.file("usr/lib/libvoidstar.so", "")]).save(&user.path("image.tar"));
     for (name, script) in commands {
-        user.write(
-            &format!("tests/t/{name}"),
-            &format!("#!/bin/sh\n{script}\n"),
-        );
+        let script = format!("#!/bin/sh\n{script}\n");
+        user.write(&format!("tests/t/{name}"), &script);
     }
     user.write("compose.yaml", SET_UP);
     user.expect(0, NEW);
@@ -200,7 +194,7 @@ fn test_commands_run_in_order_under_faults() {
         ("unknown_a", "exit 1"),
     ];
     convert_set_up(&user, SETUP_COMPLETE, &commands);
-    let description = fs::read_to_string(user.path("new/target.toml")).unwrap();
+    let description = description(&user);
     let (sparing, others): (Vec<_>, Vec<_>) = description
         .lines()
         .partition(|it| it.contains("it only runs tests"));
@@ -211,31 +205,24 @@ fn test_commands_run_in_order_under_faults() {
     let printed = user.expect(0, "run plan.toml --results . --target ./new");
     assert!(printed.contains("no history was checked") && printed.contains("t/unknown_a"));
     // The shared directory starts as a copy of the store's volume.
-    let order = fs::read_dir(user.results().latest("shared"))
-        .unwrap()
-        .next();
-    let order = fs::read_to_string(order.unwrap().unwrap().path().join("order")).unwrap();
+    let mut shared = fs::read_dir(user.results().latest("shared")).unwrap();
+    let order = read(shared.next().unwrap().unwrap().path().join("order"));
     let mut order = Vec::from_iter(order.lines());
     assert_eq!(order[..5], ["healthy", "job", "setup", "first", "driver"]);
     assert_eq!(order.pop(), Some("eventually"));
-    assert!(
-        order[5..].iter().all(|it| ["driver", "setup"].contains(it)),
-        "{order:?}"
-    );
+    order.retain(|it| !["driver", "setup"].contains(it));
+    assert_eq!(order, ["healthy", "job", "first"]);
     assert!(user.read("commands.log").contains("-store-1 n"));
     let verdict = user.results().verdict();
     let counts = &finding(&verdict, "test_commands")["details"]["commands"];
     let driver = &counts["t/parallel_driver_a"];
-    assert!(
-        driver["killed"] != 0 && driver["succeeded"] != 0,
-        "{counts}"
-    );
+    for outcome in ["killed", "succeeded"] {
+        assert_ne!(driver[outcome], 0, "{counts}");
+    }
     user.expect(0, "check runs/latest");
     let plan = user.expect(0, "run --target ./new --dry-run --seed 1");
-    assert!(
-        plan.contains(" of store") && !plan.contains(" of job"),
-        "{plan}"
-    );
+    assert_contains(&plan, &[" of store"]);
+    assert!(!plan.contains(" of job"), "{plan}");
 }
 
 /// A command with SDK programs that run one after another and then concurrently. Each truncates its
@@ -260,32 +247,24 @@ fn failed_commands_and_assertions_are_violations() {
         convert_set_up(&user, SETUP_COMPLETE, &commands);
         let printed = user.expect(1, SHORT_RUN);
         let verdict = user.results().verdict();
-        let anomalies = verdict["assertions"]["findings"][0]["anomalies"]
-            .as_array()
-            .unwrap();
-        let found = anomalies
-            .iter()
-            .map(|it| json!([it["kind"], it["key"], it["details"]["code"]]));
-        let mut found = Vec::from_iter(found);
+        let anomalies = verdict["assertions"]["findings"][0]["anomalies"].items();
+        let identify = |it: &Value| json!([it["kind"], it["key"], it["details"]["code"]]);
+        let mut found = Vec::from_iter(anomalies.iter().map(identify));
         found.sort_by_key(Value::to_string);
         let mut expected =
             Vec::from(["a", "b", "c", "d"].map(|it| json!(["failed_assertion", it, null])));
         expected.push(json!(["failed_command", "t/finally_a", 3]));
         assert_eq!(found, expected, "{printed}");
         assert!(printed.contains("off by 1"), "{printed}");
-        assert!(
-            user.results()
-                .latest("nodes/n3/assertions/.sdk")
-                .symlink_metadata()
-                .is_err()
-        );
+        let link = user.results().latest("nodes/n3/assertions/.sdk");
+        assert!(link.symlink_metadata().is_err());
     }
 }
 
 fn job_may_complete_the_setup_but_not_divert_assertions() {
     let user = User::current();
     convert_set_up(&user, ":", &[("parallel_driver_a", "")]);
-    let text = fs::read_to_string(user.path("new/target.toml")).unwrap();
+    let text = description(&user);
     let with_job = |command| text.replace("echo job >>/log/order", command);
     let diverting = with_job("ANTITHESIS_SDK_LOCAL_OUTPUT=/tmp/sdk.json /ready");
     for (description, code, expected) in [
@@ -312,22 +291,13 @@ fn commands_wait_for_setup_complete_and_must_end() {
         // The command that ends would suffice for a pass.
         let commands = [("parallel_driver_a", ""), ("anytime_a", "exec sleep 99")];
         convert_set_up(&user, setup, &commands);
-        let text = fs::read_to_string(user.path("new/target.toml")).unwrap();
-        let key = &timeout[..7];
-        let lines = text.lines().map(|it| {
-            if it.starts_with(&format!("{key} = \"")) {
-                timeout
-            } else {
-                it
-            }
-        });
+        let (text, key) = (description(&user), format!("{} = \"", &timeout[..7]));
+        let lines = text.lines();
+        let lines = lines.map(|it| if it.starts_with(&key) { timeout } else { it });
         user.write("new/target.toml", &Vec::from_iter(lines).join("\n"));
         user.expect(code, SHORT_RUN);
-        assert_eq!(
-            user.results().latest("commands.log").exists()
-                && user.read("commands.log").contains("anytime_a"),
-            code == 2
-        );
+        let log = user.results().latest("commands.log");
+        assert_eq!(has_text(log, "anytime_a"), code == 2);
     }
 }
 
@@ -340,9 +310,7 @@ services:
 ";
 
 fn three_etcd_services_pass_default_runs() {
-    let Some(image) = Image::etcd() else {
-        prerequisite::missing("etcd", "apt install etcd-server etcd-client");
-    };
+    let image = Image::etcd();
     let services = ["etcd1", "etcd2", "etcd3"].map(|name| {
         format!(
             "  {name}:\n    <<: *etcd\n    volumes: ['{name}:/var/lib/etcd']\n    command: etcd \

@@ -3,7 +3,6 @@
 use crate::own_target::StarterTarget;
 use crate::script::{assert_contains, assert_exit, scenario};
 use crate::{Finish, Results, finding, ordeal, prerequisite, transcript};
-use std::fs;
 use std::process::Output;
 
 tests! {
@@ -29,10 +28,8 @@ fn run(results: &Results, text: &str) -> Output {
     prerequisite::fuse();
     let start = format!("{REWRITE}is_primary =");
     starter.change("server.py", "\nis_primary =", &start);
-    let description = starter.path().join("target.toml");
-    let events = "\n[logs]\nevents = { wrote = '^wrote entry' }\n";
-    let declared = fs::read_to_string(&description).unwrap() + events;
-    fs::write(description, declared).unwrap();
+    let events = "[logs]\nevents = { wrote = '^wrote entry' }\n[options.reads]";
+    starter.change("target.toml", "[options.reads]", events);
     let settings = "nodes = 1\nconcurrency = 2\nlong_timeout_clients = 0\nrate = 40\nseed = 1\n\
                     recovery_bound = '5s'";
     let plan = results.plan(&format!("{settings}\n{text}"));
@@ -64,11 +61,8 @@ fn crash_is_exact_to_one_operation() {
     let results = Results::new();
     let output = run(&results, &plan("kill n1 after create meta in first-start"));
     assert_exit(&output, 3);
-    let report = results.read("report.html");
-    assert!(
-        report.contains("before create meta"),
-        "the report lists untested points"
-    );
+    // The report lists the points that were not tested.
+    assert_contains(&results.read("report.html"), &["before create meta"]);
 }
 
 fn only_points_that_are_reached_count() {

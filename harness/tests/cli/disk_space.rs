@@ -1,8 +1,9 @@
 //! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
 
 use crate::leaks::{Machine, processes_of};
-use crate::script::{DEADLINE, assert_error, wait_until};
-use crate::{Finish, Results, ordeal, stderr, stdout};
+use crate::prerequisite::as_root;
+use crate::script::{DEADLINE, assert_error, start_until};
+use crate::{Finish, Results, ordeal, stderr, stdout, transcript, words};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs::{self, File};
@@ -13,8 +14,8 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 tests! {
-    full_disk_aborts_the_run_and_keeps_evidence: Cluster(3),
-    full_disk_aborts_the_run_quickly: Benchmark(),
+    full_disk_aborts_the_run_and_keeps_evidence: Cluster(3) => assert_run_aborts(DEADLINE),
+    full_disk_aborts_the_run_quickly: Benchmark() => assert_run_aborts(Duration::from_secs(20)),
     full_disk_error_names_the_largest_file: Cluster(3),
     huge_log_line_is_truncated_in_the_report: Slow("takes 15 s"),
 }
@@ -31,19 +32,12 @@ impl SmallDisk {
         let mount =
             "mount -t tmpfs -o mode=0755,size=\"$1\" none \"$2\" && echo there && exec sleep 600";
         let mut command = Command::new("unshare");
-        command.args(unprivileged(&["--user", "--map-root-user"]));
+        command.args(words(as_root()));
         command.args(["--mount", "sh", "-c", mount, "sh", size]);
-        let mut keeper = command
-            .arg(mount_point.path())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut printed = String::new();
-        let output = BufReader::new(keeper.stdout.take().unwrap()).read_line(&mut printed);
-        assert!(
-            output.is_ok() && printed == "there\n",
-            "no disk: {printed:?}"
-        );
+        command.arg(mount_point.path()).stdout(Stdio::piped());
+        let mut keeper = command.spawn().unwrap();
+        let mut lines = BufReader::new(keeper.stdout.take().unwrap()).lines();
+        assert_eq!(lines.next().expect("no disk").unwrap(), "there");
         SmallDisk {
             keeper,
             mount_point,
@@ -60,7 +54,9 @@ impl SmallDisk {
     /// Returns an `ordeal` command that runs in the disk's mount namespace.
     fn ordeal(&self, args: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
-        command.args(unprivileged(&["--user", "--preserve-credentials"]));
+        if !geteuid().is_root() {
+            command.args(["--user", "--preserve-credentials"]);
+        }
         command.arg(format!("--target={}", self.keeper.id()));
         command.args(["--mount", env!("CARGO_BIN_EXE_ordeal")]);
         command.args(args).env("NO_COLOR", "1");
@@ -86,11 +82,6 @@ impl Drop for SmallDisk {
     }
 }
 
-/// Returns `flags`, or nothing if the test runs as root.
-fn unprivileged<'a>(flags: &'a [&'a str]) -> &'a [&'a str] {
-    if geteuid().is_root() { &[] } else { flags }
-}
-
 /// Asserts that the run failed because the disk was full, and returns its stderr.
 fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
     let expected = ["No space left on device", "/runs/2", "--results"];
@@ -100,30 +91,14 @@ fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
     stderr(output)
 }
 
-fn full_disk_aborts_the_run_and_keeps_evidence() {
-    assert_full_disk_aborts_the_run(DEADLINE);
-}
-
-fn full_disk_aborts_the_run_quickly() {
-    assert_full_disk_aborts_the_run(Duration::from_secs(20));
-}
-
-fn assert_full_disk_aborts_the_run(within: Duration) {
+fn assert_run_aborts(within: Duration) {
     let (disk, before) = (SmallDisk::new("160m"), Machine::snapshot());
     let place = Results::new();
     let keys = "nodes = 3\nrate = 100\nseed = 4\nwarm_up = '0s'";
     let steps = ["wait = 'ok 30'", "inject = 'pause n1'", "wait = '5m'"];
     let mut command = disk.run(&[&place.write_scenario(keys, &steps)]);
-    let mut child = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
     let faults = disk.outside_path("runs/latest/faults.jsonl");
-    wait_until("a fault", || {
-        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
-        fs::read_to_string(&faults).is_ok_and(|it| it.contains("\"installed\""))
-    });
+    let child = start_until(&mut command, &faults, "\"installed\"");
     let processes = processes_of(disk.mount_point.path());
     disk.fill();
     let full = Instant::now();
@@ -135,15 +110,9 @@ fn assert_full_disk_aborts_the_run(within: Duration) {
     // With space available again, the history can be checked up to its last complete line.
     fs::remove_file(disk.outside_path("filler")).unwrap();
     let mount_point = disk.mount_point.path().join("runs/latest");
-    let check = disk
-        .ordeal(&["check", "--json", mount_point.to_str().unwrap()])
-        .finish();
-    let report = stdout(&check);
-    assert!(
-        matches!(check.status.code(), Some(0 | 2)),
-        "{report}{}",
-        stderr(&check)
-    );
+    let check = disk.ordeal(&["check", "--json"]).arg(mount_point).finish();
+    let (report, printed) = (stdout(&check), transcript(&check));
+    assert!(matches!(check.status.code(), Some(0 | 2)), "{printed}");
     let result: Value = serde_json::from_str(&report).unwrap();
     let has_note = result[0]["note"].is_string() || result[0]["notes"][0].is_string();
     assert!(has_note && result[0]["verdict"].is_null(), "{report}");
@@ -174,7 +143,7 @@ fn huge_log_line_is_truncated_in_the_report() {
     let program = noisy_node(&directory, long);
     let flags = ["--nodes", "1", "--nemesis", "none", "--time", "2s"];
     let mut command = results.command(&flags);
-    command.arg("--node-binary").arg(program).exits(0);
+    results.assert_no_violation(&command.arg("--node-binary").arg(program).finish());
     let page = results.read("report.html");
     assert!(page.len() < 1_000_000, "{} bytes", page.len());
     assert!(page.contains("…xxxx"), "the truncated line is missing");

@@ -2,7 +2,7 @@
 //! cluster. It builds the command's plans, or at least parses its flags.
 
 use crate::pasted::toml;
-use crate::{Finish, Results, ordeal, prerequisite, stderr};
+use crate::{Finish, Results, ordeal, prerequisite, read, stderr};
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -79,12 +79,9 @@ fn arguments(snippet: &str) -> Option<Vec<String>> {
     if matches!(before.last(), Some(&("-p" | "--tag"))) {
         return None;
     }
-    let own = call[1..]
-        .iter()
-        .take_while(|word| !["#", ">", "|"].contains(word));
-    let own: Vec<String> = own
-        .map(|word| word.trim_end_matches(')').to_owned())
-        .collect();
+    let own = call[1..].iter();
+    let own = own.take_while(|word| !["#", ">", "|"].contains(word));
+    let own = Vec::from_iter(own.map(|word| word.trim_end_matches(')').to_owned()));
     (!own.is_empty()).then_some(own)
 }
 
@@ -105,7 +102,7 @@ fn working_directory() -> Results {
         ("nightly.toml", "docs/campaigns.md"),
         ("mix.toml", "docs/workloads.md"),
     ] {
-        let page = fs::read_to_string(repository.join(page)).unwrap();
+        let page = read(repository.join(page));
         // Two seeds show as well as fifty that a campaign can be planned.
         fs::write(at(file), toml(&page).replace("seeds = 50", "seeds = 2")).unwrap();
     }
@@ -136,7 +133,7 @@ fn without_cluster(arguments: &[&str]) -> (&'static [&'static str], i32) {
 fn every_documented_command_is_accepted() {
     let mut commands = BTreeMap::new();
     for page in pages(repository()) {
-        let snippets = snippets(&fs::read_to_string(&page).unwrap());
+        let snippets = snippets(&read(&page));
         let found = snippets.iter().filter_map(|snippet| arguments(snippet));
         commands.extend(found.map(|arguments| (arguments, page.clone())));
     }
@@ -152,7 +149,7 @@ fn every_documented_command_is_accepted() {
             rejected += &format!("{page}: ordeal {arguments}\n{}\n", stderr(&output));
         }
         // `target new` creates this directory, and requires it to be empty.
-        drop(fs::remove_dir_all(sandbox.path().join("DIR")));
+        drop(fs::remove_dir_all(sandbox.at("DIR")));
     }
     assert!(rejected.is_empty(), "{rejected}");
 }

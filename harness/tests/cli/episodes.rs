@@ -1,11 +1,10 @@
 //! Runs that consist of episodes, and the themes that generate them, on the simulated cluster.
 
-use crate::script::assert_exit;
-use crate::simulation::{Behavior, NO_FSYNC, simulated_ordeal};
-use crate::{Results, finding, ordeal, stderr, stdout};
+use crate::script::{assert_contains, assert_exit};
+use crate::simulation::{Behavior, NO_FSYNC, simulated};
+use crate::{Array, Finish, Results, finding, ordeal, read, source, stderr, stdout, words};
 use serde_json::{Value, json};
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 tests! {
@@ -28,9 +27,8 @@ const THEME: &str = "name = 'mine'\nsummary = 'a test'\nrounds = 2\nsteps = [
 
 /// Returns the counts of each episode of the latest run.
 fn episodes(results: &Results) -> Vec<Value> {
-    let verdict = results.verdict();
-    let episodes = finding(&verdict, "episodes")["details"]["episodes"].as_array();
-    episodes.unwrap().clone()
+    let finding = results.finding("episodes");
+    finding["details"]["episodes"].items().to_vec()
 }
 
 /// Describes a target of three nodes that reports no leader, with the top-level `keys`.
@@ -43,15 +41,13 @@ fn leaderless(results: &Results, keys: &str) -> String {
 
 /// Asserts that the latest run began every round of its plan, and that some of them counted.
 fn assert_finished(results: &Results) {
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    let plan = results.read("plan.toml");
     let (plan, episodes) = (toml::from_str::<Value>(&plan).unwrap(), episodes(results));
     assert!(episodes.iter().any(|it| it["required"] == true));
-    for (planned, played) in plan["episode"].as_array().unwrap().iter().zip(episodes) {
-        assert_eq!(played["rounds"], planned["round"].as_array().unwrap().len());
-        assert!(
-            played["counted"] != 0 || played["required"] == false,
-            "{played}"
-        );
+    for (planned, played) in plan["episode"].items().iter().zip(episodes) {
+        assert_eq!(played["rounds"], planned["round"].items().len());
+        let is_optional = played["required"] == false;
+        assert!(played["counted"] != 0 || is_optional, "{played}");
     }
 }
 
@@ -65,13 +61,11 @@ fn default_run_finishes_its_episodes_at_any_speed() {
             is_overloaded: ms > 0,
             ..Behavior::default()
         };
-        let results = Results::new();
-        assert_exit(&results.simulate_plan(behavior, &plan), 0);
+        let (results, _) = simulated(behavior, &plan, 0);
         assert_finished(&results);
-        let verdict = results.verdict();
-        assert!(finding(&verdict, "episodes")["details"]["omitted_themes"]["mine"].is_string());
+        assert!(results.finding("episodes")["details"]["omitted_themes"]["mine"].is_string());
         assert!(!results.latest("episode.toml").exists());
-        verdict["timing"]["main_ms"].as_u64().unwrap()
+        results.main_ms()
     });
     assert!(fast_ms < slow_ms, "{fast_ms} ms, {slow_ms} ms");
 }
@@ -98,18 +92,13 @@ fn target_without_a_leader_gets_every_required_theme() {
     let plan = results.plan("concurrency = 3\nreaders = 3");
     assert_exit(&results.simulate(&[&plan, "--target", &target]), 0);
     assert_finished(&results);
-    assert!(
-        episodes(&results)
-            .iter()
-            .any(|it| it["theme"] == "leader-churn")
-    );
+    let episodes = episodes(&results);
+    assert!(episodes.iter().any(|it| it["theme"] == "leader-churn"));
 }
 
 fn single_node_gets_rounds_that_count() {
-    let results = Results::new();
     let plan = "nodes = 1\nconcurrency = 3\nreaders = 1";
-    assert_exit(&results.simulate_plan(Behavior::default(), plan), 0);
-    assert_finished(&results);
+    assert_finished(&simulated(Behavior::default(), plan, 0).0);
 }
 
 fn short_run_gives_every_workload_something_to_check() {
@@ -118,7 +107,7 @@ fn short_run_gives_every_workload_something_to_check() {
         let plan = format!("nodes = 1\ntime = '3s'\nseed = {seed}");
         results.simulate_plan(Behavior::default(), &plan);
         let verdict = results.verdict();
-        let findings = verdict["consistency"]["findings"].as_array().unwrap();
+        let findings = verdict["consistency"]["findings"].items();
         assert!(findings.iter().any(|it| it["workload"] == "long-fork"));
         for finding in findings {
             assert_eq!(finding["validity"], "valid", "{finding}");
@@ -143,40 +132,19 @@ fn violation_names_the_episode_that_repeats_it() {
     let plan = results.plan(&(keys.to_owned() + &all.map(episode).concat()));
     let output = results.simulate(&[&plan, "--defect", NO_FSYNC]);
     assert_exit(&output, 1);
-    assert_eq!(
-        results.verdict()["episode"],
-        json!({"number": 2, "theme": "crash"})
-    );
-    assert!(
-        stdout(&output).contains("episode.toml"),
-        "{}",
-        stdout(&output)
-    );
+    let crash = |number: u8| json!({"number": number, "theme": "crash"});
+    assert_eq!(results.verdict()["episode"], crash(2));
+    assert_contains(&stdout(&output), &["episode.toml"]);
 
     let run = results.latest("").canonicalize().unwrap();
-    assert_exit(
-        &results.simulate(&[run.join("episode.toml").to_str().unwrap()]),
-        1,
-    );
+    let episode = run.join("episode.toml");
+    assert_exit(&results.simulate(&[episode.to_str().unwrap()]), 1);
     assert_eq!(episodes(&results).len(), 1);
-    assert_eq!(
-        results.verdict()["episode"],
-        json!({"number": 1, "theme": "crash"})
-    );
+    assert_eq!(results.verdict()["episode"], crash(1));
 
-    let mut shrink = simulated_ordeal(&["shrink", "--jobs", "1", "--times", "1", "--results"]);
-    let output = shrink.arg(results.path()).arg(&run).output().unwrap();
-    assert_exit(&output, 0);
-    assert!(
-        stderr(&output).contains("only its episode"),
-        "{}",
-        stderr(&output)
-    );
-    let shrunk = results
-        .path()
-        .join("shrinks")
-        .join(run.file_name().unwrap());
-    let shrunk = fs::read_to_string(shrunk.join("plan.toml")).unwrap();
+    let (shrunk, output) = results.rerun("shrink", &run, 0);
+    assert_contains(&stderr(&output), &["only its episode"]);
+    let shrunk = read(shrunk.join("plan.toml"));
     assert_eq!(shrunk.matches("inject ").count(), 1, "{shrunk}");
 }
 
@@ -225,7 +193,7 @@ fn invalid_themes_are_rejected() {
     let reject = |flags: &[&str]| {
         let output = results.run(&[flags, &["--dry-run"]].concat());
         assert_exit(&output, 64);
-        stderr(&output).replace(results.path().to_str().unwrap(), "DIR")
+        results.mask(&stderr(&output))
     };
     let files = [
         ("rounds", "ronds"),
@@ -249,16 +217,13 @@ fn invalid_themes_are_rejected() {
         "--nemesis blackout,kill",
         "--nemesis leader-churn --nodes 1",
     ];
-    let flags = flags.map(|flags| reject(&Vec::from_iter(flags.split(' '))));
+    let flags = flags.map(|flags| reject(&words(flags)));
     insta::assert_snapshot!(files.concat() + &flags.concat());
 }
 
 fn list_names_and_prints_every_theme() {
-    let list = |name: &[&str]| ordeal(&["list"]).args(name).output().unwrap();
-    let (all, files) = (
-        stdout(&list(&[])),
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("themes"),
-    );
+    let list = |name: &[&str]| ordeal(&["list"]).args(name).finish();
+    let (all, files) = (stdout(&list(&[])), source("themes"));
     for file in files.read_dir().unwrap().map(|it| it.unwrap().path()) {
         let name = file.file_stem().unwrap().to_str().unwrap();
         assert!(all.contains(&format!("\n  {name} ")), "{name}: {all}");

@@ -1,15 +1,13 @@
 //! Tests that a run's verdict and reports can be reproduced from its directory alone.
 
-use crate::disk_space::{KEEP_DATA, assert_data_is_sparse_and_readable};
 use crate::script::{assert_contains, assert_exit};
-use crate::{Finish, Results, copy_files, ordeal, stderr, stdout};
+use crate::{Finish, Results, copy_files, ordeal, read, stderr, stdout};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
 tests! {
-    directory_has_all_the_evidence_of_its_run: Cluster(9),
     directory_of_an_earlier_version_opens,
     report_rejects_incomplete_directories,
 }
@@ -19,7 +17,7 @@ fn run_command(command: &str, run: &Path) -> Output {
 }
 
 fn verdict(run: &Path) -> Value {
-    let text = fs::read_to_string(run.join("verdict.json")).unwrap();
+    let text = read(run.join("verdict.json"));
     let mut verdict: Value = serde_json::from_str(&text).unwrap();
     // The duration of the checks varies between executions.
     verdict["timing"]["checking_ms"] = Value::Null;
@@ -27,7 +25,7 @@ fn verdict(run: &Path) -> Value {
 }
 
 /// Asserts that `ordeal check` and `ordeal report` reproduce the output and the reports of `run`.
-fn assert_reproducible(results: &Results, run: &Output) {
+pub(crate) fn assert_reproducible(results: &Results, run: &Output) {
     let directory: PathBuf = results.latest("").canonicalize().unwrap();
     let original = verdict(&directory);
     let reports = ["report.html", "summary.md", "junit.xml"].map(|name| directory.join(name));
@@ -47,36 +45,13 @@ fn assert_reproducible(results: &Results, run: &Output) {
     assert_eq!(verdict(&directory), original);
 }
 
-fn directory_has_all_the_evidence_of_its_run() {
-    let results = Results::new();
-    let keys = "nodes = 3\nworkload = 'register'\nrate = 100\nwarm_up = '0s'";
-    let steps = [
-        "inject = 'kill $follower'",
-        "wait = 'ok 60'",
-        "heal = 'all'",
-        "wait = 'converged'",
-    ];
-    let plan = results.write_scenario(keys, &steps);
-    let run = results.run(&[&[&*plan], &KEEP_DATA[..]].concat());
-    assert_exit(&run, 0);
-    assert_data_is_sparse_and_readable(&results);
-    assert_reproducible(&results, &run);
-
-    let plan = results.write_scenario(keys, &["wait = 'ok 150'"]);
-    let run = results.run(&[&plan, "--nodes", "1", "--defect", "cas_result_guessed"]);
-    assert_exit(&run, 1);
-    assert_reproducible(&results, &run);
-}
-
 fn directory_of_an_earlier_version_opens() {
     let copy = tempfile::tempdir().unwrap();
     copy_files("tests/runs/earlier", copy.path());
     // The first release did not write this key.
-    let plan = fs::read_to_string(copy.path().join("plan.toml")).unwrap();
-    let kept = plan
-        .lines()
-        .filter(|line| !line.starts_with("whole_read_timeout"));
-    let plan: Vec<&str> = kept.collect();
+    let plan = read(copy.path().join("plan.toml"));
+    let mut plan = Vec::from_iter(plan.lines());
+    plan.retain(|line| !line.starts_with("whole_read_timeout"));
     fs::write(copy.path().join("plan.toml"), plan.join("\n")).unwrap();
     let before = verdict(copy.path());
     let check = ordeal(&["check", "--json"]).arg(copy.path()).finish();
@@ -89,7 +64,7 @@ fn directory_of_an_earlier_version_opens() {
     assert!(checked[0]["note"].is_string(), "{checked:#}");
     let report = run_command("report", copy.path());
     assert_exit(&report, 0);
-    let page = fs::read_to_string(copy.path().join("report.html")).unwrap();
+    let page = read(copy.path().join("report.html"));
     assert_contains(&page, &["isolate", "n3"]);
 }
 

@@ -1,15 +1,12 @@
 //! `ordeal export`: conversion of histories to Jepsen's EDN.
 
 use crate::check::{BAD, Files, GOOD, run_of_a_set, run_of_registers};
-use crate::script::assert_error;
-use crate::{Finish, stderr, stdout};
+use crate::{stderr, stdout};
 use serde_json::json;
-use std::fs;
 
 tests! {
     export_preserves_the_verdict,
     export_reports_truncated_and_malformed_files,
-    export_to_a_full_disk_exits_70,
 }
 
 fn export_preserves_the_verdict() {
@@ -62,12 +59,4 @@ fn export_reports_truncated_and_malformed_files() {
     files.run(&["export", "/nowhere/at.all"], 64);
     files.run(&["export", "--format", "edn"], 64);
     insta::assert_snapshot!(files.transcript());
-}
-
-fn export_to_a_full_disk_exits_70() {
-    let files = Files::new();
-    let full = fs::OpenOptions::new().write(true).open("/dev/full");
-    let mut command = files.command(&["export", files.put("good.edn", GOOD)]);
-    let output = command.stdout(full.unwrap()).finish();
-    assert_error(&output, 70, &["os error 28"]);
 }

@@ -2,12 +2,12 @@
 
 pub(crate) mod engines;
 
-use crate::script::{scenario, wait_until};
-use crate::{Finish, Results, copy_files, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::script::{scenario, timed, wait_until};
+use crate::{Finish, Results, copy_files, edit, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 tests! {
     commands_inject_confirm_renew_and_heal_faults: Waiting(5),
@@ -28,15 +28,12 @@ const KEYS: &str = "workload = 'register'\nseed = 1\nrate = 50\nconcurrency = 3\
 /// Returns a plan with the main phase `time` and `faults`, each with its start and duration in
 /// milliseconds.
 fn plan(time: &str, faults: &[(u64, u64, &str)]) -> String {
-    let mut text = format!("{KEYS}time = '{time}'\n");
-    if faults.is_empty() {
-        text += "nemesis = 'none'\n";
-    }
-    for (id, (at_ms, for_ms, fault)) in (1..).zip(faults) {
-        text += &format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = {for_ms}\n");
-        text += &format!("fault = '{fault}'\n");
-    }
-    text
+    let nemesis = if faults.is_empty() {
+        "nemesis = 'none'"
+    } else {
+        ""
+    };
+    timed(&format!("{KEYS}time = '{time}'\n{nemesis}"), faults)
 }
 
 #[track_caller]
@@ -70,7 +67,7 @@ impl Files {
     }
 
     fn at(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.0.at(name)
     }
 
     fn read(&self, name: &str) -> String {
@@ -83,26 +80,16 @@ impl Files {
         fs::write(self.at("target.toml"), text.replace(from, to)).unwrap();
     }
 
-    fn ordeal(&self, args: &str) -> Command {
-        let mut command = ordeal(&Vec::from_iter(args.split(' ')));
-        command.env("ORDEAL_STATE_DIR", self.at("approvals"));
-        command.current_dir(self.0.path());
-        command
-    }
-
-    fn output(&self, args: &str) -> Output {
-        self.ordeal(args).finish()
-    }
-
     /// Runs ordeal with `args`, and asserts its exit code and a part of its output.
     #[track_caller]
     fn expect(&self, args: &str, code: i32, message: &str) {
-        assert_exit(&self.output(args), code, message);
+        assert_exit(&self.0.ordeal(args).finish(), code, message);
     }
 
     fn run(&self, plan: &str) -> Command {
         fs::write(self.at("input.toml"), plan).unwrap();
-        self.ordeal("run input.toml --target ./target.toml --results . --allow-faults")
+        let line = "run input.toml --target ./target.toml --results . --allow-faults";
+        self.0.ordeal(line)
     }
 }
 
@@ -165,20 +152,18 @@ fn each_run_needs_empty_keys_of_its_own() {
 fn heal_replays_the_undo_log_of_a_killed_run() {
     let files = Files::new(4);
     let faults = [(0, 200_000, "kill n1"), (0, 200_000, "custom mark n2")];
-    let mut run = files.run(&plan("5m", &faults));
-    let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+    let mut run = files.run(&plan("5m", &faults)).start();
     let (down, marked) = (files.at("state/a.down"), files.at("state/b.marked"));
     wait_until("the faults", || down.exists() && marked.exists());
     files.expect("heal .", 64, "still in progress");
     run.kill().unwrap();
     run.wait().unwrap();
 
-    let mut stranger = files.ordeal("heal .");
-    stranger.env("ORDEAL_STATE_DIR", files.at("other"));
-    assert_exit(&stranger.finish(), 64, "not approved");
-    let mut stranger = files.ordeal("run runs/latest --allow-faults");
-    stranger.env("ORDEAL_STATE_DIR", files.at("other"));
-    assert_exit(&stranger.finish(), 64, "not approved");
+    for line in ["heal .", "run runs/latest --allow-faults"] {
+        let mut stranger = files.0.ordeal(line);
+        stranger.env("ORDEAL_STATE_DIR", files.at("other"));
+        assert_exit(&stranger.finish(), 64, "not approved");
+    }
     files.expect("clean --results . --runs --keep 0", 0, "1 kept");
     let log = files.read("runs/latest/undo.jsonl");
     for (from, to) in [("\"n1\"", "\"n4\""), ("\"ordeal_", "\"ordeal_;")] {
@@ -193,7 +178,8 @@ fn heal_replays_the_undo_log_of_a_killed_run() {
     files.expect("heal .", 70, "cannot heal the kill of n1");
     assert!(down.exists() && !marked.exists());
     fs::remove_file(files.at("state/a.stuck")).unwrap();
-    assert_eq!(stdout(&files.output("heal .")), "healed the kill of n1\n");
+    let healed = stdout(&files.0.exits("heal .", 0));
+    assert_eq!(healed, "healed the kill of n1\n");
     assert!(!down.exists());
     files.expect("heal .", 0, "nothing to heal");
 }
@@ -202,8 +188,7 @@ fn heal_waits_for_an_injection_that_outlives_the_run() {
     let files = Files::new(9);
     let slow = r#"inject = ["sh", "-c", "touch $0.begun; sleep 1; touch $0 $0.ended", "#;
     files.edit("inject = [\"touch\", ", slow);
-    let mut run = files.run(&plan("5m", &[(0, 200_000, "kill n1")]));
-    let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+    let mut run = files.run(&plan("5m", &[(0, 200_000, "kill n1")])).start();
     wait_until("the injection", || files.at("state/a.down.begun").exists());
     run.kill().unwrap();
     run.wait().unwrap();
@@ -226,10 +211,7 @@ fn an_error_heals_the_active_faults() {
     let files = Files::new(6);
     let down = files.at("state/a.down");
     let crash = "self.status(request)\n        assert not (STATE / 'a.down').exists()";
-    let client = files
-        .read("client.py")
-        .replace("self.status(request)", crash);
-    fs::write(files.at("client.py"), client).unwrap();
+    edit(&files.at("client.py"), "self.status(request)", crash);
     let output = files.run(&plan("5m", &[(0, 200_000, "kill n1")])).output();
     assert_exit(&output.unwrap(), 70, "AssertionError");
     assert!(files.read("runs/latest/undo.jsonl").contains("done") && !down.exists());
@@ -238,8 +220,8 @@ fn an_error_heals_the_active_faults() {
 fn generated_schedules_have_only_possible_faults() {
     let files = Files::new(7);
     let faults = |flags: &str| {
-        let output = files.output(&format!("run --target ./target.toml --dry-run {flags}"));
-        assert_exit(&output, 0, "");
+        let line = format!("run --target ./target.toml --dry-run {flags}");
+        let output = files.0.exits(&line, 0);
         // A schedule has a key for each fault, and a round has steps.
         let plan = stdout(&output).replace("fault = \"", "\"inject ");
         let faults = plan.split('"').filter_map(|it| it.strip_prefix("inject "));
@@ -264,9 +246,9 @@ fn generated_schedules_have_only_possible_faults() {
 
 fn invalid_descriptions_and_plans_are_rejected() {
     let mut messages = String::new();
-    let mut reject = |what: &str, output: Output| {
-        assert_exit(&output, 64, "");
-        messages += &format!("{what}\n  {}", stderr(&output));
+    let dry_run = "run --target ./target.toml --dry-run";
+    let mut reject = |what: &str, mut command: Command| {
+        messages += &format!("{what}\n  {}", stderr(&command.exits(64)));
     };
     for (from, to) in [
         (", \"{prefix}\"", ""),
@@ -286,8 +268,7 @@ fn invalid_descriptions_and_plans_are_rejected() {
     ] {
         let files = Files::new(8);
         files.edit(from, to);
-        let what = format!("{from:?} -> {to:?}");
-        reject(&what, files.output("run --target ./target.toml --dry-run"));
+        reject(&format!("{from:?} -> {to:?}"), files.0.ordeal(dry_run));
     }
     let files = Files::new(8);
     for flags in [
@@ -296,8 +277,7 @@ fn invalid_descriptions_and_plans_are_rejected() {
         "--nemesis clock",
         "--disk ext4",
     ] {
-        let command = format!("run --target ./target.toml --dry-run {flags}");
-        reject(flags, files.output(&command));
+        reject(flags, files.0.ordeal(&format!("{dry_run} {flags}")));
     }
     for fault in [
         "clients n1",
@@ -305,8 +285,7 @@ fn invalid_descriptions_and_plans_are_rejected() {
         "kill n1 on log x",
         "stop n1",
     ] {
-        let mut run = files.run(&plan("1s", &[(0, 100, fault)]));
-        reject(fault, run.finish());
+        reject(fault, files.run(&plan("1s", &[(0, 100, fault)])));
     }
     insta::assert_snapshot!(messages);
 }

@@ -1,7 +1,7 @@
 //! Tests that a correct cluster passes plans that could easily cause a false positive.
 
-use crate::script::{LIGHT, assert_exit, script};
-use crate::simulation::Behavior;
+use crate::script::{LIGHT, script, timed};
+use crate::simulation::{Behavior, simulated};
 use crate::{Results, prerequisite};
 
 tests! {
@@ -68,26 +68,26 @@ fn lease_reads_stay_linearizable_during_forced_campaign() {
 }
 
 /// A disk fault targets a node that may be down because of a concurrent power loss.
-const BOTH_AT_ONCE: &str = "nodes = 5\nworkload = 'set'\ntime = '11s'\nrate = 40\nseed = 4\n\
-    [[fault]]\nid = 1\nat_ms = 700\nfor_ms = 2500\nfault = 'isolate leader'\n\
-    [[fault]]\nid = 2\nat_ms = 4000\nfor_ms = 3500\nfault = 'power-loss leader'\n\
-    [[fault]]\nid = 3\nat_ms = 5500\nfor_ms = 3000\nfault = 'disk n3: slow-fsync 5ms'\n";
-
 fn overlapping_power_loss_and_disk_fault_are_confirmed() {
-    let results = Results::new();
-    assert_exit(&results.simulate_plan(Behavior::default(), BOTH_AT_ONCE), 0);
+    let settings = "nodes = 5\nworkload = 'set'\ntime = '11s'\nrate = 40\nseed = 4";
+    let faults = [
+        (700, 2500, "isolate leader"),
+        (4000, 3500, "power-loss leader"),
+        (5500, 3000, "disk n3: slow-fsync 5ms"),
+    ];
+    let (results, _) = simulated(Behavior::default(), &timed(settings, &faults), 0);
     assert_eq!(results.proofs().len(), 3);
 }
 
-/// Two overlapping bridge partitions. The leader may be the bridge node of the second.
-const BRIDGES: &str = "nodes = 5\ntime = '6s'\nrate = 40\n\
-    [[fault]]\nid = 1\nat_ms = 700\nfor_ms = 2200\nfault = 'bridge n2 n4 | n1 | n3 n5'\n\
-    [[fault]]\nid = 2\nat_ms = 2000\nfor_ms = 2500\nfault = 'bridge n1 n5 | n3 | n2 n4'\n";
-
+/// The leader may be the bridge node of the second of two overlapping partitions.
 fn bridge_is_confirmed_for_any_leader_position() {
+    let faults = [
+        (700, 2200, "bridge n2 n4 | n1 | n3 n5"),
+        (2000, 2500, "bridge n1 n5 | n3 | n2 n4"),
+    ];
     for seed in 1..=3 {
-        let (results, plan) = (Results::new(), format!("seed = {seed}\n{BRIDGES}"));
-        assert_exit(&results.simulate_plan(Behavior::default(), &plan), 0);
+        let settings = format!("seed = {seed}\nnodes = 5\ntime = '6s'\nrate = 40");
+        let (results, _) = simulated(Behavior::default(), &timed(&settings, &faults), 0);
         assert_eq!(results.proofs().len(), 2);
     }
 }

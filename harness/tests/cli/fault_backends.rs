@@ -1,20 +1,20 @@
 //! Tests runs on each network backend, and runs whose backends are unavailable or fail.
 
+use crate::disk_space::{KEEP_DATA, assert_data_is_sparse_and_readable};
+use crate::evidence::assert_reproducible;
 use crate::leaks::Machine;
-use crate::script::{DEADLINE, LIGHT, assert_contains, assert_exit, assert_valid, script};
-use crate::simulation::Behavior;
-use crate::{Finish, Results, finding, prerequisite, stderr, stdout, transcript, words};
+use crate::script::{DEADLINE, LIGHT, assert_contains, assert_exit, assert_valid, script, timed};
+use crate::simulation::{Behavior, simulated};
+use crate::{Finish, Results, finding, prerequisite, stderr, stdout, transcript, unshared, words};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use tempfile::TempDir;
+use std::process::{Output, Stdio};
 
 tests! {
     iptables_partitions_and_drops_packets_for_a_theme: Cluster(8),
     partition_that_iptables_cannot_heal_leaks_nothing: Cluster(7),
-    switch_partitions_holds_and_waits_for_packets: Cluster(7),
+    switch_faults_are_confirmed_and_leave_all_evidence: Cluster(12),
     plan_needing_an_unavailable_backend_is_rejected,
     mixed_nemesis_excludes_unavailable_classes: Slow("a whole default run"),
     failed_injection_is_indeterminate,
@@ -36,19 +36,25 @@ fn settings(network: &str) -> String {
     format!("{LIGHT}\nnodes = 3\nworkload = 'set'\nnetwork = '{network}'")
 }
 
-/// Runs the plan `text`, which must use `network` and pass `check`. Returns the kinds of proof.
-fn run_on(network: &str, text: &str, check: &str) -> Vec<Value> {
+/// Runs the plan `text` with `flags`. It must use `network`, pass `check`, and confirm faults with
+/// the `kinds` of proof.
+fn run_on(
+    network: &str,
+    text: &str,
+    flags: &[&str],
+    check: &str,
+    kinds: &str,
+) -> (Results, Output) {
     let (results, before) = (Results::new(), Machine::snapshot());
-    let output = results.run(&[&results.plan(text)]);
+    let output = results.command(&[&results.plan(text)]).args(flags).finish();
     require_backend(network, &output);
     results.assert_passed(&output, check);
-    let plan = results.read("plan.toml");
-    assert!(
-        plan.contains(&format!("network_used = \"{network}")),
-        "{plan}"
-    );
+    let used = format!("network_used = \"{network}");
+    assert_contains(&results.read("plan.toml"), &[&used]);
     before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
-    Vec::from_iter(results.proofs().iter().map(|proof| proof["kind"].clone()))
+    let proofs = results.proofs().into_iter().map(|it| it["kind"].clone());
+    assert_eq!(Vec::from_iter(proofs), words(kinds));
+    (results, output)
 }
 
 /// A theme that prefers a trigger, which only the switch has.
@@ -66,10 +72,10 @@ fn iptables_partitions_and_drops_packets_for_a_theme() {
     let plan = stdout(&place.run(&[&plan, "--dry-run"]));
     // A named theme is repeated, and one episode is enough.
     let first = Vec::from_iter(plan.split("[[episode]]").take(2)).join("[[episode]]");
-    assert_eq!(run_on("iptables", &first, "episodes"), ["cut", "shaped"]);
+    run_on("iptables", &first, &[], "episodes", "cut shaped");
 }
 
-/// Stands in for `iptables-restore`, and fails once a fault of the run is confirmed.
+/// A wrapper of `iptables-restore` that fails once a fault of the run is confirmed.
 const FAILING_RESTORE: &str = r#"#!/bin/sh
 ! grep -qs '"installed"' RESULTS/runs/latest/faults.jsonl || exit 1
 exec PROGRAM "$@"
@@ -98,7 +104,7 @@ fn partition_that_iptables_cannot_heal_leaks_nothing() {
     before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 
-fn switch_partitions_holds_and_waits_for_packets() {
+fn switch_faults_are_confirmed_and_leave_all_evidence() {
     let steps = "
         wait = 'ok 5'
         let = 'old', is = '$leader'
@@ -116,24 +122,29 @@ fn switch_partitions_holds_and_waits_for_packets() {
         wait = 'serves $all'
         inject = 'isolate ahead after reply'
         wait = 'ok 10'
-        heal = 'all'";
-    let proofs = run_on("switch", &script(&settings("switch"), steps), "scenario");
-    assert_eq!(proofs, ["cut", "shaped", "held", "aimed"]);
+        heal = 'all'
+        wait = 'serves $all'
+        inject = 'kill $follower'
+        wait = 'ok 60'
+        heal = 'all'
+        wait = 'converged'";
+    let plan = script(&settings("switch"), steps);
+    let kinds = "cut shaped held aimed killed";
+    let (results, output) = run_on("switch", &plan, &KEEP_DATA, "scenario", kinds);
+    assert_data_is_sparse_and_readable(&results);
+    assert_reproducible(&results, &output);
 }
 
-/// A script that runs its arguments with a `/dev` that has neither `fuse` nor `net/tun`.
+/// A script that replaces `/dev` with one that has neither `fuse` nor `net/tun`.
 const WITHOUT_DEVICES: &str = "
-    mount --make-rprivate / && mount -t tmpfs -o mode=0755 none \"$1\" &&
-    cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom \"$1\" &&
-    mount --move \"$1\" /dev && shift && exec \"$@\"";
+    mount --make-rprivate / && mount -t tmpfs -o mode=0755 none \"$EMPTY\" &&
+    cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom \"$EMPTY\" &&
+    mount --move \"$EMPTY\" /dev";
 
 fn without_devices(results: &Results, flags: &[&str]) -> Output {
-    let empty = TempDir::with_prefix("ordeal-dev-").unwrap();
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", WITHOUT_DEVICES, "sh"]);
-    command.arg(empty.path()).arg(env!("CARGO_BIN_EXE_ordeal"));
+    let (empty, mut command) = (Results::new(), unshared("--mount", WITHOUT_DEVICES));
     command.args(["run", "--results"]).arg(results.path());
-    command.args(flags).env("NO_COLOR", "1").finish()
+    command.args(flags).env("EMPTY", empty.path()).finish()
 }
 
 fn plan_needing_an_unavailable_backend_is_rejected() {
@@ -148,10 +159,7 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
         let output = without_devices(&results, flags);
         assert_exit(&output, 64);
         assert_contains(&transcript(&output), &[class, "/dev/fuse"]);
-        assert!(
-            !results.path().join("runs").exists(),
-            "no run must be started"
-        );
+        results.assert_no_run();
     }
 }
 
@@ -167,55 +175,36 @@ fn mixed_nemesis_excludes_unavailable_classes() {
     assert!(plan.contains("disk_used = \"seccomp: "), "{plan}");
 }
 
-/// Returns the current contents of `faults.jsonl`.
-fn events(results: &Results) -> String {
-    fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default()
-}
-
 const SEVEN_SECONDS: &str = "nodes = 3\ntime = '7s'\nrate = 40\n";
 
 fn failed_injection_is_indeterminate() {
-    let results = Results::new();
-    let faults = "
-        [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 1000\nfault = \"kill n3\"
-        [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1500\nfault = \"isolate n2\"";
+    let faults = [(500, 1000, "kill n3"), (3500, 1500, "isolate n2")];
     let behavior = Behavior {
         cannot_cut: true,
         ..Behavior::default()
     };
-    let output = results.simulate_plan(behavior, &format!("{SEVEN_SECONDS}{faults}"));
-    let printed = transcript(&output);
-    assert_exit(&output, 2);
-    let verdict = results.verdict();
+    let (results, output) = simulated(behavior, &timed(SEVEN_SECONDS, &faults), 2);
+    let (verdict, printed) = (results.verdict(), transcript(&output));
     assert_valid(&verdict, &["consistency", "durability", "progress"]);
-    let coverage = &verdict["coverage"];
-    assert_eq!(coverage["validity"], "invalid", "{printed}");
+    results.assert_validity("coverage", "invalid");
     let faults = finding(&verdict, "faults");
-    assert_eq!(
-        faults["details"]["missing"],
-        json!(["partition"]),
-        "{printed}"
-    );
+    assert_eq!(faults["details"]["missing"], json!(["partition"]));
     assert_eq!(faults["anomalies"][0]["kind"], "fault_indeterminate");
     assert_eq!(faults["anomalies"][0]["faults"], json!([2]));
     assert!(stdout(&output).contains("isolate n2"), "{printed}");
-    assert!(events(&results).contains("\"what\":\"indeterminate\""));
+    let events = results.read("faults.jsonl");
+    assert_contains(&events, &["\"what\":\"indeterminate\""]);
 }
 
 fn failed_heal_makes_recovery_unknown() {
-    let results = Results::new();
-    let faults = "
-        recovery_bound = \"2s\"
-        [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 2000\nfault = \"isolate n2\"
-        [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1000\nfault = \"kill n2\"";
+    let settings = format!("{SEVEN_SECONDS}recovery_bound = '2s'");
+    let faults = [(500, 2000, "isolate n2"), (3500, 1000, "kill n2")];
     let behavior = Behavior {
         cannot_heal: true,
         ..Behavior::default()
     };
-    let output = results.simulate_plan(behavior, &format!("{SEVEN_SECONDS}{faults}"));
-    let printed = transcript(&output);
-    assert_exit(&output, 2);
-    let verdict = results.verdict();
+    let (results, output) = simulated(behavior, &timed(&settings, &faults), 2);
+    let (verdict, printed) = (results.verdict(), transcript(&output));
     // The other two nodes stayed available and served the final reads.
     assert_valid(&verdict, &["consistency", "durability"]);
     assert_eq!(verdict["progress"]["validity"], "unknown", "{printed}");
@@ -234,16 +223,10 @@ fn failed_heal_makes_recovery_unknown() {
     // The heal is attempted twice: on schedule, and again at the end of the main phase.
     let events = results.json_lines("faults.jsonl");
     let is_failed_heal = |event: &&Value| event["fault"] == 1 && event["what"] == "indeterminate";
-    assert_eq!(
-        events.iter().filter(is_failed_heal).count(),
-        2,
-        "{events:#?}"
-    );
+    let failed_heals = events.iter().filter(is_failed_heal).count();
+    assert_eq!(failed_heals, 2, "{events:#?}");
     let history = results.read("history.jsonl");
-    assert!(
-        !history.contains("\"phase\":\"recovery\""),
-        "recovery must not be probed"
-    );
+    assert!(!history.contains("\"phase\":\"recovery\""));
 }
 
 fn same_seed_generates_the_same_plan() {
@@ -301,8 +284,8 @@ fn long_partition_raises_the_tcp_backoff_bound() {
     let script = format!("#!/bin/sh\necho \"waits $(cat {setting}) ms\"\n");
     let node = results.program("node", &script);
     for (for_ms, waits) in [(200_000, "waits 1000 ms"), (600_000, "waits 3000 ms")] {
-        let fault = format!("id = 1\nat_ms = 1000\nfor_ms = {for_ms}\nfault = 'isolate n2'\n");
-        let plan = results.plan(&format!("nodes = 3\ntime = '11m'\n[[fault]]\n{fault}"));
+        let faults = [(1000, for_ms, "isolate n2")];
+        let plan = results.plan(&timed("nodes = 3\ntime = '11m'", &faults));
         let output = results.run(&[&plan, "--node-binary", &node]);
         assert_contains(&stderr(&output), &[waits]);
     }

@@ -3,13 +3,10 @@
 use crate::script::assert_exit;
 use crate::{Finish, Results, ordeal, stderr, stdout};
 use serde_json::{Value, json};
-use std::fs;
-use std::path::Path;
 use std::process::Output;
 
 tests! {
-    check_escapes_control_characters,
-    escaped_export_round_trips,
+    check_and_export_escape_control_characters,
     plans_paths_and_flags_are_escaped,
 }
 
@@ -32,7 +29,7 @@ fn escaped_output(output: &Output) -> String {
 
 /// Writes a history in which the list with the key `value` loses an element, so that the report
 /// includes `value`. Returns its path.
-fn history(dir: &Path, value: &str) -> String {
+fn history(dir: &Results, value: &str) -> String {
     let event = |index: u64, kind: &str, process: u64, step: Value| {
         json!({ "index": index, "time": index, "type": kind, "process": process, "f": "txn",
             "value": [step] })
@@ -43,50 +40,36 @@ fn history(dir: &Path, value: &str) -> String {
         event(2, "invoke", 1, json!(["r", value, null])),
         event(3, "ok", 1, json!(["r", value, []])),
     ]);
-    let path = dir.join("history\u{1b}[31m.json");
-    fs::write(&path, events.to_string()).unwrap();
-    path.to_str().unwrap().to_owned()
+    dir.write("history\u{1b}[31m.json", events.to_string())
 }
 
-fn check_escapes_control_characters() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = history(dir.path(), CONTROLS);
+fn check_and_export_escape_control_characters() {
+    let dir = Results::new();
+    let path = history(&dir, CONTROLS);
     for flags in [&[][..], &["--explain"], &["--json"]] {
         let output = ordeal(&["check", &path]).args(flags).exits(1);
         let text = escaped_output(&output);
         assert!(text.contains("\\u001b]0;owned\\u0007"), "{text}");
         if flags == ["--json"] {
             let json: Value = serde_json::from_str(&stdout(&output)).unwrap();
-            assert_eq!(
-                json[0]["path"],
-                path.as_str(),
-                "the escaped path round-trips"
-            );
+            assert_eq!(json[0]["path"], path, "the escaped path round-trips");
         }
     }
-}
-
-fn escaped_export_round_trips() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = history(dir.path(), CONTROLS);
     let first = ordeal(&["export", &path]).finish();
     assert!(escaped_output(&first).contains("\\u001b[31m"));
-    let again = dir.path().join("again.edn");
-    fs::write(&again, &first.stdout).unwrap();
-    let second = ordeal(&["export", again.to_str().unwrap()]).output();
-    assert_eq!(stdout(&second.unwrap()), stdout(&first));
+    let second = ordeal(&["export", &dir.write("again.edn", &first.stdout)]).finish();
+    assert_eq!(stdout(&second), stdout(&first));
 }
 
 fn plans_paths_and_flags_are_escaped() {
     let results = Results::new();
-    let plan = results.path().join("plan\u{9b}2J.toml");
     for text in [
         "nemesis = \"\\u001b[31mkill\"".to_owned(),
         format!("seed = 1 # {CONTROLS}\n{CONTROLS} = 2"),
         "node_flags = [\"--\\u202elogs\"]\nseed = 1".to_owned(),
     ] {
-        fs::write(&plan, text).unwrap();
-        escaped_output(&results.run(&[plan.to_str().unwrap(), "--dry-run"]));
+        let plan = results.write("plan\u{9b}2J.toml", text);
+        escaped_output(&results.run(&[&plan, "--dry-run"]));
     }
     for flags in [
         &["--nemesis", CONTROLS][..],

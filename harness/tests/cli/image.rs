@@ -4,19 +4,20 @@ pub(crate) mod builder;
 pub(crate) mod sources;
 
 use crate::rootless::Rootless;
-use crate::script::{assert_contains, script};
-use crate::{Finish, Results, finding, ordeal, prerequisite, transcript, words};
+use crate::script::{assert_contains, script, timed};
+use crate::{Finish, Results, finding, ordeal, prerequisite, read, source, transcript, words};
 use builder::{Image, Layer};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 tests! {
-    image_runs_as_declared: Cluster(9),
-    image_runs_as_declared_without_root: Cluster(9),
+    image_runs_as_declared: Cluster(9) => assert_runs_as_declared(&User::current()),
+    image_runs_as_declared_without_root:
+        Cluster(9) => assert_runs_as_declared(&User::unprivileged()),
     mounts_and_seccomp_faults_reach_the_container: Cluster(5),
     power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(13),
     etcd_image_confirms_every_fault: Slow("takes 50 s"),
@@ -54,7 +55,6 @@ impl User {
     }
 
     pub(crate) fn write(&self, name: &str, text: &str) {
-        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         self.results().program(name, text);
     }
 
@@ -68,10 +68,8 @@ impl User {
             User::Current(_) => ordeal(&[]),
             User::Unprivileged(user) => user.command(&user.binary()),
         };
-        command.args(line.split(' ')).current_dir(self.path(""));
-        command.env("ORDEAL_CACHE_DIR", self.path("cache"));
-        command.env("ORDEAL_STATE_DIR", self.path("state"));
-        command
+        command.args(words(line));
+        self.results().enter(command)
     }
 
     /// Runs `ordeal`, asserts that it exits with `code`, and returns its output.
@@ -81,22 +79,15 @@ impl User {
     }
 
     /// Writes `plan.toml` with the top-level `keys`, and `faults` with their start and duration.
-    pub(crate) fn write_plan(&self, keys: &str, faults: &[(u32, u32, &str)]) {
-        let each = (1..).zip(faults).map(|(id, (at, length, fault))| {
-            format!("[[fault]]\nid = {id}\nat_ms = {at}\nfor_ms = {length}\nfault = '{fault}'\n")
-        });
-        let faults = String::from_iter(each);
-        self.write("plan.toml", &format!("seed = 1\n{keys}\n{faults}"));
+    pub(crate) fn write_plan(&self, keys: &str, faults: &[(u64, u64, &str)]) {
+        self.write("plan.toml", &timed(&format!("seed = 1\n{keys}"), faults));
     }
 
     /// Returns the classes of the latest run's confirmed faults.
     pub(crate) fn confirmed(&self) -> BTreeSet<String> {
-        let verdict = self.results().verdict();
-        let classes = finding(&verdict, "faults")["details"]["classes"].as_object();
-        let classes = classes
-            .unwrap()
-            .iter()
-            .filter(|(_, it)| it["confirmed"] != 0);
+        let faults = self.results().finding("faults");
+        let classes = faults["details"]["classes"].as_object().unwrap().iter();
+        let classes = classes.filter(|(_, it)| it["confirmed"] != 0);
         classes.map(|(class, _)| class.clone()).collect()
     }
 
@@ -105,10 +96,8 @@ impl User {
     pub(crate) fn pass_default_runs(&self, directory: &str) {
         let mut confirmed = BTreeSet::new();
         for seed in 1..=3 {
-            self.expect(
-                0,
-                &format!("run --results . --target {directory} --seed {seed}"),
-            );
+            let line = format!("run --results . --target {directory} --seed {seed}");
+            self.expect(0, &line);
             confirmed.extend(self.confirmed());
         }
         println!("confirmed: {confirmed:?}");
@@ -121,10 +110,8 @@ impl User {
 /// Saves an image whose node runs `script`, and a `target.toml` with test commands and `keys`. The
 /// run begins when the script calls `ready`.
 fn write_scripted_target(user: &User, script: &str, keys: &str) {
-    let layer = Layer::default().script(
-        "node",
-        &format!("ready() {{ {SETUP_COMPLETE}; }}\n{script}"),
-    );
+    let script = format!("ready() {{ {SETUP_COMPLETE}; }}\n{script}");
+    let layer = Layer::default().script("node", &script);
     let layer = layer.script("opt/antithesis/test/v1/t/serial_driver_idle", "sleep 0.3");
     let config = json!({"Cmd": ["/node"], "Volumes": {"/data": {}}});
     Image::new(&config, &[Layer::base(), layer]).save(&user.path("image.tar"));
@@ -146,7 +133,8 @@ while [ ! -e /shared/driver ]; do sleep 0.1; done
 echo lost >/var/lib/app/unsynced
 while :; do sleep 0.1; done"#;
 
-fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
+/// Asserts that a node honors the settings of its Dockerfile, and loses unsynced data.
+fn assert_runs_as_declared(user: &User) {
     prerequisite::fuse();
     let first = Layer::base()
         .file("old/removed", "")
@@ -176,11 +164,8 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
     user.expect(0, "run plan.toml --results . --target .");
     let log = user.read("nodes/n1/log.txt");
     let lines = |start| Vec::from_iter(log.lines().filter(|it| it.starts_with(start)));
-    assert_eq!(
-        lines("start"),
-        ["start: 999:999 /srv /app hello role host1 a b"; 3],
-        "{log}"
-    );
+    let start = "start: 999:999 /srv /app hello role host1 a b";
+    assert_eq!(lines("start"), [start; 3], "{log}");
     assert_eq!(lines("memory"), ["memory: /memory/*"; 3], "{log}");
     let terminals = "terminals: /dev/pts/0 /dev/pts/ptmx";
     assert_eq!(lines("terminals"), [terminals; 3], "{log}");
@@ -190,23 +175,12 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
         "files: /old/added /var/lib/app/seed /var/lib/app/synced seed kept",
     ];
     assert_eq!(lines("files")[..2], files, "{log}");
-    assert_eq!(
-        [lines("stopped").len(), lines("escaped").len()],
-        [2, 0],
-        "{log}"
-    );
+    assert_eq!(lines("stopped").len(), 2, "{log}");
+    assert!(lines("escaped").is_empty(), "{log}");
     assert_eq!(Vec::from_iter(user.confirmed()), ["power-loss", "stop"]);
     let proofs = user.results().json_lines("faults.jsonl");
     let lost = |it: &Value| it["proof"]["nodes"][0]["lost"]["names"].as_u64() > Some(0);
     assert!(proofs.iter().any(lost), "{proofs:?}");
-}
-
-fn image_runs_as_declared() {
-    honors_the_dockerfile_and_loses_unsynced_data(&User::current());
-}
-
-fn image_runs_as_declared_without_root() {
-    honors_the_dockerfile_and_loses_unsynced_data(&User::unprivileged());
 }
 
 fn mounts_and_seccomp_faults_reach_the_container() {
@@ -218,15 +192,9 @@ fn mounts_and_seccomp_faults_reach_the_container() {
     let layer = Layer::default().entry(tar::EntryType::Directory, closed, (0o700, 0), b"");
     let layer = layer.script("node", &format!("{script}\n{SETUP_COMPLETE}\n{write}"));
     let layer = layer.script("opt/antithesis/test/v1/t/serial_driver_idle", "");
-    let layers = [
-        Layer::base(),
-        layer.file("seeded/file", "seed ").directory("data"),
-    ];
-    Image::new(
-        &json!({"Cmd": ["/node"], "User": "app", "Volumes": {"/data": {}}}),
-        &layers,
-    )
-    .save(&user.path("image.tar"));
+    let layer = layer.file("seeded/file", "seed ").directory("data");
+    let config = json!({"Cmd": ["/node"], "User": "app", "Volumes": {"/data": {}}});
+    Image::new(&config, &[Layer::base(), layer]).save(&user.path("image.tar"));
     let key = user.path("key");
     user.write("key", "secret\n");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o400)).unwrap();
@@ -253,29 +221,20 @@ fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
     user.write_plan(keys, &[(500, 100, "power-loss n1")]);
     write_scripted_target(&user, script, "");
     let printed = user.expect(2, "run plan.toml --results . --target .");
-    assert!(
-        printed.contains("/db/table") && user.confirmed().is_empty(),
-        "{printed}"
-    );
+    assert_contains(&printed, &["/db/table"]);
+    assert!(user.confirmed().is_empty(), "{printed}");
     write_scripted_target(&user, script, "volumes = ['/db']");
     user.expect(0, "run plan.toml --results . --target .");
     user.write("app.conf", "not data");
-    write_scripted_target(
-        &user,
-        "ready; exec sleep 99",
-        "mounts = { '/app.conf' = '{dir}/app.conf' }",
-    );
+    let mounts = "mounts = { '/app.conf' = '{dir}/app.conf' }";
+    write_scripted_target(&user, "ready; exec sleep 99", mounts);
     user.expect(0, "run plan.toml --results . --target .");
 }
 
 /// Writes a target for the etcd image with the built-in client.
 fn write_etcd_target(user: &User) {
-    let Some(image) = Image::etcd() else {
-        prerequisite::missing("etcd", "apt install etcd-server etcd-client");
-    };
-    image.save(&user.path("etcd.tar"));
-    let client = Path::new(env!("CARGO_MANIFEST_DIR")).join("systems/etcd/client.py");
-    user.write("client.py", &fs::read_to_string(client).unwrap());
+    Image::etcd().save(&user.path("etcd.tar"));
+    user.write("client.py", &read(source("systems/etcd/client.py")));
     let description = r#"
         name = "etcd-image"
         image = "etcd.tar"
@@ -317,13 +276,8 @@ fn etcd_survives_one_fault_of_each_class(user: &User) {
     user.write("plan.toml", &script(keys, &steps.concat()));
     user.expect(0, "run plan.toml --results . --target .");
     let verdict = user.results().verdict();
-    assert_eq!(
-        finding(&verdict, "faults")["anomalies"]
-            .as_array()
-            .map_or(0, Vec::len),
-        0,
-        "{verdict:#}"
-    );
+    let anomaly = &finding(&verdict, "faults")["anomalies"][0];
+    assert!(anomaly.is_null(), "{verdict:#}");
     assert_eq!(user.confirmed().len(), 8, "{verdict:#}");
 }
 

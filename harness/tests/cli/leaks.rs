@@ -3,13 +3,16 @@
 //! Other processes run on the same machine, so those of a run are identified by the results
 //! directory in their command line, or by a namespace that they share with such a process.
 
+use crate::read;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// A pid and the start time of its process. The pid alone could be reused.
-pub(crate) type Identity = (u32, String);
+pub(crate) type Identity = (u32, u64);
 
 /// A snapshot of the machine's network interfaces and mounts.
 #[derive(Clone, Debug)]
@@ -22,7 +25,7 @@ impl Machine {
     /// Takes a snapshot.
     pub(crate) fn snapshot() -> Self {
         let interfaces = fs::read_dir("/sys/class/net").unwrap();
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
+        let mounts = read("/proc/self/mountinfo");
         Machine {
             interfaces: interfaces
                 .map(|i| i.unwrap().file_name().into_string().unwrap())
@@ -109,13 +112,23 @@ fn namespaces(pid: u32) -> BTreeSet<String> {
 ///
 /// A zombie counts as exited: it holds no resources, and the test does not control when it is
 /// reaped.
-fn start_of(pid: u32) -> Option<String> {
+pub(crate) fn start_of(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The command name can contain spaces, but the fields after it cannot.
     let fields = stat.rsplit_once(')')?.1;
     let mut fields = fields.split_whitespace();
     let state = fields.next()?;
-    fields.nth(18).filter(|_| state != "Z").map(str::to_owned)
+    fields.nth(18).filter(|_| state != "Z")?.parse().ok()
+}
+
+/// Returns the first child process of `pid`.
+pub(crate) fn child_of(pid: u32) -> Option<u32> {
+    let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).ok()?;
+    children.split_whitespace().next()?.parse().ok()
+}
+
+pub(crate) fn send(pid: u32, signal: Signal) {
+    kill(Pid::from_raw(pid.cast_signed()), signal).unwrap();
 }
 
 fn is_alive((pid, start): &Identity) -> bool {

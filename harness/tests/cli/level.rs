@@ -3,8 +3,9 @@
 use crate::check::{Files, anomaly_kinds};
 use crate::script::{assert_exit, assert_valid};
 use crate::simulation::{Behavior, LOCAL_READS, NO_FSYNC};
-use crate::{Finish, Results, finding, ordeal, transcript};
+use crate::{Finish, Results, finding, ordeal, transcript, words};
 use serde_json::Value;
+use std::process::Output;
 
 tests! {
     long_fork_satisfies_only_causal_consistency,
@@ -116,18 +117,18 @@ fn recheck(results: &Results, flags: &[&str]) -> Value {
     files[0]["verdict"].clone()
 }
 
-const NO_FAULTS: [&str; 6] = ["--nodes", "2", "--nemesis", "none", "--concurrency", "4"];
+/// Simulates two nodes that read from their own state, without faults.
+fn run_with_local_reads(results: &Results, flags: &[&str]) -> Output {
+    let calm = words("--nodes 2 --nemesis none --concurrency 4 --stop-on-violation");
+    results.simulate_with(Behavior::with(LOCAL_READS), &[flags, &calm].concat())
+}
 
 fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
     let results = Results::new();
     // A compare-and-set would observe the primary's newer state.
     let declared = "unsupported = ['cas']\n[guarantees]\nregister = 'monotonic-reads'\n";
     let target = results.described(declared);
-    let flags = ["--target", &target, "--time", "3s", "--stop-on-violation"];
-    let output = results.simulate_with(
-        Behavior::with(LOCAL_READS),
-        &[&flags[..], &NO_FAULTS].concat(),
-    );
+    let output = run_with_local_reads(&results, &["--target", &target, "--time", "3s"]);
     let (verdict, printed) = (results.verdict(), transcript(&output));
     assert_valid(&verdict, &["consistency", "durability", "progress"]);
     assert_eq!(verdict["guarantees"]["register"], "monotonic-reads");
@@ -144,12 +145,8 @@ fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
 fn run_stops_at_a_violation_of_a_session_level() {
     let results = Results::new();
     let target = results.described("");
-    let flags = ["--target", &target, "--time", "60s", "--stop-on-violation"];
-    let level = ["--level", "read-your-writes"];
-    let output = results.simulate_with(
-        Behavior::with(LOCAL_READS),
-        &[&flags[..], &level, &NO_FAULTS].concat(),
-    );
+    let level = "--level=read-your-writes";
+    let output = run_with_local_reads(&results, &["--target", &target, "--time=60s", level]);
     let (verdict, printed) = (results.verdict(), transcript(&output));
     assert_exit(&output, 1);
     assert!(verdict["interrupted"].is_string(), "{printed}");

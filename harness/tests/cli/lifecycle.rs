@@ -1,9 +1,9 @@
 //! The commands, roles and log patterns of a description, on the simulated cluster.
 
+use crate::Results;
 use crate::phases::{crashes, only};
 use crate::script::{assert_error, assert_exit};
 use crate::simulation::Behavior;
-use crate::{Results, finding};
 use serde_json::json;
 use std::process::Output;
 
@@ -63,10 +63,8 @@ fn failing_bootstrap_gets_no_verdict() {
 }
 
 fn group_restarts_after_its_recovery_step() {
-    let (results, output) = run_layered(
-        Behavior::default(),
-        &format!("time = '2s'\n{}", only("kill all of store")),
-    );
+    let plan = format!("time = '2s'\n{}", only("kill all of store"));
+    let (results, output) = run_layered(Behavior::default(), &plan);
     results.assert_no_violation(&output);
     let steps = results.journal(&["started", "recover"]);
     let is_recovery = Vec::from_iter(steps[3..].iter().map(|step| step.contains("recover")));
@@ -87,21 +85,13 @@ fn log_pattern_stops_the_run() {
     let plan = "nemesis = 'none'\ntime = '10m'\nstop_on_violation = true";
     let (results, output) = run_layered(Behavior::default(), plan);
     assert_exit(&output, 1);
-    let verdict = results.verdict();
-    assert_eq!(verdict["assertions"]["validity"], "invalid", "{verdict:#}");
-    assert!(
-        verdict["timing"]["main_ms"].as_u64() < Some(10_000),
-        "{verdict:#}"
-    );
+    results.assert_validity("assertions", "invalid");
+    assert!(results.main_ms() < 10_000);
 }
 
 fn silent_group_violates_progress() {
     let (results, output) = run_layered(crashes(1, &[3]), IDLE);
     assert_exit(&output, 3);
-    let verdict = results.verdict();
-    assert_eq!(
-        finding(&verdict, "groups")["anomalies"][0]["nodes"],
-        json!(["n3"]),
-        "{verdict:#}"
-    );
+    let groups = results.finding("groups");
+    assert_eq!(groups["anomalies"][0]["nodes"], json!(["n3"]), "{groups:#}");
 }

@@ -1,19 +1,20 @@
 //! `ordeal maelstrom test`, with the example node in its correct and its broken forms.
 
-use crate::script::{assert_exit, scenario};
-use crate::{Results, finding, findings, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::script::{assert_contains, scenario};
+use crate::{
+    Finish, Results, anomalies, finding, ordeal, prerequisite, read, stderr, stdout, transcript,
+};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Output, Stdio};
+use std::process::Output;
 
 tests! {
-    correct_node_passes_every_other_workload: Cluster(26),
+    correct_node_passes_every_other_workload: Cluster(30),
     defects_are_reported_as_their_anomalies: Cluster(17),
     partitions_lose_messages_and_availability: Cluster(17),
     adapter_counts_delays_and_reinitializes: Cluster(6),
     protocol_errors_are_reported_with_their_line: Cluster(4),
-    listed_nodes_are_tested_repeatedly: Cluster(6),
     invalid_flags_are_usage_errors,
     every_flag_of_maelstrom_is_accepted,
     plan_of_every_challenge_can_be_read_again,
@@ -29,13 +30,8 @@ const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/maelstrom_node
 fn exits(results: &Results, line: &str, code: i32) -> Output {
     prerequisite::python();
     let words = line.split_whitespace();
-    let words = words.map(|word| if word == "NODE" { NODE } else { word });
-    let mut command = ordeal(&Vec::from_iter(words));
-    command.env("ORDEAL_STATE_DIR", results.path().join("state"));
-    command.current_dir(results.path()).stdin(Stdio::null());
-    let output = command.output().unwrap();
-    assert_exit(&output, code);
-    output
+    let words = Vec::from_iter(words.map(|word| if word == "NODE" { NODE } else { word }));
+    results.enter(ordeal(&words)).exits(code)
 }
 
 /// Returns the command for a short test of the example node. `flags` may override the defaults, and
@@ -57,43 +53,36 @@ fn run(workload: &str, flags: &str, code: i32) -> (Results, Output) {
 #[track_caller]
 fn run_steps(workload: &str, flags: &str, steps: &[&str], code: i32) -> (Results, Output) {
     let results = Results::new();
-    let plan = stdout(&exits(
-        &results,
-        &short(workload, &format!("{flags} --dry-run")),
-        0,
-    ));
-    let mut plan: toml::Table = plan.parse().unwrap();
+    let line = short(workload, &format!("{flags} --dry-run"));
+    let mut plan: toml::Table = stdout(&exits(&results, &line, 0)).parse().unwrap();
     plan.retain(|key, _| !["time", "fault"].contains(&key));
-    fs::write(
-        results.path().join("plan.toml"),
-        plan.to_string() + &scenario(steps),
-    )
-    .unwrap();
+    results.plan(&(plan.to_string() + &scenario(steps)));
     let output = exits(&results, "run plan.toml --results .", code);
     (results, output)
 }
 
 fn details(results: &Results, check: &str) -> Value {
-    finding(&results.verdict(), check)["details"].clone()
+    results.finding(check)["details"].take()
 }
 
 fn has_anomaly(results: &Results, kind: &str) -> bool {
-    let verdict = results.verdict();
-    let lists = findings(&verdict).filter_map(|finding| finding["anomalies"].as_array());
-    lists.flatten().any(|anomaly| anomaly["kind"] == kind)
+    anomalies(&results.verdict()).any(|anomaly| anomaly["kind"] == kind)
 }
 
 fn correct_node_passes_every_other_workload() {
-    for workload in ["echo", "g-set", "g-counter", "txn-list-append", "kafka"] {
+    // Echo also covers named nodes and repeated tests.
+    let results = Results::new();
+    let line = short("echo", "--nodes cat,dog --test-count 2").replace("--node-count 2", "");
+    exits(&results, &line, 0);
+    let journal = read(results.at("campaigns/seeds-1/journal.jsonl"));
+    assert_eq!(journal.lines().count(), 2);
+    for workload in ["g-set", "g-counter", "txn-list-append", "kafka"] {
         let (results, _) = run(workload, "", 0);
         assert_eq!(results.verdict()["workload"], workload);
     }
     run("pn-counter", "--latency 2 --latency-dist exponential", 0);
-    run(
-        "txn-rw-register",
-        "--consistency-models read-uncommitted,read-committed",
-        0,
-    );
+    let models = "--consistency-models read-uncommitted,read-committed";
+    run("txn-rw-register", models, 0);
     assert_large_messages_and_ids_arrive_intact();
 }
 
@@ -114,18 +103,12 @@ fn defects_are_reported_as_their_anomalies() {
             "G1b",
         ),
     ] {
-        let count = if flags.contains("--rate 400") {
-            400
-        } else {
-            80
-        };
+        let is_fast = flags.contains("--rate 400");
+        let count = if is_fast { 400 } else { 80 };
         let (results, output) = run_steps(workload, flags, &[&format!("wait = 'ok {count}'")], 1);
         assert!(has_anomaly(&results, kind), "{kind}: {}", stdout(&output));
         let page = results.read("report.html");
-        assert!(
-            page.contains("nearest messages") && page.contains("<circle"),
-            "{kind}"
-        );
+        assert_contains(&page, &["nearest messages", "<circle"]);
     }
 }
 
@@ -156,10 +139,8 @@ fn partitions_lose_messages_and_availability() {
 fn adapter_counts_delays_and_reinitializes() {
     let (results, _) = run("lin-kv", "--latency 20 --concurrency 3n", 0);
     assert_eq!(results.verdict()["workload"], "lin-kv");
-    let (messages, history) = (
-        details(&results, "messages"),
-        results.json_lines("history.jsonl"),
-    );
+    let messages = details(&results, "messages");
+    let history = results.json_lines("history.jsonl");
     let operations = history.len() / 2;
     // Each operation is one request to the service. Each node also answers `init`.
     let expected = json!([2 * operations, 0, 2 * operations + 4]);
@@ -167,10 +148,8 @@ fn adapter_counts_delays_and_reinitializes() {
     assert_eq!(json!(counts), expected);
     let is_probe = |event: &&Value| event["phase"] == "warm-up" || event["phase"] == "recovery";
     let counted = operations - history.iter().filter(is_probe).count() / 2;
-    assert!(
-        counted < operations && messages["operations"] == counted,
-        "{messages}"
-    );
+    assert!(counted < operations, "{messages}");
+    assert_eq!(messages["operations"], counted, "{messages}");
     let times = history.iter().map(|event| event["time"].as_u64().unwrap());
     let first = Vec::from_iter(times.take(2));
     assert!(first[1] - first[0] >= 40_000_000);
@@ -183,18 +162,11 @@ fn adapter_counts_delays_and_reinitializes() {
     ];
     let flags = "--node-count 3 --log-net-recv --log-stderr";
     let (results, output) = run_steps("lin-kv", flags, &steps, 0);
-    let (printed, page) = (
-        transcript(&output),
-        fs::read_to_string(results.latest("report.html")),
-    );
-    assert!(
-        printed.contains("kill n1") && !printed.contains("kill n2"),
-        "{printed}"
-    );
-    assert!(printed.contains("s  n0         recv {"), "{printed}");
-    assert!(page.unwrap().contains("End of the log of n0"));
-    let log = |node| fs::read_to_string(results.latest(&format!("nodes/n{node}/log.txt")));
-    let logs = [1, 2, 3].map(|node| log(node).unwrap());
+    let printed = transcript(&output);
+    assert_contains(&printed, &["kill n1", "s  n0         recv {"]);
+    assert!(!printed.contains("kill n2"), "{printed}");
+    assert_contains(&results.read("report.html"), &["End of the log of n0"]);
+    let logs = [1, 2, 3].map(|node| results.read(&format!("nodes/n{node}/log.txt")));
     assert!(logs[0].contains(r#""node_id":"n0","node_ids":["n0","n1","n2"]"#));
     assert!(logs.concat().matches(r#""type":"init""#).count() > 3);
 }
@@ -205,22 +177,16 @@ fn protocol_errors_are_reported_with_their_line() {
         ("malformed", r#""type":"echo_ok"}"#),
         ("crash", "RuntimeError: request 10 is too many"),
     ] {
-        let (results, output) = run(
-            "echo",
-            &format!("{defect} --node-count 1 --time-limit 120"),
-            3,
-        );
+        let flags = format!("{defect} --node-count 1 --time-limit 120");
+        let (results, output) = run("echo", &flags, 3);
         let verdict = results.verdict();
+        assert_eq!(verdict["workload"], "echo");
         let message = &finding(&verdict, "unplanned_deaths")["anomalies"][0]["message"];
         let (message, printed) = (message.as_str().unwrap(), transcript(&output));
-        assert!(
-            message.starts_with("n1 exited") && message.contains(line),
-            "{message}"
-        );
-        assert!(
-            printed.contains("n0 exited") && !printed.contains("n1 exited"),
-            "{printed}"
-        );
+        assert!(message.starts_with("n1 exited"), "{message}");
+        assert_contains(message, &[line]);
+        assert_contains(&printed, &["n0 exited"]);
+        assert!(!printed.contains("n1 exited"), "{printed}");
     }
 
     // Before the first request, an error gives no verdict.
@@ -234,14 +200,10 @@ fn protocol_errors_are_reported_with_their_line() {
             "`init_ok`",
         ),
     ] {
-        fs::write(results.path().join("node.sh"), script).unwrap();
-        let script = results.path().join("node.sh").display().to_string();
+        let script = results.write("node.sh", script);
         let line = format!("maelstrom test -w echo --node-count 1 --bin /bin/sh {script}");
         let text = transcript(&exits(&results, &line, 70));
-        assert!(
-            text.contains(quoted) && text.contains("n0 exited during"),
-            "{text}"
-        );
+        assert_contains(&text, &[quoted, "n0 exited during"]);
     }
 }
 
@@ -266,29 +228,19 @@ for line in sys.stdin:
 
 fn assert_large_messages_and_ids_arrive_intact() {
     let results = Results::new();
-    let script = results.path().join("node.py");
-    fs::write(&script, LARGE).unwrap();
+    let script = results.write("node.py", LARGE);
     for workload in ["broadcast", "unique-ids"] {
         let line = format!(
             "maelstrom test -w {workload} --node-count 2 --time-limit 1 --rate 30 --settle-time 1 \
-             --seed 1 --results . --bin /usr/bin/env python3 {}",
-            script.display()
+             --seed 1 --results . --bin /usr/bin/env python3 {script}"
         );
         exits(&results, &line, 0);
     }
 }
 
-fn listed_nodes_are_tested_repeatedly() {
-    let results = Results::new();
-    let line = short("echo", "--nodes cat,dog --test-count 2").replace("--node-count 2", "");
-    exits(&results, &line, 0);
-    let journal = fs::read_to_string(results.path().join("campaigns/seeds-1/journal.jsonl"));
-    assert_eq!(journal.unwrap().lines().count(), 2);
-}
-
 fn every_flag_of_maelstrom_is_accepted() {
     let results = Results::new();
-    fs::write(results.path().join("ids"), "x\n\n y\n").unwrap();
+    results.write("ids", "x\n\n y\n");
     let applied = "--workload broadcast --nodes a,b -n c --node d --nodes-file ids --test-count 3 \
         --concurrency 2n --time-limit 9 --rate 0.5 --latency 1 --latency-dist uniform \
         --nemesis partition --nemesis-interval 1.5 --availability total --topology tree \
@@ -299,17 +251,13 @@ fn every_flag_of_maelstrom_is_accepted() {
     let line = format!("maelstrom test --bin NODE --dry-run {applied} {noted}");
     let output = exits(&results, &line, 0);
     let (plan, notes) = (stdout(&output), stderr(&output));
-    for key in [
-        r#"node_ids = ["x", "y", "a", "b", "c", "d"]"#,
-        "concurrency = 12",
-    ] {
-        assert!(plan.contains(key), "{plan}");
-    }
+    let ids = r#"node_ids = ["x", "y", "a", "b", "c", "d"]"#;
+    assert_contains(&plan, &[ids, "concurrency = 12"]);
     let notes = notes
         .lines()
         .filter_map(|it| it.strip_prefix("ordeal: note: ")?.split(' ').next());
     assert!(notes.eq(noted.split(' ').filter(|it| it.starts_with("--"))));
-    fs::write(results.path().join("plan.toml"), &plan).unwrap();
+    results.write("plan.toml", &plan);
     assert_eq!(stdout(&exits(&results, "run plan.toml --dry-run", 0)), plan);
     exits(&results, "run plan.toml --dry-run --nodes 7", 64);
     let counted = exits(&results, &format!("{line} --node-count 2"), 0);
@@ -318,8 +266,7 @@ fn every_flag_of_maelstrom_is_accepted() {
 
 fn invalid_flags_are_usage_errors() {
     let results = Results::new();
-    let plain = results.path().join("plain");
-    fs::write(&plain, "").unwrap();
+    let plain = results.write("plain", "");
     fs::set_permissions(plain, fs::Permissions::from_mode(0o644)).unwrap();
     for flags in [
         "--bin missing",
@@ -359,7 +306,7 @@ fn plan_of_every_challenge_can_be_read_again() {
         let line = format!("maelstrom test {flags} --bin NODE --dry-run");
         let plan = stdout(&exits(&results, &line, 0));
         assert_eq!(plan.contains("[[fault]]"), flags.contains("--nemesis"));
-        fs::write(results.path().join("plan.toml"), &plan).unwrap();
+        results.write("plan.toml", &plan);
         assert_eq!(stdout(&exits(&results, "run plan.toml --dry-run", 0)), plan);
     }
     exits(&results, "run plan.toml --dry-run --workload set", 64);
@@ -385,13 +332,8 @@ fn violation_can_be_replayed_and_shrunk() {
     let flags = format!("{} --jobs 1 --times 2 --results .", run.display());
     exits(&results, &format!("replay {flags}"), 1);
     exits(&results, &format!("shrink {flags}"), 0);
-    let shrunk = results
-        .path()
-        .join("shrinks")
-        .join(run.file_name().unwrap());
-    let plan = fs::read_to_string(shrunk.join("plan.toml")).unwrap();
-    assert!(
-        plan.contains("[maelstrom]") && plan.matches("[[fault]]").count() == 1,
-        "{plan}"
-    );
+    let shrunk = results.at("shrinks").join(run.file_name().unwrap());
+    let plan = read(shrunk.join("plan.toml"));
+    assert_contains(&plan, &["[maelstrom]"]);
+    assert_eq!(plan.matches("[[fault]]").count(), 1, "{plan}");
 }

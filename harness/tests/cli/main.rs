@@ -70,7 +70,7 @@ use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Output};
+use std::process::{Child, Command, ExitCode, Output, Stdio};
 use tempfile::TempDir;
 
 /// The tests of every module. A list that is missing here is reported as dead code.
@@ -133,6 +133,18 @@ fn main() -> ExitCode {
     simulation::main_if_requested().unwrap_or_else(|| runner::run(MODULES))
 }
 
+/// A JSON value that must be an array.
+trait Array {
+    fn items(&self) -> &[Value];
+}
+
+impl Array for Value {
+    #[track_caller]
+    fn items(&self) -> &[Value] {
+        self.as_array().expect("an array")
+    }
+}
+
 /// Returns all findings of `verdict`.
 fn findings(verdict: &Value) -> impl Iterator<Item = &Value> {
     let categories = ["consistency", "durability", "progress", "coverage", "trace"];
@@ -144,6 +156,12 @@ fn findings(verdict: &Value) -> impl Iterator<Item = &Value> {
 fn finding<'a>(verdict: &'a Value, check: &str) -> &'a Value {
     let finding = findings(verdict).find(|finding| finding["check"] == check);
     finding.unwrap_or_else(|| panic!("no finding of {check} in {verdict:#}"))
+}
+
+/// Returns the anomalies of all findings of `verdict`.
+fn anomalies(verdict: &Value) -> impl Iterator<Item = &Value> {
+    let lists = findings(verdict).filter_map(|finding| finding["anomalies"].as_array());
+    lists.flatten()
 }
 
 /// A temporary results directory. Its path appears in the command line of every process of the run,
@@ -159,18 +177,28 @@ impl Results {
         self.0.path()
     }
 
+    fn at(&self, name: &str) -> PathBuf {
+        self.path().join(name)
+    }
+
     fn latest(&self, file: &str) -> PathBuf {
-        self.path().join("runs/latest").join(file)
+        self.at("runs/latest").join(file)
+    }
+
+    /// Replaces this directory's path in `text`, for a snapshot.
+    fn mask(&self, text: &str) -> String {
+        text.replace(self.path().to_str().unwrap(), "DIR")
     }
 
     /// Returns the contents of the latest run's `file`.
     fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.latest(file)).expect(file)
+        read(self.latest(file))
     }
 
-    /// Writes the file `name` in this directory, and returns its path.
-    fn write(&self, name: &str, text: &str) -> String {
-        let path = self.path().join(name);
+    /// Writes the file `name` below this directory, and returns its path.
+    fn write(&self, name: &str, text: impl AsRef<[u8]>) -> String {
+        let path = self.at(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
         path.to_str().unwrap().to_owned()
     }
@@ -185,6 +213,16 @@ impl Results {
     /// Returns the contents of the latest run's `verdict.json`.
     fn verdict(&self) -> Value {
         self.json("verdict.json")
+    }
+
+    /// Returns the latest run's first finding of `check`.
+    fn finding(&self, check: &str) -> Value {
+        finding(&self.verdict(), check).clone()
+    }
+
+    /// Returns the duration of the latest run's main phase.
+    fn main_ms(&self) -> u64 {
+        self.verdict()["timing"]["main_ms"].as_u64().unwrap()
     }
 
     /// Parses the JSON file `file` of the latest run.
@@ -224,6 +262,25 @@ impl Results {
     fn run(&self, flags: &[&str]) -> Output {
         self.command(flags).finish()
     }
+
+    /// Makes `command` work in this directory, and keep its approvals and images here.
+    fn enter(&self, mut command: Command) -> Command {
+        command.env("ORDEAL_STATE_DIR", self.at("approvals"));
+        command.env("ORDEAL_CACHE_DIR", self.at("cache"));
+        command.current_dir(self.path()).stdin(Stdio::null());
+        command
+    }
+
+    /// Returns an `ordeal` command with the words of `line` that works in this directory.
+    fn ordeal(&self, line: &str) -> Command {
+        self.enter(ordeal(&words(line)))
+    }
+
+    /// Runs [`Results::ordeal`], and asserts its exit code.
+    #[track_caller]
+    fn exits(&self, line: &str, code: i32) -> Output {
+        self.ordeal(line).exits(code)
+    }
 }
 
 /// Returns true if `plan` is a file without a seed.
@@ -241,17 +298,31 @@ fn ordeal(args: &[&str]) -> Command {
     command
 }
 
-/// Splits a command line that has no quoting.
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
+/// Returns a command that runs the shell script `setup` and then `ordeal`, in the namespaces that
+/// the `flags` of `unshare` create.
+fn unshared(flags: &str, setup: &str) -> Command {
+    let (mut command, script) = (Command::new("unshare"), format!("{setup} && exec \"$@\""));
+    command.args(words(flags)).args(["sh", "-c", &script, "sh"]);
+    command.arg(env!("CARGO_BIN_EXE_ordeal"));
+    command.envs([("NO_COLOR", "1"), ("PATH", prerequisite::path())]);
+    command
 }
 
-/// Runs a command to completion.
+/// Splits a command line that has no quoting.
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+/// The ways to execute a command.
 trait Finish {
+    /// Runs it to completion.
     fn finish(&mut self) -> Output;
 
     /// Also asserts the exit code.
     fn exits(&mut self, code: i32) -> Output;
+
+    /// Starts it, and discards its output.
+    fn start(&mut self) -> Child;
 }
 
 impl Finish for Command {
@@ -267,15 +338,40 @@ impl Finish for Command {
         assert_eq!(actual, Some(code), "{self:?}: {printed}");
         output
     }
+
+    fn start(&mut self) -> Child {
+        let quiet = self.stdout(Stdio::null()).stderr(Stdio::null());
+        quiet.spawn().unwrap()
+    }
 }
 
-/// Copies the files of this package's directory `from` into the directory `to`.
+/// Returns the path of `name` in this package.
+fn source(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    let path = path.as_ref();
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{path:?}: {error}"))
+}
+
+/// Returns true if the file at `path` exists and contains `text`.
+fn has_text(path: impl AsRef<Path>, text: &str) -> bool {
+    fs::read_to_string(path).is_ok_and(|all| all.contains(text))
+}
+
+/// Replaces the first occurrence of `from` in the file at `path`. Panics if there is none.
+fn edit(path: &Path, from: &str, to: &str) {
+    let text = read(path);
+    assert!(text.contains(from), "{path:?} has no {from:?}");
+    fs::write(path, text.replacen(from, to, 1)).unwrap();
+}
+
+/// Copies the contents of this package's directory `from` into the directory `to`.
 fn copy_files(from: &str, to: &Path) {
     fs::create_dir_all(to).unwrap();
-    let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(from)).unwrap();
-    for file in files.flatten().filter(|file| file.path().is_file()) {
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
-    }
+    let from = source(from).join(".");
+    Command::new("cp").arg("-r").arg(from).arg(to).exits(0);
 }
 
 /// Returns the command's stderr and stdout, for assertion messages.

@@ -1,7 +1,7 @@
 //! Shell completions and man pages cover every subcommand.
 
 use crate::script::assert_error;
-use crate::{Finish, ordeal, stdout};
+use crate::{Finish, ordeal, read, stdout};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -41,9 +41,10 @@ fn completions(shell: &str) -> String {
 }
 
 fn shells_complete_all_visible_commands() {
+    let commands = all_commands();
     for (shell, comes_before) in [("bash", "ordeal,"), ("zsh", "'"), ("fish", "-a \"")] {
         let script = completions(shell);
-        for command in all_commands() {
+        for command in &commands {
             let name = command.rsplit(' ').next().unwrap();
             assert!(
                 script.contains(&format!("{comes_before}{name}")) || command.contains(' '),
@@ -91,16 +92,12 @@ fn every_command_has_a_man_page() {
     let man = dir.path().join("share/man1");
     ordeal(&["man"]).arg(&man).exits(0);
     let entries = fs::read_dir(&man).unwrap();
-    let found: BTreeSet<String> = entries
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect();
-    let pages = all_commands().into_iter();
-    let mut pages: BTreeSet<String> = pages
-        .map(|command| format!("ordeal-{}.1", command.replace(' ', "-")))
-        .collect();
+    let found = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let page = |command: &String| format!("ordeal-{}.1", command.replace(' ', "-"));
+    let mut pages = BTreeSet::from_iter(all_commands().iter().map(page));
     pages.insert("ordeal.1".to_owned());
-    assert_eq!(found, pages);
-    let run = fs::read_to_string(man.join("ordeal-run.1")).unwrap();
+    assert_eq!(BTreeSet::from_iter(found), pages);
+    let run = read(man.join("ordeal-run.1"));
     assert!(run.contains("seed") && run.contains("nemesis"));
     assert!(!run.contains("parent"), "a hidden flag is documented");
 }

@@ -1,8 +1,8 @@
 //! Tests that ordeal detects the anomalies that the bundled node's weaker replication modes allow.
 
-use crate::script::assert_exit;
-use crate::simulation::{Behavior, EARLY_ACK};
-use crate::{Results, stderr, transcript};
+use crate::script::assert_contains;
+use crate::simulation::{Behavior, EARLY_ACK, simulated};
+use crate::{Results, read, stderr, words};
 use ordeal::target::Targets;
 use std::fs;
 
@@ -13,7 +13,6 @@ tests! {
 }
 
 fn async_replication_loses_writes_on_failover() {
-    let results = Results::new();
     let behavior = Behavior {
         defects: vec![EARLY_ACK],
         needs_promotion: true,
@@ -21,12 +20,9 @@ fn async_replication_loses_writes_on_failover() {
     };
     let plan = "nodes = 3\nworkload = 'set'\nnemesis = 'isolate-leader'\ntime = '6s'\nrate = 40\n\
                 promote_after = '300ms'";
-    let output = results.simulate_plan(behavior, plan);
-    let (verdict, printed) = (results.verdict(), transcript(&output));
-    assert_exit(&output, 1);
-    assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
-    let observations = results.read("cluster.jsonl");
-    assert!(observations.contains("promoted to epoch"), "{observations}");
+    let (results, _) = simulated(behavior, plan, 1);
+    results.assert_validity("durability", "invalid");
+    assert_contains(&results.read("cluster.jsonl"), &["promoted to epoch"]);
 }
 
 const MODES: [&str; 5] = ["raft", "sync", "semisync", "async", "quorum"];
@@ -41,8 +37,7 @@ fn run_cell(mode: &str, workload: &str) -> &'static str {
         "{flag} --nodes 3 --seed 1 --rate 100 --time 6s --nemesis isolate-leader --promote-after \
          300ms --workload {workload}"
     );
-    let flags: Vec<&str> = arguments.split(' ').collect();
-    let output = results.run(&flags);
+    let output = results.run(&words(&arguments));
     if output.status.code() == Some(64) {
         let printed = stderr(&output);
         assert!(printed.contains(workload), "{arguments}: {printed}");
@@ -64,7 +59,7 @@ fn run_cell(mode: &str, workload: &str) -> &'static str {
 /// results to the table.
 fn each_mode_provides_its_expected_guarantees() {
     let selection = std::env::var("ORDEAL_MODES").unwrap_or_else(|_| "1".to_owned());
-    let manual = fs::read_to_string(TABLE).unwrap();
+    let manual = read(TABLE);
     let (before, rest) = manual.split_once("<!-- tried -->\n").unwrap();
     let (old_table, after) = rest.split_once("<!-- end -->").unwrap();
     let cells = |workload: &str, column: usize, mode: &str| {

@@ -2,7 +2,6 @@
 
 use crate::script::{assert_contains, assert_error};
 use crate::{Finish, Results, ordeal, stderr, stdout, words};
-use std::fs;
 
 tests! {
     unique_prefix_selects_a_name,
@@ -58,14 +57,13 @@ fn misspelled_names_get_suggestions() {
 
 fn run_directory_is_accepted_as_plan_or_history() {
     let results = Results::new();
-    let run = results.path().join("runs/one");
-    fs::create_dir_all(&run).unwrap();
+    let run = results.at("runs/one");
     let generated = results.run(&["--seed", "7", "--nodes", "3", "--dry-run"]);
-    fs::write(run.join("plan.toml"), &generated.stdout).unwrap();
+    results.write("runs/one/plan.toml", &generated.stdout);
     let events = "{\"index\":0,\"process\":1,\"type\":\"invoke\",\"f\":\"write\",\"value\":1,\
                   \"time\":1}\n{\"index\":1,\"process\":1,\"type\":\"ok\",\"f\":\"write\",\
                   \"value\":null,\"time\":2}\n";
-    fs::write(run.join("history.jsonl"), events).unwrap();
+    results.write("runs/one/history.jsonl", events);
     let run = run.to_str().unwrap();
     let again = results.run(&[run, "--dry-run"]);
     assert_eq!(stdout(&again), stdout(&generated), "{}", stderr(&again));

@@ -1,7 +1,8 @@
 //! Interoperability with Jepsen: store directories, initial values and the export format.
 
 use crate::check::Files;
-use crate::stdout;
+use crate::script::assert_contains;
+use crate::{Array, stdout};
 use std::os::unix::fs::symlink;
 
 tests! {
@@ -23,10 +24,7 @@ const FROM_0: &str = "\
 fn initial_value_is_accepted_and_suggested() {
     let files = Files::new();
     let path = files.put("from-0.edn", FROM_0);
-    assert_eq!(
-        files.json(&[path], 1)[0]["notes"].as_array().unwrap().len(),
-        1
-    );
+    assert_eq!(files.json(&[path], 1)[0]["notes"].items().len(), 1);
     files.json(&["--initial", "-1", path], 1);
     files.check(&[path], 1);
     files.check(&["--initial", "0", path], 0);
@@ -57,10 +55,8 @@ fn history_is_found_in_a_jepsen_store() {
     }
     let store = files.dir.path();
     symlink(store.join(run), store.join("etcd/latest")).unwrap();
-    assert_eq!(
-        files.json(&["etcd"], 0)[0]["path"],
-        "etcd/latest/history.edn"
-    );
+    let all = files.json(&["etcd"], 0);
+    assert_eq!(all[0]["path"], "etcd/latest/history.edn");
     assert!(stdout(&files.run(&["export", "etcd"], 0)).contains(":f :write"));
 }
 
@@ -104,11 +100,7 @@ fn export_uses_jepsens_operation_shapes() {
         (6, ":type :invoke, :f :read, :value nil"),
         (7, ":type :ok, :f :read, :value #{1 2}"),
     ] {
-        assert!(
-            lines[line].contains(expected),
-            "{expected}: {}",
-            lines[line]
-        );
+        assert_contains(lines[line], &[expected]);
     }
 }
 
@@ -152,25 +144,16 @@ fn export_converts_values_and_client_names() {
         ),
     ] {
         let export = export(text);
-        for fragment in expected {
-            assert!(export.contains(fragment), "no {fragment}: {export}");
-        }
+        assert_contains(&export, &expected);
         for line in export.lines() {
-            let process = line
-                .split(":process ")
-                .nth(1)
-                .and_then(|rest| rest.split(',').next());
-            assert!(
-                process.is_some_and(|process| process.parse::<u64>().is_ok()),
-                "{line}"
-            );
+            let (_, rest) = line.split_once(":process ").expect(line);
+            let process = rest.split(',').next().unwrap();
+            assert!(process.parse::<u64>().is_ok(), "{line}");
         }
     }
     // The client's name survives the round trip.
     let text = operation("0", "write", "1", "1") + &operation("\"reader\"", "read", "null", "7");
     let all = files.json(&[files.put("export.edn", export(text))], 1);
-    assert_eq!(
-        all[0]["findings"][0]["anomalies"][0]["operations"][0]["process"],
-        "reader"
-    );
+    let anomaly = &all[0]["findings"][0]["anomalies"][0];
+    assert_eq!(anomaly["operations"][0]["process"], "reader");
 }

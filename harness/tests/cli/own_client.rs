@@ -1,9 +1,9 @@
 //! Client programs in real runs: protocol violations in mid-run, and compiled clients.
 
 use crate::leaks::processes_of;
-use crate::script::{DEADLINE, assert_contains, assert_error, assert_exit};
-use crate::{Finish, Results, ordeal, prerequisite, words};
-use crate::{stderr, stdout};
+use crate::own_target::StarterTarget;
+use crate::script::{DEADLINE, assert_contains, assert_error, assert_exit, timed};
+use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, words};
 use std::fs;
 use std::process::Command;
 use std::time::Instant;
@@ -33,27 +33,19 @@ const VIOLATIONS: [(&str, &[&str]); 7] = [
 ];
 
 fn protocol_violation_ends_the_run_without_a_verdict() {
-    prerequisite::python();
     for (violation, values) in VIOLATIONS {
         assert_run_aborts(violation, values);
     }
 }
 
 fn assert_run_aborts(violation: &str, values: &[&str]) {
-    let results = Results::new();
-    let directory = results.path().join("kv");
-    ordeal(&["target", "new"]).arg(&directory).exits(0);
-    let path = directory.join("client.py");
-    let text = crate::own_target::plain_client();
-    let (from, to) = (
-        "for line in sys.stdin:\n",
-        format!(
-            "import os, time\nfor count, line in enumerate(sys.stdin, 1):\n    \
-             if count == 15:\n        {violation}\n"
-        ),
+    let starter = StarterTarget::with_plain_client();
+    let (results, directory) = (&starter.0, starter.path());
+    let violating = format!(
+        "import os, time\nfor count, line in enumerate(sys.stdin, 1):\n    \
+         if count == 15:\n        {violation}\n"
     );
-    assert!(text.contains(from));
-    fs::write(&path, text.replace(from, &to)).unwrap();
+    starter.change("client.py", "for line in sys.stdin:\n", &violating);
     let flags = "--nodes 1 --nemesis none --time 5m --concurrency 1 --long-timeout-clients 0 \
                  --readers 0";
     let mut run = results.command(&words(flags));
@@ -64,39 +56,25 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     assert_contains(&message, values);
     // The error also names the node and the log.
     assert_contains(&message, &["10.77.0.", "clients.log"]);
-    assert!(
-        start.elapsed() < DEADLINE,
-        "{violation}: the run did not stop early: {message}"
-    );
+    assert!(start.elapsed() < DEADLINE, "no early stop: {message}");
     assert!(!results.latest("verdict.json").exists(), "{violation}");
     let leftover = processes_of(results.path());
     assert!(leftover.is_empty(), "{violation} left {leftover:?}");
 }
 
-/// A plan that makes the starter return a stale read. A short cut is not enough: the other nodes
-/// may still be starting, and their workers block in forwarded writes. So the cut lasts until a
-/// reader, which never blocks, has seen a stale value.
-const STALE_READ: &str = r#"
-nodes = 3
-nemesis = "isolate-leader"
-seed = 1
-rate = 100
-readers = 3
-warm_up = "0s"
-time = "120s"
-stop_on_violation = true
-
-[[fault]]
-id = 1
-at_ms = 0
-for_ms = 119000
-fault = "isolate leader"
-"#;
+/// Returns a plan that makes the starter return a stale read. A short cut is not enough: the other
+/// nodes may still be starting, and their workers block in forwarded writes. So the cut lasts until
+/// a reader, which never blocks, has seen a stale value.
+fn stale_read() -> String {
+    let settings = "nodes = 3\nnemesis = 'isolate-leader'\nseed = 1\nrate = 100\nreaders = 3\n\
+                    warm_up = '0s'\ntime = '120s'\nstop_on_violation = true";
+    timed(settings, &[(0, 119_000, "isolate leader")])
+}
 
 fn run_directory_with_compiled_client_is_self_contained() {
     prerequisite::python();
     let results = Results::new();
-    let directory = results.path().join("kv");
+    let directory = results.at("kv");
     let mut new = ordeal(&["target", "new", "--client", "rust"]);
     new.arg(&directory).exits(0);
     let target = directory.display().to_string();
@@ -105,7 +83,7 @@ fn run_directory_with_compiled_client_is_self_contained() {
     let mut compiler = Command::new(prerequisite::program("rustc"));
     compiler.arg("client.rs").current_dir(&directory).exits(0);
 
-    let written = results.write("stale-read.toml", STALE_READ);
+    let written = results.write("stale-read.toml", stale_read());
     let first = results.run(&[&written, "--target", &target]);
     assert_exit(&first, 1);
     let plan = results.read("plan.toml");
@@ -116,7 +94,7 @@ fn run_directory_with_compiled_client_is_self_contained() {
     assert!(row.split_once("</td>").unwrap().0.contains("n1"), "{row}");
 
     // Simulate another machine, which has only the run directory.
-    let elsewhere = results.path().join("elsewhere");
+    let elsewhere = results.at("elsewhere");
     fs::rename(results.latest("").canonicalize().unwrap(), &elsewhere).unwrap();
     fs::remove_dir_all(&directory).unwrap();
     let copied = elsewhere.display().to_string();
@@ -125,7 +103,7 @@ fn run_directory_with_compiled_client_is_self_contained() {
     assert!(stdout(&dry).contains(&program), "{}", stdout(&dry));
     let mut replay = ordeal(&["replay", &copied, "--times", "1", "--results"]);
     replay.arg(results.path()).exits(1);
-    let alone = results.path().join("plan.toml");
+    let alone = results.at("plan.toml");
     fs::copy(elsewhere.join("plan.toml"), &alone).unwrap();
     let alone = results.run(&[alone.to_str().unwrap()]);
     assert_error(&alone, 64, &["target/client"]);

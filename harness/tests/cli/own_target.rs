@@ -1,11 +1,10 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::leaks::processes_of;
-use crate::{Finish, ordeal, prerequisite, stderr, stdout};
+use crate::{Finish, Results, edit, ordeal, prerequisite, read, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use tempfile::TempDir;
 
 tests! {
     invalid_description_is_rejected_before_anything_starts,
@@ -14,18 +13,17 @@ tests! {
 
 /// Returns a client for the starter's server that implements the protocol without `ordeal_client`,
 /// so that a test can make it violate the protocol.
-pub(crate) fn plain_client() -> String {
+fn plain_client() -> String {
     include_str!("../released/e5442589/kv/client.py").replace("within_ms", "timeout_ms")
 }
 
 /// A target created by `ordeal target new` in a temporary directory, for a test to modify.
-pub(crate) struct StarterTarget(TempDir);
+pub(crate) struct StarterTarget(pub(crate) Results);
 
 impl StarterTarget {
     pub(crate) fn new() -> Self {
         prerequisite::python();
-        let directory = TempDir::with_prefix("ordeal-test-").unwrap();
-        let starter = StarterTarget(directory);
+        let starter = StarterTarget(Results::new());
         ordeal(&["target", "new"]).arg(starter.path()).exits(0);
         starter
     }
@@ -38,15 +36,12 @@ impl StarterTarget {
     }
 
     pub(crate) fn path(&self) -> PathBuf {
-        self.0.path().join("kv")
+        self.0.at("kv")
     }
 
     /// Replaces the first occurrence of `from` in `file`. Panics if there is none.
     pub(crate) fn change(&self, file: &str, from: &str, to: &str) {
-        let path = self.path().join(file);
-        let text = fs::read_to_string(&path).unwrap();
-        assert!(text.contains(from), "{file} has no {from:?}");
-        fs::write(path, text.replacen(from, to, 1)).unwrap();
+        edit(&self.path().join(file), from, to);
     }
 
     /// Adds `keys` to the top-level table of `target.toml`.
@@ -99,7 +94,7 @@ fn invalid_description_is_rejected_before_anything_starts() {
     let starter = StarterTarget::new();
     starter.declare("install = \"try it\"");
     let path = starter.path().join("target.toml");
-    let text = fs::read_to_string(&path).unwrap();
+    let text = read(&path);
     let mut errors = String::new();
     for (from, to) in INVALID_DESCRIPTIONS {
         assert!(text.contains(from), "{from}");

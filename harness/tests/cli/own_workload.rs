@@ -1,18 +1,16 @@
 //! Workloads whose generator, checker and model are the user's own programs.
 
 use crate::leaks::processes_with;
-use crate::pasted::{commands, expect};
+use crate::pasted::{commands, follow_guide};
 use crate::script::wait_until;
-use crate::{Finish, Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::{Finish, Results, edit, finding, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
 
 tests! {
     documented_example_finds_its_violations: Cluster(21),
-    documented_commands_give_their_output: SlowAlone("needs a machine that is not overloaded"),
+    documented_commands_give_their_output: Slow("takes 30 s") => follow_guide(commands(PAGE)),
     checker_finding_is_reported_replayed_and_needs_approval: Cluster(15),
     failing_generator_ends_a_run_without_a_verdict: Cluster(5),
     broken_programs_exit_70_and_leave_no_process,
@@ -50,23 +48,11 @@ const MODEL: &str = r#"echo ready; while read -r line; do echo '{"state":0}'; do
 fn workload(place: &Results, scripts: &[(&str, &str)], settings: &str) {
     let mut text = format!("name = 'mine'\n{settings}\n");
     for (role, script) in scripts {
-        fs::write(place.path().join(format!("{role}.sh")), script).unwrap();
+        place.write(&format!("{role}.sh"), script);
         let directory = place.path().display();
         text += &format!("{role} = ['sh', '{{dir}}/{role}.sh', '{directory}']\n");
     }
-    fs::write(place.path().join("w.toml"), text).unwrap();
-}
-
-fn command(place: &Results, line: &str) -> Command {
-    let mut command = ordeal(&line.split(' ').collect::<Vec<_>>());
-    command.env("ORDEAL_STATE_DIR", place.path().join("state"));
-    command.current_dir(place.path()).stdin(Stdio::null());
-    command
-}
-
-/// Runs the command `line` in `place`, and asserts its exit code.
-fn exits(place: &Results, line: &str, code: i32) -> Output {
-    command(place, line).exits(code)
+    place.write("w.toml", text);
 }
 
 fn assert_no_process(place: &Results) {
@@ -82,39 +68,9 @@ fn documented_example_finds_its_violations() {
     let blocks = PAGE.split("```").skip(1).step_by(2);
     let blocks = blocks.filter_map(|it| it.strip_prefix("python\n").or(it.strip_prefix("toml\n")));
     assert_eq!(blocks.filter(|block| files.contains(block)).count(), 4);
-    // Instead of the page's four seconds, the partition lasts until enough counts were read.
-    let place = Results::new();
-    let steps = [
-        "inject = 'isolate n3'",
-        "wait = 'ok 60'",
-        "wait = 'ok 20 at n3'",
-    ];
-    let plan = place.write_scenario(
-        "readers = 3\nrate = 100\nop_timeout = '500ms'\nwarm_up = '0s'",
-        &steps,
-    );
     let mut commands = commands(PAGE);
     commands.retain(|it| !it.0.contains("reads=primary"));
-    for (command, ..) in &mut commands {
-        *command = command.replace("--nemesis partition --time 4s", &plan);
-    }
-    paste(commands, &place);
-}
-
-fn documented_commands_give_their_output() {
-    paste(commands(PAGE), &Results::new());
-}
-
-/// Runs the page's `commands`, and compares their exit codes and output.
-fn paste(commands: Vec<(String, i32, Vec<String>)>, place: &Results) {
-    prerequisite::python();
-    symlink(env!("CARGO_MANIFEST_DIR"), place.path().join("harness")).unwrap();
-    for (command, code, sample) in commands {
-        // A replica that has not caught up also makes the final counts wrong.
-        let output = expect(&command, code, place).replace(" and durability", "");
-        let mut lines = sample.iter().filter(|line| !line.contains('…'));
-        assert!(lines.all(|line| output.contains(line)), "{output}");
-    }
+    follow_guide(commands);
 }
 
 const RUN: &str = "run --workload w.toml --nodes 1 --nemesis none --time 1s --warm-up 0s \
@@ -122,12 +78,9 @@ const RUN: &str = "run --workload w.toml --nodes 1 --nemesis none --time 1s --wa
 
 fn checker_finding_is_reported_replayed_and_needs_approval() {
     let place = Results::new();
-    workload(
-        &place,
-        &[("generator", GENERATOR), ("checker", CHECKER)],
-        "",
-    );
-    let output = exits(&place, RUN, 1);
+    let scripts = [("generator", GENERATOR), ("checker", CHECKER)];
+    workload(&place, &scripts, "");
+    let output = place.exits(RUN, 1);
     let verdict = place.verdict();
     let anomaly = &finding(&verdict, "checker")["anomalies"][0];
     assert_eq!(verdict["workload"], "mine");
@@ -140,33 +93,33 @@ fn checker_finding_is_reported_replayed_and_needs_approval() {
     for report in reports.into_iter().chain([stdout(&output)]) {
         assert!(report.contains("it is last"), "{report}");
     }
-    exits(&place, "check runs/latest", 1);
-    exits(&place, "check runs/latest --level sequential", 64);
-    exits(&place, "replay runs/latest --times 1", 1);
+    place.exits("check runs/latest", 1);
+    place.exits("check runs/latest --level sequential", 64);
+    place.exits("replay runs/latest --times 1", 1);
 
     // Coverage cannot be judged without the generator.
     place.write("exhausted", "");
-    exits(&place, "check runs/latest", 70);
-    fs::remove_file(place.path().join("exhausted")).unwrap();
+    place.exits("check runs/latest", 70);
+    fs::remove_file(place.at("exhausted")).unwrap();
 
     // Exit code 70 shows that the checker was executed.
     place.write("broken", "");
-    fs::remove_dir_all(place.path().join("state")).unwrap();
-    exits(&place, "check runs/latest", 64);
-    exits(&place, "check runs/latest/history.jsonl", 64);
-    exits(&place, "run runs/latest --dry-run --operations 1", 64);
-    exits(&place, "report runs/latest", 0);
-    exits(&place, "check runs/latest --yes", 70);
+    fs::remove_dir_all(place.at("approvals")).unwrap();
+    place.exits("check runs/latest", 64);
+    place.exits("check runs/latest/history.jsonl", 64);
+    place.exits("run runs/latest --dry-run --operations 1", 64);
+    place.exits("report runs/latest", 0);
+    place.exits("check runs/latest --yes", 70);
     for line in [
         "shrink runs/latest --times 1",
         &format!("{RUN} --runs 1"),
         RUN,
     ] {
-        let text = transcript(&exits(&place, line, 70));
+        let text = transcript(&place.exits(line, 70));
         assert!(text.contains("no luck"), "{line}: {text}");
     }
     assert!(!place.latest("verdict.json").exists());
-    let text = stderr(&exits(&place, "report runs/latest", 70));
+    let text = stderr(&place.exits("report runs/latest", 70));
     assert!(!text.contains("no luck"), "{text}");
     assert_no_process(&place);
 }
@@ -180,7 +133,7 @@ fn failing_generator_ends_a_run_without_a_verdict() {
         let place = Results::new();
         let generator = GENERATOR.replace("$line in", &format!("$line in {request}) exit 9;;"));
         workload(&place, &[("generator", &generator), ("model", MODEL)], "");
-        let text = stderr(&exits(&place, &RUN.replace("1s", time), 70));
+        let text = stderr(&place.exits(&RUN.replace("1s", time), 70));
         assert!(text.contains("exit status: 9"), "{text}");
         assert!(!place.latest("verdict.json").exists());
         let history = place.read("history.jsonl");
@@ -194,29 +147,20 @@ fn error_of(role: &str, script: &str, timeout: &str) -> String {
     let place = Results::new();
     let mut scripts = vec![(role, script)];
     scripts.extend((role == "generator").then_some(("model", MODEL)));
-    workload(
-        &place,
-        &scripts,
-        &format!("timeout = '{timeout}'\nreads = ['sell']"),
-    );
-    let path = place.path().join("w.toml");
+    let settings = format!("timeout = '{timeout}'\nreads = ['sell']");
+    workload(&place, &scripts, &settings);
     if script.is_empty() {
-        let text = fs::read_to_string(&path).unwrap();
-        fs::write(&path, text.replacen("'sh'", "'no-such-shell'", 1)).unwrap();
+        edit(&place.at("w.toml"), "'sh'", "'no-such-shell'");
     }
-    fs::copy(
-        Path::new(EXAMPLE).join("oversold.edn"),
-        place.path().join("h"),
-    )
-    .unwrap();
+    fs::copy(Path::new(EXAMPLE).join("oversold.edn"), place.at("h")).unwrap();
     let line = match role {
         "generator" => "run --workload w.toml --seed 1 --dry-run --operations 1",
         _ => "check h --workload w.toml",
     };
-    let output = exits(&place, line, 70);
+    let output = place.exits(line, 70);
     assert_eq!(stdout(&output), "");
     assert_no_process(&place);
-    let text = stderr(&output).replace(place.path().to_str().unwrap(), "DIR");
+    let text = place.mask(&stderr(&output));
     let error = text.lines().find(|line| line.contains("workload mine"));
     format!("{role}: {script}\n  {}\n", error.unwrap())
 }
@@ -237,23 +181,17 @@ fn broken_programs_exit_70_and_leave_no_process() {
         let hung = error_of(role, "echo ready; (sleep 600; :) & wait", "300ms");
         assert!(hung.contains("300ms"), "{hung}");
     }
-    let finding = |text| format!("echo ready; echo '{{\"summary\":\"\",{text}}}'");
     let anomaly = r#""anomalies":[{"kind":"k","message":"m","events":[6]}]"#;
+    let finding = |validity| {
+        format!(r#"echo ready; echo '{{"summary":"","validity":"{validity}",{anomaly}}}'"#)
+    };
+    let status = MODEL.replace(r#""state":0"#, r#""f":"status""#);
     for (role, script) in [
-        (
-            "generator",
-            &*MODEL.replace(r#""state":0"#, r#""f":"status""#),
-        ),
+        ("generator", &*status),
         ("checker", "echo ready"),
         ("checker", "echo ready; cat /dev/zero"),
-        (
-            "checker",
-            &finding(format!(r#""validity":"valid",{anomaly}"#)),
-        ),
-        (
-            "checker",
-            &finding(format!(r#""validity":"invalid",{anomaly}"#)),
-        ),
+        ("checker", &finding("valid")),
+        ("checker", &finding("invalid")),
         ("model", &MODEL.replace(r#""state":0"#, r#""states":[1,2]"#)),
         ("model", &MODEL.replace("0}'", "'${#line}}")),
         ("model", &format!("{MODEL}; echo surplus")),
@@ -265,15 +203,11 @@ fn broken_programs_exit_70_and_leave_no_process() {
 
 fn hung_program_dies_with_a_killed_check() {
     let place = Results::new();
-    workload(
-        &place,
-        &[("checker", "(: >\"$1/up\"; sleep 600; :) & wait")],
-        "",
-    );
+    let hung = "(: >\"$1/up\"; sleep 600; :) & wait";
+    workload(&place, &[("checker", hung)], "");
     let line = format!("check {EXAMPLE}/oversold.edn --workload w.toml");
-    let mut check = command(&place, &line);
-    let mut check = check.env("TMPDIR", place.path()).spawn().unwrap();
-    wait_until("the checker", || place.path().join("up").exists());
+    let mut check = place.ordeal(&line).env("TMPDIR", place.path()).start();
+    wait_until("the checker", || place.at("up").exists());
     check.kill().unwrap();
     check.wait().unwrap();
     assert_no_process(&place);
@@ -285,7 +219,7 @@ fn same_seed_generates_the_same_operations() {
     let operations = |seed| {
         let flags = "--concurrency 2 --readers 1 --dry-run --operations 20";
         let line = format!("run --workload {EXAMPLE}/workload.toml {flags} --seed {seed}");
-        let text = stdout(&exits(&place, &line, 0));
+        let text = stdout(&place.exits(&line, 0));
         let lines = text.lines().filter(|line| line.starts_with("# worker"));
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
@@ -298,10 +232,10 @@ fn same_seed_generates_the_same_operations() {
 fn checked(settings: &str, history: &str, code: i32) -> Value {
     prerequisite::python();
     let place = Results::new();
-    fs::write(place.path().join("h"), history).unwrap();
+    place.write("h", history);
     let text = format!("name = 'mine'\nreads = ['count']\n{settings}");
-    fs::write(place.path().join("w.toml"), text.replace("DIR", EXAMPLE)).unwrap();
-    let output = exits(&place, "check h --workload w.toml --json", code);
+    place.write("w.toml", text.replace("DIR", EXAMPLE));
+    let output = place.exits("check h --workload w.toml --json", code);
     serde_json::from_str::<Value>(&stdout(&output)).unwrap()[0]["findings"][0].clone()
 }
 
@@ -330,11 +264,8 @@ fn model_checks_every_format_and_cites_events() {
     ];
     let mut files: [String; 4] = Default::default();
     for (index, (process, kind, f, value)) in events.into_iter().enumerate() {
-        let pair: Value = value
-            .replace(' ', ",")
-            .replace("nil", "null")
-            .parse()
-            .unwrap();
+        let pair = value.replace(' ', ",").replace("nil", "null");
+        let pair: Value = pair.parse().unwrap();
         let mut event = json!({"process": process, "type": kind, "f": f, "value": pair});
         files[0] += &format!("{{:process {process} :type :{kind} :f :{f} :value {value}}}\n");
         files[1] += &format!("INFO  jepsen.util - {process}\t:{kind}\t:{f}\t{value}\n");
@@ -345,10 +276,8 @@ fn model_checks_every_format_and_cites_events() {
     for file in files {
         let finding = checked(&format!("{INVENTORY}\nindependent = true"), &file, 1);
         let anomaly = &finding["anomalies"][0];
-        assert_eq!(
-            (&anomaly["key"], &anomaly["lines"]),
-            (&json!("k7"), &json!([5, 3]))
-        );
+        assert_eq!(anomaly["key"], "k7");
+        assert_eq!(anomaly["lines"], json!([5, 3]));
         assert_eq!(anomaly["details"]["blocked"][0]["event"], 4, "{anomaly}");
         assert_eq!(anomaly["operations"][0]["result"], 0);
     }
@@ -435,7 +364,7 @@ fn built_in_names_imply_nothing_in_a_custom_workload() {
                   command = ['python3', '-m', 'http.server', '80']\n[client]\n\
                   protocol = 2\ncommand = ['python3', '{dir}/client.py']\nlarge_values = true\n\
                   unsupported = ['cas']";
-    fs::write(place.path().join("target.toml"), target).unwrap();
+    place.write("target.toml", target);
     place.write("client.py", CLIENT);
     let generator = r#"echo ready; set -- cas txn read peek add
         while read -r line; do case $line in
@@ -448,11 +377,7 @@ fn built_in_names_imply_nothing_in_a_custom_workload() {
     workload(&place, &scripts, "reads = ['peek']");
     let plan = place.write_scenario("rate = 50\nwarm_up = '0s'", &["wait = 'ok 20'"]);
     let flags = "--workload w.toml --nodes 1 --concurrency 2 --seed 1 --results .";
-    exits(
-        &place,
-        &format!("run {plan} {flags} --target target.toml"),
-        1,
-    );
+    place.exits(&format!("run {plan} {flags} --target target.toml"), 1);
     let events = place.json_lines("history.jsonl");
     let result = json!(["17", 1.5, "v", null]);
     for (f, kind, value) in [
@@ -462,10 +387,7 @@ fn built_in_names_imply_nothing_in_a_custom_workload() {
         ("read", "info", &Value::Null),
         ("peek", "fail", &Value::Null),
     ] {
-        let mut all = events.iter().filter(|event| event["f"] == f);
-        assert!(
-            all.any(|it| it["type"] == kind && it["value"] == *value),
-            "{f}"
-        );
+        let is_it = |it: &Value| it["f"] == f && it["type"] == kind && it["value"] == *value;
+        assert!(events.iter().any(is_it), "{f}");
     }
 }

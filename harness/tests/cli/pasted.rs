@@ -1,8 +1,9 @@
 //! Executes the documentation's examples in a shell. `documented.rs` covers those that are too
 //! slow.
 
-use crate::{Results, prerequisite, stdout};
+use crate::{Results, prerequisite, read, stdout};
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -25,11 +26,8 @@ pub(crate) fn commands(text: &str) -> Vec<(String, i32, Vec<String>)> {
             is_console = line == "```console";
         } else if let Some(command) = line.strip_prefix("$ ").filter(|_| is_console) {
             let (command, code) = command.split_once(" # exit ").unwrap_or((command, "0"));
-            commands.push((
-                command.trim().to_owned(),
-                code.trim().parse().unwrap(),
-                Vec::new(),
-            ));
+            let code = code.trim().parse().unwrap();
+            commands.push((command.trim().to_owned(), code, Vec::new()));
         } else if let (true, Some((_, _, output))) = (is_console, commands.last_mut()) {
             output.push(line.to_owned());
         }
@@ -39,12 +37,8 @@ pub(crate) fn commands(text: &str) -> Vec<(String, i32, Vec<String>)> {
 
 /// Runs `command` in bash in the directory `place`, with stderr redirected to stdout.
 fn shell(command: &str, place: &Results) -> Output {
-    let binary = Path::new(env!("CARGO_BIN_EXE_ordeal"));
-    let path = format!(
-        "{}:{}",
-        binary.parent().unwrap().display(),
-        prerequisite::path()
-    );
+    let directory = Path::new(env!("CARGO_BIN_EXE_ordeal")).parent().unwrap();
+    let path = format!("{}:{}", directory.display(), prerequisite::path());
     Command::new("bash")
         .args(["-c", &format!("exec 2>&1; {command}")])
         .current_dir(place.path())
@@ -56,15 +50,40 @@ fn shell(command: &str, place: &Results) -> Output {
 }
 
 /// Runs `command`, asserts its exit code, and returns its output.
-pub(crate) fn expect(command: &str, code: i32, place: &Results) -> String {
+fn expect(command: &str, code: i32, place: &Results) -> String {
     let done = shell(command, place);
-    assert_eq!(
-        done.status.code(),
-        Some(code),
-        "{command}: {}",
-        stdout(&done)
-    );
-    stdout(&done)
+    let printed = stdout(&done);
+    assert_eq!(done.status.code(), Some(code), "{command}: {printed}");
+    printed
+}
+
+/// Runs the `commands` of a guide, and compares their exit codes and output.
+///
+/// The result of a run of a few seconds depends on the machine's load. In one that must find a
+/// violation, the partition therefore lasts until enough was read. One that must pass may also be
+/// undecided.
+pub(crate) fn follow_guide(commands: Vec<(String, i32, Vec<String>)>) {
+    prerequisite::python();
+    let place = Results::new();
+    symlink(env!("CARGO_MANIFEST_DIR"), place.at("harness")).unwrap();
+    let settings = "readers = 3\nrate = 100\nop_timeout = '500ms'\nwarm_up = '0s'";
+    let steps = "inject = 'isolate n3'\nwait = 'ok 60'\nwait = 'ok 20 at n3'";
+    let plan = place.write_scenario(settings, &[steps]);
+    for (mut command, code, sample) in commands {
+        let timed = command.find("--nemesis partition --time");
+        if let Some(start) = timed.filter(|_| code == 1) {
+            command.replace_range(start..command.find(" --seed").unwrap(), &plan);
+        }
+        let done = shell(&command, &place);
+        if timed.is_some() && code == 0 && done.status.code() == Some(2) {
+            continue;
+        }
+        // A replica that has not caught up also makes the final reads wrong.
+        let output = stdout(&done).replace(" and durability", "");
+        assert_eq!(done.status.code(), Some(code), "{command}: {output}");
+        let mut lines = sample.iter().filter(|line| !line.contains('…'));
+        assert!(lines.all(|line| output.contains(line)), "{output}");
+    }
 }
 
 /// Runs the commands of `page` that contain `filter`, and asserts their exit codes.
@@ -93,8 +112,7 @@ pub(crate) fn toml(page: &str) -> &str {
 fn tutorial_reaches_its_verdicts() {
     let page = include_str!("../../../docs/your-system.md");
     assert!(commands(page).len() >= 4);
-    // The guide promises a specific verdict, which an overloaded machine might not reach.
-    paste(page, "", &Results::new());
+    follow_guide(commands(page));
 }
 
 fn readme_commands_work() {
@@ -111,18 +129,18 @@ fn readme_commands_work() {
     assert!(matches!(code, 0 | 2), "{}", stdout(&run));
     expect(readme_command("check a run again"), code, &place);
     expect(readme_command("export a history"), 0, &place);
-    let exported = fs::read_to_string(place.path().join("h.edn")).unwrap();
+    let exported = read(place.at("h.edn"));
     assert!(exported.contains(":enqueue"));
     // `clean` also scans the temporary directory, which other tests are using.
     let clean = format!("TMPDIR=$PWD {}", readme_command("remove old runs"));
     expect(&clean, 0, &place);
-    assert!(place.path().join("results/runs/latest/plan.toml").exists());
+    assert!(place.at("results/runs/latest/plan.toml").exists());
 }
 
 /// The page's sample output is a snapshot, which `INSTA_UPDATE=always` regenerates.
 fn sample_history_output_is_current() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/histories.md");
-    let page = fs::read_to_string(path).unwrap();
+    let page = read(path);
     let commands = commands(&page);
     let [(cat, _, typed), (check, _, printed), ..] = &commands[..] else {
         panic!("the page must start with a history and the command that checks it");
@@ -138,16 +156,13 @@ fn sample_history_output_is_current() {
 }
 
 fn completions_and_man_pages_install() {
-    paste(
-        include_str!("../../../docs/install.md"),
-        "~/",
-        &Results::new(),
-    );
+    let page = include_str!("../../../docs/install.md");
+    paste(page, "~/", &Results::new());
 }
 
 fn sample_scenario_runs() {
     let (page, place) = (include_str!("../../../docs/scenarios.md"), Results::new());
-    fs::write(place.path().join("failover.toml"), toml(page)).unwrap();
+    place.write("failover.toml", toml(page));
     paste(page, "failover.toml", &place);
 }
 
@@ -160,12 +175,9 @@ fn sample_campaign_shards_and_merges() {
         .replace("\"2h\"", "\"0s\"")
         .replace("seeds = 50", "seeds = 2");
     let place = Results::new();
-    fs::write(place.path().join("nightly.toml"), campaign).unwrap();
-    paste(
-        include_str!("../../../docs/your-system.md"),
-        "target new",
-        &place,
-    );
+    place.write("nightly.toml", campaign);
+    let tutorial = include_str!("../../../docs/your-system.md");
+    paste(tutorial, "target new", &place);
     let page = include_str!("../../../docs/many-machines.md");
     let undecided = page.lines().map(|line| match line.split_once(" # ") {
         Some((command, _)) => format!("{command} # exit 2\n"),

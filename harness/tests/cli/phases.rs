@@ -1,9 +1,11 @@
 //! The phases of a run on the simulated cluster: startup, recovery, the closing steps and the final
 //! reads.
 
-use crate::script::{assert_contains, assert_error, assert_exit, script};
-use crate::simulation::{Behavior, Incident, LOCAL_READS, NO_FSYNC, NO_RESTART, NO_STORAGE, PANIC};
-use crate::{Results, finding, stderr, transcript};
+use crate::script::{assert_error, assert_exit, script};
+use crate::simulation::{
+    Behavior, Incident, LOCAL_READS, NO_FSYNC, NO_RESTART, NO_STORAGE, PANIC, simulated,
+};
+use crate::{Array, Results, transcript};
 use ordeal_nemesis::Node;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -12,8 +14,7 @@ use std::process::Output;
 use std::time::Duration;
 
 tests! {
-    phases_follow_each_other_on_every_node,
-    every_node_is_probed_before_and_after_the_faults,
+    phases_and_probes_follow_each_other_on_every_node,
     cluster_that_never_serves_gets_no_verdict,
     exit_during_startup_gets_no_verdict,
     exit_during_the_warm_up_ends_the_run,
@@ -44,13 +45,18 @@ fn seconds(count: u64) -> Duration {
 /// Simulates [`CALM`] with the keys `more`.
 fn run(behavior: Behavior, more: &str) -> (Results, Output) {
     let results = Results::new();
-    let nemesis = if more.contains("fault") || more.contains("scenario") {
-        ""
-    } else {
-        "nemesis = 'none'\n"
-    };
+    let has_faults = more.contains("fault");
+    let nemesis = if has_faults { "" } else { "nemesis = 'none'\n" };
     let output = results.simulate_plan(behavior, &format!("{CALM}{nemesis}{more}"));
     (results, output)
+}
+
+/// Like [`run`], and asserts the exit code.
+#[track_caller]
+fn exits(behavior: Behavior, more: &str, code: i32) -> Results {
+    let (results, output) = run(behavior, more);
+    assert_exit(&output, code);
+    results
 }
 
 /// Returns the key of a plan that has only `fault`.
@@ -67,9 +73,8 @@ pub(crate) fn crashes(second: u64, nodes: &[u16]) -> Behavior {
     }
 }
 
-fn phases_follow_each_other_on_every_node() {
-    let (results, output) = run(Behavior::default(), &only("kill n2"));
-    assert_exit(&output, 0);
+fn phases_and_probes_follow_each_other_on_every_node() {
+    let results = exits(Behavior::default(), &only("kill n2"), 0);
     let history = results.json_lines("history.jsonl");
     let phase = |event: &Value| event["phase"].as_str().unwrap_or("main").to_owned();
     let invocations = history.iter().filter(|event| event["type"] == "invoke");
@@ -77,16 +82,24 @@ fn phases_follow_each_other_on_every_node() {
     phases.dedup();
     assert_eq!(phases, ["warm-up", "main", "recovery", "final"]);
     for name in phases {
-        let served = history
-            .iter()
-            .filter(|it| it["type"] == "ok" && phase(it) == name);
+        let is_served = |it: &&Value| it["type"] == "ok" && phase(it) == name;
+        let served = history.iter().filter(is_served);
         let nodes = BTreeSet::from_iter(served.map(|event| event["node"].as_str().unwrap()));
         assert_eq!(nodes, ["n1", "n2", "n3"].into(), "{name}");
     }
-    let main_ms = results.verdict()["timing"]["main_ms"].as_u64().unwrap();
+    let main_ms = results.main_ms();
     assert!((2000..2010).contains(&main_ms), "{main_ms}");
     assert_eq!(results.journal(&["started"]).len(), 4);
     assert_eq!(results.journal(&["stopped"]).len(), 3);
+
+    let probes = BTreeSet::from(["n1", "n2", "n3"].map(|node| (node.to_owned(), PROBE_KEY)));
+    assert!(served(&results, "warm-up", "write").is_superset(&probes));
+    assert_eq!(served(&results, "recovery", "write"), probes);
+    assert_eq!(served(&results, "recovery", "read"), probes);
+    // The recovery bound counts from the heal, and not from the end of the main phase.
+    let record = results.json("course.json");
+    let healed = &record["faults"][0]["window_ns"][1];
+    assert_eq!(record["phases"]["last_heal"], *healed);
 }
 
 /// The register that probes use.
@@ -98,21 +111,6 @@ fn served(results: &Results, phase: &str, f: &str) -> BTreeSet<(String, u64)> {
     history.retain(|event| event["type"] == "ok" && event["phase"] == phase && event["f"] == f);
     let place = |it: &Value| Some((it["node"].as_str()?.to_owned(), it["key"].as_u64()?));
     history.iter().filter_map(place).collect()
-}
-
-fn every_node_is_probed_before_and_after_the_faults() {
-    let (results, output) = run(Behavior::default(), &only("kill n2"));
-    assert_exit(&output, 0);
-    let probes = BTreeSet::from(["n1", "n2", "n3"].map(|node| (node.to_owned(), PROBE_KEY)));
-    assert!(served(&results, "warm-up", "write").is_superset(&probes));
-    assert_eq!(served(&results, "recovery", "write"), probes);
-    assert_eq!(served(&results, "recovery", "read"), probes);
-    // The recovery bound counts from the heal, and not from the end of the main phase.
-    let record = results.json("course.json");
-    assert_eq!(
-        record["phases"]["last_heal"],
-        record["faults"][0]["window_ns"][1]
-    );
 }
 
 fn cluster_that_never_serves_gets_no_verdict() {
@@ -130,14 +128,9 @@ fn exit_during_startup_gets_no_verdict() {
             ..crashes(second, &[2])
         };
         let (results, output) = run(behavior, "op_timeout = '2s'");
-        assert_exit(&output, 70);
-        let printed = stderr(&output);
-        assert_contains(&printed, &["n2 exited during startup", PANIC]);
-        let has_served = results
-            .json_lines("history.jsonl")
-            .iter()
-            .any(|it| it["type"] == "ok");
-        assert_eq!(has_served, latency > 0);
+        assert_error(&output, 70, &["n2 exited during startup", PANIC]);
+        let history = results.json_lines("history.jsonl");
+        assert_eq!(history.iter().any(|it| it["type"] == "ok"), latency > 0);
     }
 }
 
@@ -145,7 +138,7 @@ fn exit_during_the_warm_up_ends_the_run() {
     let (results, output) = run(crashes(2, &[2]), "warm_up = '3s'");
     assert_exit(&output, 3);
     assert!(transcript(&output).contains("NO PROGRESS: a node exited"));
-    assert!(results.verdict()["timing"]["main_ms"].as_u64() < Some(100));
+    assert!(results.main_ms() < 100);
 }
 
 fn unplanned_defect_gets_no_verdict() {
@@ -161,12 +154,9 @@ fn data_of_the_warm_up_is_durable() {
     let fault = "fault = [{ id = 1, at_ms = 0, for_ms = 100, fault = 'power-loss all' }]";
     let (results, output) = run(Behavior::with(NO_FSYNC), fault);
     results.assert_no_violation(&output);
-    let (results, output) = run(
-        Behavior::with(NO_FSYNC),
-        &fault.replace("at_ms = 0", "at_ms = 1000"),
-    );
-    assert_exit(&output, 1);
-    assert_eq!(results.verdict()["lost_files"].as_array().unwrap().len(), 3);
+    let later = fault.replace("at_ms = 0", "at_ms = 1000");
+    let results = exits(Behavior::with(NO_FSYNC), &later, 1);
+    assert_eq!(results.verdict()["lost_files"].items().len(), 3);
 }
 
 /// Returns a cluster that stalls during `stall`. The middle of the main phase is at two seconds.
@@ -180,8 +170,7 @@ fn stalled(stall: Range<Duration>) -> Behavior {
 fn outage_beyond_the_bound_violates_progress() {
     for (until, progress) in [(5, "valid"), (9, "invalid")] {
         let (results, output) = run(stalled(seconds(2)..seconds(until)), "");
-        let verdict = results.verdict();
-        assert_eq!(verdict["progress"]["validity"], progress, "{verdict:#}");
+        results.assert_validity("progress", progress);
         assert_eq!(output.status.code() == Some(3), progress == "invalid");
     }
 }
@@ -197,25 +186,17 @@ fn overload_extends_the_recovery_probe() {
 }
 
 fn node_that_cannot_restart_violates_progress() {
-    let (results, output) = run(Behavior::with(NO_RESTART), &only("kill n3"));
-    assert_exit(&output, 3);
-    let verdict = results.verdict();
+    let results = exits(Behavior::with(NO_RESTART), &only("kill n3"), 3);
     for check in ["recovery", "unplanned_deaths"] {
-        assert_eq!(
-            finding(&verdict, check)["anomalies"][0]["nodes"],
-            json!(["n3"]),
-            "{verdict:#}"
-        );
+        let anomaly = &results.finding(check)["anomalies"][0];
+        assert_eq!(anomaly["nodes"], json!(["n3"]), "{check}");
     }
 }
 
 fn exit_after_a_disk_error_is_excused() {
-    let (results, output) = run(Behavior::default(), &only("disk n3: fsync-error"));
-    assert_exit(&output, 0);
-    assert_eq!(
-        results.journal(&["cannot write"]),
-        ["n3 cannot write the log"]
-    );
+    let results = exits(Behavior::default(), &only("disk n3: fsync-error"), 0);
+    let errors = results.journal(&["cannot write"]);
+    assert_eq!(errors, ["n3 cannot write the log"]);
     assert_eq!(results.journal(&["n3 started"]).len(), 2);
 }
 
@@ -225,78 +206,56 @@ fn node_that_exits_after_the_heal_is_restarted() {
         exit_delay,
         ..Behavior::default()
     };
-    let (results, output) = run(behavior, &only("disk n3: fsync-error"));
-    assert_exit(&output, 0);
+    let results = exits(behavior, &only("disk n3: fsync-error"), 0);
     assert_eq!(results.journal(&["n3 started"]).len(), 2);
 }
 
 fn run_ends_when_its_cluster_is_dead() {
     for (dead, has_died_out) in [(&[1][..], false), (&[1, 3], true)] {
-        let results = Results::new();
         let plan = "nodes = 3\nnemesis = 'none'\nrate = 10\ntime = '6s'";
-        assert_exit(&results.simulate_plan(crashes(2, dead), plan), 3);
-        assert_eq!(
-            results.json("course.json")["has_died_out"] == true,
-            has_died_out
-        );
-        let main_ms = results.verdict()["timing"]["main_ms"].as_u64();
-        assert_eq!(main_ms < Some(2000), has_died_out);
+        let (results, _) = simulated(crashes(2, dead), plan, 3);
+        let record = results.json("course.json");
+        assert_eq!(record["has_died_out"] == true, has_died_out);
+        assert_eq!(results.main_ms() < 2000, has_died_out);
     }
 }
 
 fn crash_stops_a_run_that_stops_on_violations() {
-    let (results, output) = run(crashes(2, &[1]), "stop_on_violation = true");
-    assert_exit(&output, 3);
+    let results = exits(crashes(2, &[1]), "stop_on_violation = true", 3);
     let reason = results.verdict()["interrupted"].clone();
     assert!(reason.as_str().unwrap().contains("n1 crashed"), "{reason}");
 }
 
 fn every_replica_leads_before_the_final_reads() {
-    let (results, output) = run(Behavior::default(), "rotate_leaders = true");
-    assert_exit(&output, 0);
-    let verdict = results.verdict();
-    let leaders = &finding(&verdict, "closing")["details"]["leaders"];
-    assert_eq!(
-        *leaders,
-        json!(["n1", "n2", "n3"]),
-        "{}",
-        transcript(&output)
-    );
+    let results = exits(Behavior::default(), "rotate_leaders = true", 0);
+    let leaders = &results.finding("closing")["details"]["leaders"];
+    assert_eq!(*leaders, json!(["n1", "n2", "n3"]));
     assert_eq!(results.journal(&["leads"]).len(), 3);
     assert_eq!(results.json("course.json")["faults"], json!([]));
     let final_reads = served(&results, "final", "read");
-    assert!(
-        final_reads.len() > 3 && served(&results, "recovery", "read").is_superset(&final_reads)
-    );
+    assert!(final_reads.len() > 3);
+    assert!(served(&results, "recovery", "read").is_superset(&final_reads));
 }
 
 fn final_restart_shows_that_nothing_was_stored() {
     for (restarts, durability) in [(false, "valid"), (true, "invalid")] {
         let key = format!("final_restart = {restarts}");
         let (results, _) = run(Behavior::with(NO_STORAGE), &key);
-        let verdict = results.verdict();
-        assert_eq!(verdict["durability"]["validity"], durability, "{verdict:#}");
+        results.assert_validity("durability", durability);
     }
-    let (results, output) = run(Behavior::with(NO_RESTART), "final_restart = true");
-    assert_exit(&output, 3);
-    assert_eq!(
-        finding(&results.verdict(), "recovery")["validity"],
-        "invalid"
-    );
+    let results = exits(Behavior::with(NO_RESTART), "final_restart = true", 3);
+    assert_eq!(results.finding("recovery")["validity"], "invalid");
 }
 
 fn failed_final_reads_are_repeated() {
     let (calm, _) = run(Behavior::default(), "");
     let recovered = calm.json("course.json")["phases"]["recovered"].as_u64();
     let recovered = Duration::from_nanos(recovered.unwrap());
-    let (results, output) = run(stalled(recovered..recovered + seconds(2)), "");
-    assert_exit(&output, 0);
+    let results = exits(stalled(recovered..recovered + seconds(2)), "", 0);
     let failures = |it: &Results| it.verdict()["operations"]["fail"].as_u64();
     assert!(failures(&results) > failures(&calm));
-    assert_eq!(
-        served(&results, "final", "read"),
-        served(&calm, "final", "read")
-    );
+    let final_reads = |it| served(it, "final", "read");
+    assert_eq!(final_reads(&results), final_reads(&calm));
 }
 
 fn final_reads_wait_for_convergence() {
@@ -307,16 +266,13 @@ fn final_reads_wait_for_convergence() {
     assert_exit(&output, 0);
     let convergence = &results.verdict()["convergence"];
     assert_eq!(convergence["differing_reads"], 0, "{convergence}");
-    assert!(
-        convergence["elapsed_ms"].as_u64() > Some(100),
-        "{convergence}"
-    );
+    let elapsed_ms = convergence["elapsed_ms"].as_u64();
+    assert!(elapsed_ms > Some(100), "{convergence}");
 }
 
 fn held_workload_sends_nothing() {
     let steps = "wait = 'ok 10'\nworkload = 'hold'\nexpect = 'no ok', for = '1s'\n\
                  workload = 'resume'\nwait = 'ok 20'";
-    let results = Results::new();
     let plan = script("nodes = 3\nrate = 30", steps);
-    assert_exit(&results.simulate_plan(Behavior::default(), &plan), 0);
+    simulated(Behavior::default(), &plan, 0);
 }

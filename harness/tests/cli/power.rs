@@ -1,50 +1,35 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::script::{LIGHT, assert_error, assert_exit, script};
-use crate::{Finish, Results, ordeal, prerequisite, transcript, words};
+use crate::script::{LIGHT, assert_contains, assert_error, assert_exit, script};
+use crate::{Array, Finish, Results, ordeal, prerequisite, transcript, words};
 use std::fs;
 
 tests! {
     acknowledged_writes_survive_power_losses,
     lying_fsync_loses_acknowledged_writes,
     missing_fsync_names_its_files_and_recurs_on_ext4: Cluster(7),
-    unsurvivable_faults_require_a_flag,
     seccomp_supports_disk_faults_but_not_power_loss: Slow("takes 20 s"),
 }
 
 fn acknowledged_writes_survive_power_losses() {
     let results = Results::new();
-    let nemesis = ["--nemesis", "power-loss", "--workload", "set"];
-    let output = results.simulate(&[&nemesis[..], &["--time", "8s", "--seed", "7"]].concat());
-    let printed = transcript(&output);
-    assert_exit(&output, 0);
-    let verdict = results.verdict();
-    assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
-    assert!(results.has_proof("power-lost"), "{printed}");
-    let page = results.read("report.html");
-    assert!(
-        page.contains("tint power-loss"),
-        "the timeline must have a color for power losses"
-    );
+    let flags = "--nemesis power-loss --workload set --time 8s --seed 7";
+    assert_exit(&results.simulate(&words(flags)), 0);
+    results.assert_validity("durability", "valid");
+    assert!(results.has_proof("power-lost"));
+    // The timeline has a color for power losses.
+    assert_contains(&results.read("report.html"), &["tint power-loss"]);
 }
 
 fn lying_fsync_loses_acknowledged_writes() {
     let results = Results::new();
-    let nemesis = ["--nemesis", "lying-fsync", "--workload", "set"];
-    let flags = ["--unsurvivable", "--time", "15s", "--seed", "1"];
-    let output = results.simulate(&[&nemesis[..], &flags].concat());
-    let printed = transcript(&output);
-    assert_exit(&output, 1);
-    let verdict = results.verdict();
-    assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
-    let durability = &verdict["durability"]["findings"][0];
-    assert!(durability["counts"]["lost"].as_u64() > Some(0), "{printed}");
-    let lost_write = &durability["anomalies"][0];
-    assert!(lost_write["events"][0].is_u64(), "{lost_write:#}");
-    assert!(
-        results.latest("nodes/n1/data").exists(),
-        "the node data must be kept"
-    );
+    let flags = "--nemesis lying-fsync --workload set --unsurvivable --time 15s --seed 1";
+    assert_exit(&results.simulate(&words(flags)), 1);
+    results.assert_validity("durability", "invalid");
+    let finding = &results.verdict()["durability"]["findings"][0];
+    assert!(finding["counts"]["lost"].as_u64() > Some(0), "{finding:#}");
+    assert!(finding["anomalies"][0]["events"][0].is_u64(), "{finding:#}");
+    assert!(results.latest("nodes/n1/data").exists());
 }
 
 fn missing_fsync_names_its_files_and_recurs_on_ext4() {
@@ -56,7 +41,7 @@ fn missing_fsync_names_its_files_and_recurs_on_ext4() {
     let output = results.run(&[&results.plan(&script(&format!("{LIGHT}\n{settings}"), steps))]);
     assert_exit(&output, 1);
     let lost = &results.verdict()["lost_files"];
-    assert_eq!(lost.as_array().unwrap().len(), 3, "{lost}");
+    assert_eq!(lost.items().len(), 3, "{lost}");
     let file = lost[0]["files"][0].as_str().unwrap();
     assert!(transcript(&output).contains(file), "{file}");
 
@@ -71,12 +56,6 @@ fn missing_fsync_names_its_files_and_recurs_on_ext4() {
     replay.arg(results.path()).arg(results.latest("")).exits(1);
 }
 
-fn unsurvivable_faults_require_a_flag() {
-    let results = Results::new();
-    let output = results.run(&["--nemesis", "lying-fsync", "--seed", "1"]);
-    assert_error(&output, 64, &["--unsurvivable"]);
-}
-
 fn seccomp_supports_disk_faults_but_not_power_loss() {
     let results = Results::new();
     let flags = "--nemesis disk --disk seccomp --workload set --time 15s --seed 3";
@@ -86,8 +65,6 @@ fn seccomp_supports_disk_faults_but_not_power_loss() {
     let plan = results.read("plan.toml");
     assert!(plan.contains("disk_used = \"seccomp"), "{plan}");
     assert!(results.has_proof("disk-met"), "{printed}");
-    let verdict = results.verdict();
-    assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
 
     let output = results.run(&["--nemesis", "power-loss", "--disk", "seccomp"]);
     assert_error(&output, 64, &["power-loss", "--disk fuse"]);

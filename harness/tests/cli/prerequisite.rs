@@ -1,7 +1,7 @@
 //! What tests need from the machine. Each function here ends the current test, which is then
 //! reported as ignored, if its prerequisite is missing.
 
-use crate::stderr;
+use crate::{stderr, words};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -34,9 +34,7 @@ pub(crate) fn namespaces() {
 pub(crate) fn lack_of_namespaces() -> Option<&'static str> {
     static ERROR: LazyLock<Option<String>> = LazyLock::new(|| {
         let mut command = Command::new("unshare");
-        if !nix::unistd::geteuid().is_root() {
-            command.arg("--map-root-user");
-        }
+        command.args(words(as_root()));
         command.args(["--net", "--pid", "--fork", "--mount-proc", "true"]);
         match command.output() {
             Ok(output) => (!output.status.success()).then(|| stderr(&output)),
@@ -44,6 +42,12 @@ pub(crate) fn lack_of_namespaces() -> Option<&'static str> {
         }
     });
     ERROR.as_deref()
+}
+
+/// Returns the flags with which `unshare` gives this user the privileges of root.
+pub(crate) fn as_root() -> &'static str {
+    let is_root = nix::unistd::geteuid().is_root();
+    if is_root { "" } else { "--map-root-user" }
 }
 
 pub(crate) fn root() {
@@ -54,11 +58,8 @@ pub(crate) fn root() {
 
 /// Requires simulated disks.
 pub(crate) fn fuse() {
-    if let Err(error) = std::fs::File::options()
-        .read(true)
-        .write(true)
-        .open("/dev/fuse")
-    {
+    let mut options = std::fs::File::options();
+    if let Err(error) = options.read(true).write(true).open("/dev/fuse") {
         missing("fuse", &format!("cannot open /dev/fuse: {error}"));
     }
 }

@@ -1,9 +1,9 @@
 //! Tests process faults, recovery from them, and node crashes.
 
 use crate::phases::crashes;
-use crate::script::{LIGHT, assert_contains, assert_exit, assert_valid, script};
-use crate::simulation::{Behavior, PANIC};
-use crate::{Results, finding, stderr, stdout, transcript, words};
+use crate::script::{LIGHT, assert_contains, assert_exit, assert_valid, script, timed};
+use crate::simulation::{Behavior, PANIC, simulated};
+use crate::{Array, Results, finding, stderr, stdout, transcript, words};
 use serde_json::json;
 
 tests! {
@@ -13,54 +13,18 @@ tests! {
     wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(6),
 }
 
-const FAULTS: &str = r#"
-seed = 1
-nodes = 5
-time = "17s"
-rate = 20
-
-[[fault]]
-id = 1
-at_ms = 500
-for_ms = 1500
-fault = "stop leader"
-
-[[fault]]
-id = 2
-at_ms = 3200
-for_ms = 2500
-fault = "crash-loop n1: 3"
-
-[[fault]]
-id = 3
-at_ms = 3300
-for_ms = 2500
-fault = "slow-cpu n2: 20%"
-
-[[fault]]
-id = 4
-at_ms = 7000
-for_ms = 1000
-fault = "kill-starting n3: 10ms"
-
-[[fault]]
-id = 5
-at_ms = 7100
-for_ms = 4000
-fault = "memory n4: 0mb"
-
-[[fault]]
-id = 6
-at_ms = 13000
-for_ms = 1500
-fault = "restart all"
-"#;
-
 fn process_faults_are_confirmed_and_survived() {
-    let results = Results::new();
-    let output = results.simulate_plan(Behavior::default(), FAULTS);
+    let faults = [
+        (500, 1500, "stop leader"),
+        (3200, 2500, "crash-loop n1: 3"),
+        (3300, 2500, "slow-cpu n2: 20%"),
+        (7000, 1000, "kill-starting n3: 10ms"),
+        (7100, 4000, "memory n4: 0mb"),
+        (13_000, 1500, "restart all"),
+    ];
+    let plan = timed("nodes = 5\ntime = '17s'\nrate = 20", &faults);
+    let (results, output) = simulated(Behavior::default(), &plan, 0);
     let printed = transcript(&output);
-    assert_exit(&output, 0);
     for kind in words("stopped crash-looped start-killed slowed starved") {
         assert!(results.has_proof(kind), "no {kind} proof:\n{printed}");
     }
@@ -70,27 +34,13 @@ fn process_faults_are_confirmed_and_survived() {
     }
 }
 
-/// A plan whose only fault is healed more than one recovery bound before the main phase ends.
-const EARLY: &str = r#"
-seed = 1
-nodes = 3
-time = "3500ms"
-recovery_bound = "2s"
-
-[[fault]]
-id = 1
-at_ms = 100
-for_ms = 300
-fault = "packets n1: delay 1ms"
-"#;
-
+/// The only fault is healed more than one recovery bound before the main phase ends.
 fn worker_operations_show_recovery_after_an_early_heal() {
-    let results = Results::new();
-    let output = results.simulate_plan(Behavior::default(), EARLY);
-    assert_exit(&output, 0);
-    let verdict = results.verdict();
-    let recovery = &finding(&verdict, "recovery")["statistics"];
-    let served = recovery["served_after_ms"].as_array().unwrap();
+    let settings = "nodes = 3\ntime = '3500ms'\nrecovery_bound = '2s'";
+    let plan = timed(settings, &[(100, 300, "packets n1: delay 1ms")]);
+    let (results, _) = simulated(Behavior::default(), &plan, 0);
+    let recovery = &results.finding("recovery")["statistics"];
+    let served = recovery["served_after_ms"].items();
     assert_eq!(served.len(), 3);
     for served in served {
         assert!(served.as_u64().unwrap() < 2000, "{recovery}");
@@ -98,13 +48,10 @@ fn worker_operations_show_recovery_after_an_early_heal() {
 }
 
 fn crash_explains_the_failure_to_recover() {
-    let results = Results::new();
     let plan = "nodes = 3\nnemesis = 'none'\ntime = '2s'\nrate = 40";
-    let output = results.simulate_plan(crashes(2, &[2]), plan);
-    assert_exit(&output, 3);
-    let verdict = results.verdict();
+    let (results, _) = simulated(crashes(2, &[2]), plan, 3);
     for check in ["unplanned_deaths", "recovery"] {
-        let anomaly = &finding(&verdict, check)["anomalies"][0];
+        let anomaly = &results.finding(check)["anomalies"][0];
         assert_eq!(anomaly["nodes"], json!(["n2"]), "{anomaly:#}");
         let output = json!({ "type": "panic", "message": PANIC });
         assert_eq!(anomaly["details"]["output"], output, "{anomaly:#}");
@@ -156,14 +103,9 @@ fn wrapped_node_gets_its_signals_and_its_panic_is_reported() {
     assert_valid(&verdict, &["consistency", "durability"]);
     let message = "thread 'applier' (7) panicked at src/log.rs:3:5: entry 9 is not there";
     assert_contains(&printed, &[message]);
-    let deaths = finding(&verdict, "unplanned_deaths")["anomalies"]
-        .as_array()
-        .unwrap();
-    assert_eq!(
-        (deaths.len(), &deaths[0]["nodes"]),
-        (1, &json!(["n2"])),
-        "{printed}"
-    );
+    let deaths = finding(&verdict, "unplanned_deaths")["anomalies"].items();
+    assert_eq!(deaths.len(), 1, "{printed}");
+    assert_eq!(deaths[0]["nodes"], json!(["n2"]), "{printed}");
     let panic = json!({ "type": "panic", "message": message });
     assert_eq!(deaths[0]["details"]["output"], panic, "{printed}");
     let report = stdout(&output);

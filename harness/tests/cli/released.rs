@@ -9,17 +9,12 @@
 //! that was converted from a compose file with its image and a plan, and a killed run of an
 //! external cluster. The paths of the image and of the executable were made relative.
 
-use crate::{Finish, ordeal, prerequisite};
-use std::fs;
-use std::path::Path;
-use std::process::{Command, Stdio};
-
+use crate::{Finish, Results, copy_files, ordeal, prerequisite, read, stdout};
 use serde_json::Value;
-use tempfile::TempDir;
+use std::fs;
 
 tests! {
-    rechecked_runs_keep_every_verdict_field,
-    stored_runs_can_be_reported_and_exported,
+    stored_runs_keep_their_verdicts_and_can_be_reported,
     stored_plans_are_written_back_unchanged,
     generated_target_passes_the_client_check: Cluster(4),
     workload_file_gives_the_same_mix,
@@ -43,35 +38,25 @@ const RUNS: [(&str, &str, i32); 4] = [
 ];
 
 /// A scratch copy of the originals.
-struct Originals(TempDir);
+struct Originals(Results);
 
 impl Originals {
     fn copy(release: &str) -> Self {
-        let directory = TempDir::with_prefix("ordeal-test-").unwrap();
-        let source =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{release}/."));
-        let mut copy = Command::new("cp");
-        copy.arg("-r").arg(source).arg(directory.path());
-        assert!(copy.status().unwrap().success());
+        let directory = Results::new();
+        copy_files(&format!("tests/released/{release}"), directory.path());
         Originals(directory)
     }
 
     /// Runs ordeal in the copy, asserts its exit code, and returns its standard output.
     #[track_caller]
     fn ordeal(&self, args: &[&str], exit_code: i32) -> String {
-        let output = ordeal(args)
-            .env("ORDEAL_CACHE_DIR", self.0.path().join("cache"))
-            // The commands of the external cluster act on this directory.
-            .env("FILES", self.0.path().join("state"))
-            .env("ORDEAL_STATE_DIR", self.0.path().join("approvals"))
-            .current_dir(self.0.path())
-            .stdin(Stdio::null())
-            .exits(exit_code);
-        String::from_utf8(output.stdout).unwrap()
+        let mut command = self.0.enter(ordeal(args));
+        // The commands of the external cluster act on this directory.
+        stdout(&command.env("FILES", self.0.at("state")).exits(exit_code))
     }
 
     fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.0.path().join(file)).unwrap()
+        read(self.0.at(file))
     }
 }
 
@@ -102,7 +87,7 @@ fn assert_extends(new: &Value, old: &Value, path: &str) {
     }
 }
 
-fn rechecked_runs_keep_every_verdict_field() {
+fn stored_runs_keep_their_verdicts_and_can_be_reported() {
     for (release, run, exit_code) in RUNS {
         let originals = Originals::copy(release);
         let stored = originals.read(&format!("{run}/verdict.json"));
@@ -110,12 +95,7 @@ fn rechecked_runs_keep_every_verdict_field() {
         let checked: Value = serde_json::from_str(&checked).unwrap();
         let stored = serde_json::from_str(&stored).unwrap();
         assert_extends(&checked[0]["verdict"], &stored, run);
-    }
-}
 
-fn stored_runs_can_be_reported_and_exported() {
-    for (release, run, _) in RUNS {
-        let originals = Originals::copy(release);
         originals.ordeal(&["report", run], 0);
         for report in ["report.html", "summary.md", "junit.xml"] {
             let text = originals.read(&format!("{run}/{report}"));
@@ -188,11 +168,8 @@ fn targets_with_roles_and_images_give_the_same_plans() {
         let stored = system(&originals.read(plan));
         for source in [&["--target", target][..], &[plan]] {
             let written = originals.ordeal(&[&["run", "--dry-run"], source].concat(), 0);
-            assert_eq!(
-                system(&written.replace(&directory, "").replace("image/../", "")),
-                stored,
-                "{source:?}"
-            );
+            let written = written.replace(&directory, "").replace("image/../", "");
+            assert_eq!(system(&written), stored, "{source:?}");
         }
     }
 }
@@ -200,7 +177,7 @@ fn targets_with_roles_and_images_give_the_same_plans() {
 fn undo_log_of_a_killed_run_is_replayed() {
     prerequisite::python();
     let originals = Originals::copy("e3926801");
-    let active = ["a.down", "b.marked"].map(|name| originals.0.path().join("state").join(name));
+    let active = ["a.down", "b.marked"].map(|name| originals.0.at("state").join(name));
     assert!(active.iter().all(|file| file.exists()));
     let healed = originals.ordeal(&["heal", "killed-run", "--yes"], 0);
     // The log's third fault was healed before the run was killed.

@@ -3,13 +3,12 @@
 use crate::browser::Page;
 use crate::script::{assert_contains, assert_error};
 use crate::serve::assert_browser_filters_and_compares;
-use crate::{Finish, copy_files, ordeal, stdout};
+use crate::{Finish, Results, copy_files, ordeal, read, stdout};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
-use tempfile::TempDir;
 
 tests! {
     pages_work_in_a_browser: Waiting(20),
@@ -27,14 +26,14 @@ const MANY: u64 = 26_000;
 const WORKERS: u64 = 20;
 
 /// A copy of a recorded run in which a partitioned leader served a stale read.
-struct Run(TempDir);
+struct Run(Results);
 
 impl Run {
     fn with(operations: u64) -> Self {
-        let copy = TempDir::with_prefix("ordeal-test-").unwrap();
+        let copy = Results::new();
         copy_files("tests/runs/earlier", copy.path());
         let history = copy.path().join("history.jsonl");
-        let mut lines = fs::read_to_string(&history).unwrap();
+        let mut lines = read(&history);
         let mut index = lines.lines().count() as u64;
         for number in 0..operations {
             let (invocation, completion) = operation(number);
@@ -58,18 +57,16 @@ impl Run {
                 let mark = json!({ "time": tick * 10_000_000, "node": node, "bytes": log.len() });
                 writeln!(times, "{mark}").unwrap();
             }
-            let home = self.0.path().join("nodes").join(node);
-            fs::create_dir_all(&home).unwrap();
-            fs::write(home.join("log.txt"), log).unwrap();
+            self.0.write(&format!("nodes/{node}/log.txt"), log);
         }
-        fs::write(self.0.path().join("log-times.jsonl"), times).unwrap();
+        fs::write(self.0.at("log-times.jsonl"), times).unwrap();
         self
     }
 
     /// Generates the report and returns its path.
     fn report(&self) -> PathBuf {
         ordeal(&["report"]).arg(self.0.path()).exits(0);
-        self.0.path().join("report.html")
+        self.0.at("report.html")
     }
 }
 
@@ -141,7 +138,7 @@ fn large_report_opens_and_zooms_quickly() {
     let (mut page, run) = (Page::open(), Run::with(100_000).with_logs(600, 560));
     page.reset(1280, 900);
     let took = page.visit(&run.report());
-    let bytes = run.0.path().join("report.html").metadata().unwrap().len();
+    let bytes = run.0.at("report.html").metadata().unwrap().len();
     assert!(bytes < 10_000_000, "{bytes} bytes");
     assert!(took < OPEN_MAX, "open after {took:?}");
     let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
@@ -195,13 +192,7 @@ fn assert_anomaly_has_its_logs_and_marks(page: &mut Page) {
 }
 
 fn logs_are_merged_on_the_clock_of_the_run() {
-    let logs = |run: &Run, flags: &str, code| {
-        let mut command = ordeal(&["logs"]);
-        command
-            .arg(run.0.path())
-            .args(flags.split_whitespace())
-            .exits(code)
-    };
+    let logs = |run: &Run, flags: &str, code| run.0.exits(&format!("logs . {flags}"), code);
     let run = Run::with(0).with_logs(20, 0);
     let all = stdout(&logs(&run, "", 0));
     assert_eq!(all.matches(" tick ").count(), 6_000);
@@ -209,7 +200,7 @@ fn logs_are_merged_on_the_clock_of_the_run() {
     let near = logs(&run, "--around 8.162 --within 10ms --node 3 --node n1", 0);
     insta::assert_snapshot!(stdout(&near));
     assert_error(&logs(&run, "--node n9", 64), 64, &["n9", "n1 n2 n3"]);
-    fs::remove_file(run.0.path().join("log-times.jsonl")).unwrap();
+    fs::remove_file(run.0.at("log-times.jsonl")).unwrap();
     assert_eq!(stdout(&logs(&run, "", 0)).matches(" tick ").count(), 6_000);
     assert_error(&logs(&run, "--around 8s", 64), 64, &["no times"]);
 }
@@ -226,10 +217,7 @@ fn assert_large_report_has_every_operation(page: &mut Page) {
     let seen = page.run(&format!("({BOXES})({lane})"));
     let expected = seen["width"].as_f64().unwrap() / 11.6;
     let boxes = seen["boxes"].as_f64().unwrap();
-    assert!(
-        (boxes - expected).abs() < 2.0,
-        "{boxes} boxes, not {expected}"
-    );
+    assert!((boxes - expected).abs() < 2.0, "{seen}");
     page.assert_quiet(&file);
 }
 
@@ -250,22 +238,14 @@ fn search_operations(page: &mut Page) -> String {
     let is_of = |number: u64| key(number) == 1_005;
     assert_eq!(found(&[("key", "k1005")]), count(is_of));
     assert_eq!(found(&[("key", "1005")]), count(is_of));
-    assert_eq!(
-        found(&[("key", "k1005"), ("outcome", "fail")]),
-        count(|number| is_of(number) && has_failed(number))
-    );
-    assert_eq!(
-        found(&[("key", "k1005"), ("node", "n2")]),
-        count(|number| is_of(number) && number % 3 == 1)
-    );
-    assert_eq!(
-        found(&[("text", "write k1005 = 1100 ")]),
-        count(|number| number == 1_100)
-    );
+    let failed = count(|number| is_of(number) && has_failed(number));
+    assert_eq!(found(&[("key", "k1005"), ("outcome", "fail")]), failed);
+    let on_n2 = count(|number| is_of(number) && number % 3 == 1);
+    assert_eq!(found(&[("key", "k1005"), ("node", "n2")]), on_n2);
     assert_eq!(found(&[("text", "no such words")]), 0);
     assert_eq!(found(&[("key", "k1005"), ("type", "read")]), 0);
     // The result list shows the operation's client.
-    found(&[("text", "write k1005 = 1100 ")]);
+    assert_eq!(found(&[("text", "write k1005 = 1100 ")]), 1);
     let client = "{ const name = document.querySelector('#found td[data-head=client]').textContent;
       [...document.querySelectorAll('.row.client .name')]
         .findIndex((row) => row.textContent.split(' ').includes(name)) }";
@@ -300,18 +280,11 @@ fn assert_narrow_screen_needs_no_horizontal_scrolling(page: &mut Page) {
 
 fn report_names_the_stale_read_and_its_fault() {
     let run = Run::with(0);
-    let page = fs::read_to_string(run.report()).unwrap();
+    let page = read(run.report());
     let lead = page.split("<p class=\"lead\">").nth(1).unwrap();
     let lead = &lead[..lead.find("</p>").unwrap()];
-    let expected = [
-        "n3",
-        "24001",
-        "8.162 s",
-        "22003",
-        "7.446 s",
-        "isolate leader",
-    ];
-    assert_contains(lead, &expected);
+    assert_contains(lead, &["n3", "24001", "8.162 s", "isolate leader"]);
+    assert_contains(lead, &["22003", "7.446 s"]);
     assert!(page.contains("<tr class=\"impossible\">"));
     let position = |markup| page.find(markup).unwrap();
     assert!(position("class=\"drawing\"") < position("id=\"timeline\""));

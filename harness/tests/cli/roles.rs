@@ -4,15 +4,15 @@
 use crate::leaks::processes_of;
 use crate::script::{assert_contains, assert_error, assert_exit};
 use crate::{
-    Finish, Results, copy_files, finding, ordeal, prerequisite, stderr, stdout, transcript, words,
+    Array, Finish, Results, copy_files, edit, finding, ordeal, prerequisite, stderr, stdout,
+    transcript, words,
 };
-use serde_json::Value;
-use std::fs;
+use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Output;
 
 tests! {
-    scenario_uses_every_declaration: Cluster(22),
+    scenario_uses_every_declaration: Cluster(26),
     custom_fault_is_a_nemesis_and_is_stored,
     log_pattern_and_digests_fail_a_run: Cluster(5),
     python_sdk_assertion_is_reported_with_its_location: Cluster(5),
@@ -20,21 +20,17 @@ tests! {
     wrong_declarations_are_rejected_with_their_key,
     failing_commands_are_errors_and_not_verdicts: Cluster(63),
     one_group_fails_over_while_the_other_keeps_its_leader: Cluster(13),
-    commands_of_faults_run_in_their_role_and_time: Cluster(12),
 }
 
 /// Copies the directory `from` of this package into `results`, with text replaced in its
 /// `target.toml`. Returns the copy's path.
 fn copy(results: &Results, from: &str, changes: &[(&str, &str)]) -> String {
     prerequisite::python();
-    let to = results.path().join("target");
+    let to = results.at("target");
     copy_files(from, &to);
-    let mut text = fs::read_to_string(to.join("target.toml")).unwrap();
     for (old, new) in changes {
-        assert!(text.contains(old), "{old}");
-        text = text.replacen(old, new, 1);
+        edit(&to.join("target.toml"), old, new);
     }
-    fs::write(to.join("target.toml"), text).unwrap();
     to.display().to_string()
 }
 
@@ -52,49 +48,63 @@ fn first_anomaly(results: &Results) -> Value {
     results.verdict()["assertions"]["findings"][0]["anomalies"][0].clone()
 }
 
+const EVERY_DECLARATION: &str = "
+    inject = 'disk all: slow-fsync 5ms'
+    wait = '1s'
+    heal = 'all'
+    inject = 'failpoint n1', as = 'failpoint'
+    wait = 'down n1'
+    heal = 'failpoint'
+    admin = 'compact all'
+    inject = 'upgrade all'
+    inject = 'partition proxy | store', as = 'cut'
+    heal = 'cut'
+    inject = 'kill one of proxy'
+    wait = 'ok 60'
+    heal = 'all'
+    wait = 'serves $proxy'
+    inject = 'read-only store'
+    heal = 'all'
+    wait = 'ok 30'";
+
 fn scenario_uses_every_declaration() {
+    prerequisite::fuse();
     let results = Results::new();
-    let plan = scenario(
-        &results,
-        &[
-            "inject = 'read-only store'",
-            "heal = 'all'",
-            "inject = 'failpoint n1', as = 'failpoint'",
-            "wait = 'down n1'",
-            "heal = 'failpoint'",
-            "admin = 'compact all'",
-            "inject = 'upgrade all'",
-            "inject = 'partition proxy | store', as = 'cut'",
-            "heal = 'cut'",
-            "inject = 'kill one of proxy'",
-            "wait = 'ok 60'",
-            "heal = 'all'",
-            "wait = 'serves $proxy'",
-        ],
-    );
     // The second proxy fails unless the first one, which is slow to start, already listens.
     let ordered = "count = 2\nstart_in_order = true\nprepare = [['bash', '-c', \
                    'if [ {index} = 1 ]; then sleep 0.3; else : </dev/tcp/{first_ip}/8080; fi']]";
-    let target = copy(&results, "tests/layered", &[("count = 2", ordered)]);
-    assert_exit(&results.run(&[&plan, "--target", &target]), 0);
+    let slow_heal = "heal = ['sh', '-c', 'sleep 2; exec \"$@\"', 'sh', 'bash'";
+    let snapshot =
+        "snapshot = ['sh', '-c', 'touch {shared}/snapshot-{host}; sync {data}/log']\ncompact =";
+    let changes = [
+        ("count = 2", ordered),
+        ("heal = [\"bash\"", slow_heal),
+        ("disk = \"the store ignores errors\"", ""),
+        ("compact =", snapshot),
+    ];
+    let plan = scenario(&results, &[EVERY_DECLARATION]);
+    let output = run_layered(&results, &changes, &[&plan]);
+    assert_exit(&output, 0);
     let verdict = results.verdict();
     let counts = &finding(&verdict, "events")["details"]["counts"];
     // The upgrade restarts the only store, which therefore founds its group again.
-    for (name, count) in [
-        ("founded", 2),
-        ("upgraded", 1),
-        ("compacted", 1),
-        ("never", 0),
-    ] {
-        assert_eq!(counts[name], count, "{name}");
-    }
-    assert_eq!(
-        verdict["assertions"]["findings"][0]["details"]["excused"],
-        1
-    );
+    let expected = json!({"founded": 2, "upgraded": 1, "compacted": 1, "never": 0});
+    assert_eq!(*counts, expected);
+    let assertions = &verdict["assertions"]["findings"][0];
+    assert_eq!(assertions["details"]["excused"], 1);
     assert!(results.latest("shared/bootstrapped-by-n1").exists());
     assert!(!Path::new("/tmp/layered-n1").exists());
     ordeal(&["check"]).arg(results.latest("")).exits(0);
+    assert!(results.has_proof("command"));
+    // A fault on an idle disk requests a snapshot, but only from the role that has admin commands.
+    let requested =
+        ["n1", "n2", "n3"].map(|node| results.latest(&format!("shared/snapshot-{node}")).exists());
+    assert_eq!(requested, [false, false, true], "{}", transcript(&output));
+    // A custom fault lasts until its heal command ends.
+    let course = results.json("course.json");
+    let injected = course["faults"].items().last().unwrap()["window_ns"][0].as_u64();
+    let last_heal = course["phases"]["last_heal"].as_u64().unwrap();
+    assert!(last_heal - injected.unwrap() >= 2_000_000_000, "{course}");
 }
 
 fn custom_fault_is_a_nemesis_and_is_stored() {
@@ -190,9 +200,9 @@ fn wrong_declarations_are_rejected_with_their_key() {
     let messages = cases.map(|change| {
         let output = run_layered(&results, &[change], &["--nemesis", "none"]);
         assert_exit(&output, 64);
-        stderr(&output).replace(&results.path().display().to_string(), "DIR")
+        results.mask(&stderr(&output))
     });
-    assert!(!results.path().join("runs").exists());
+    results.assert_no_run();
     insta::assert_snapshot!(messages.concat());
 }
 
@@ -271,61 +281,18 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
                 command = ['python3', '{dir}/client.py', '{node}', '127.0.0.1:8001']\n";
     let description = [head, &role("a"), &role("b")].concat();
     results.write("target/target.toml", &description);
-    let plan = scenario(
-        &results,
-        &[
-            "let = 'old', is = '$leader of b'",
-            "inject = 'kill leader of b'",
-            "wait = 'leader is not $old'",
-            "wait = 'ok 100'",
-            "heal = 'all'",
-            "wait = 'caught-up $old'",
-        ],
-    );
+    let steps = [
+        "let = 'old', is = '$leader of b'",
+        "inject = 'kill leader of b'",
+        "wait = 'leader is not $old'",
+        "wait = 'ok 100'",
+        "heal = 'all'",
+        "wait = 'caught-up $old'",
+    ];
+    let plan = scenario(&results, &steps);
     assert_exit(&results.run(&[&plan, "--target", &target]), 0);
     let killed = &results.json("course.json")["faults"][0]["nodes"][0];
-    assert!(
-        ["n4", "n5", "n6"].iter().any(|node| killed == node),
-        "{killed}"
-    );
-    assert!(
-        finding(&results.verdict(), "operations")["details"]["ok_during_faults"].as_u64()
-            > Some(50)
-    );
-}
-
-fn commands_of_faults_run_in_their_role_and_time() {
-    prerequisite::fuse();
-    let results = Results::new();
-    let changes = [
-        (
-            "heal = [\"bash\"",
-            "heal = ['sh', '-c', 'sleep 2; exec \"$@\"', 'sh', 'bash'",
-        ),
-        ("disk = \"the store ignores errors\"", ""),
-        (
-            "compact =",
-            "snapshot = ['sh', '-c', 'touch {shared}/snapshot-{host}; sync {data}/log']\ncompact =",
-        ),
-    ];
-    let steps = [
-        "inject = 'disk all: slow-fsync 5ms'",
-        "wait = '1s'",
-        "heal = 'all'",
-        "inject = 'read-only store'",
-        "heal = 'all'",
-        "wait = 'ok 30'",
-    ];
-    let output = run_layered(&results, &changes, &[&scenario(&results, &steps)]);
-    assert_exit(&output, 0);
-    assert!(results.has_proof("command"));
-    // A fault on an idle disk requests a snapshot, but only from the role that has admin commands.
-    let requested =
-        ["n1", "n2", "n3"].map(|node| results.latest(&format!("shared/snapshot-{node}")).exists());
-    assert_eq!(requested, [false, false, true], "{}", transcript(&output));
-    // A custom fault lasts until its heal command ends.
-    let course = results.json("course.json");
-    let injected = course["faults"][1]["window_ns"][0].as_u64().unwrap();
-    let last_heal = course["phases"]["last_heal"].as_u64().unwrap();
-    assert!(last_heal - injected >= 2_000_000_000, "{course}");
+    let is_of_b = ["n4", "n5", "n6"].iter().any(|node| killed == node);
+    assert!(is_of_b, "{killed}");
+    assert!(results.finding("operations")["details"]["ok_during_faults"].as_u64() > Some(50));
 }

@@ -5,15 +5,14 @@
 //! current user, with the existing devices.
 
 use crate::leaks::{Machine, processes_with};
-use crate::script::{DEADLINE, assert_exit, assert_valid};
-use crate::{Finish, Results, finding, prerequisite, stdout, transcript, words};
+use crate::script::{DEADLINE, assert_exit, fault_and_heal};
+use crate::unprivileged::confined;
+use crate::{Finish, Results, prerequisite, stdout, transcript, words};
 use nix::unistd::geteuid;
-use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use tempfile::TempDir;
 
 tests! {
     switch_works_without_any_device: Cluster(10),
@@ -35,25 +34,21 @@ const DEVICES: &str = "
 
 /// The environment of an unprivileged user, with a copy of the executable that this user can run.
 pub(crate) struct Rootless {
-    directory: TempDir,
+    directory: Results,
     pub(crate) results: Results,
     devices: &'static str,
 }
 
 impl Rootless {
     pub(crate) fn new(devices: &'static str) -> Self {
-        let (directory, results) = (
-            TempDir::with_prefix("ordeal-user-").unwrap(),
-            Results::new(),
-        );
+        let (directory, results) = (Results::new(), Results::new());
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        fs::create_dir(directory.path().join("devices")).unwrap();
+        fs::create_dir(directory.at("devices")).unwrap();
         // If this process wrote the copy, a child that another test forks could keep it open for
         // writing, and it could not be executed.
         let mut copy = Command::new("cp");
-        copy.arg(env!("CARGO_BIN_EXE_ordeal"))
-            .arg(directory.path().join("ordeal"));
-        assert!(copy.status().unwrap().success());
+        copy.arg(env!("CARGO_BIN_EXE_ordeal"));
+        copy.arg(directory.at("ordeal")).exits(0);
         if geteuid().is_root() {
             chown(results.path(), Some(UNUSED_UID), Some(UNUSED_UID)).unwrap();
         }
@@ -65,7 +60,7 @@ impl Rootless {
     }
 
     pub(crate) fn binary(&self) -> PathBuf {
-        self.directory.path().join("ordeal")
+        self.directory.at("ordeal")
     }
 
     /// Returns a command that runs `program` as the unprivileged user.
@@ -75,9 +70,7 @@ impl Rootless {
         }
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", DEVICES, "sh"]);
-        command
-            .arg(self.directory.path().join("devices"))
-            .arg(self.devices);
+        command.arg(self.directory.at("devices")).arg(self.devices);
         command.args(["setpriv", "--clear-groups", "--bounding-set=-all"]);
         command.args([
             format!("--reuid={UNUSED_UID}"),
@@ -92,19 +85,16 @@ impl Rootless {
         self.command(&self.binary()).args(args).finish()
     }
 
-    /// Runs `ordeal run`, asserts that it is valid and leaves nothing behind, and returns its
-    /// verdict.
-    fn run(&self, flags: &[&str]) -> Value {
+    /// Runs `ordeal run`, and asserts that it confirms its faults, finds no violation, and leaves
+    /// nothing behind.
+    fn run(&self, flags: &[&str]) {
         let before = Machine::snapshot();
         let results = self.results.path().to_str().unwrap();
         let output = self.ordeal(&[&["run", "--results", results], flags].concat());
         let printed = transcript(&output);
-        assert_exit(&output, 0);
+        self.results.assert_passed(&output, "faults");
         before.assert_clean(self.results.path(), &[].into(), DEADLINE);
         assert!(processes_with(&self.binary()).is_empty(), "{printed}");
-        let verdict = self.results.verdict();
-        assert_valid(&verdict, &["consistency", "durability", "progress"]);
-        verdict
     }
 }
 
@@ -116,24 +106,15 @@ fn switch_works_without_any_device() {
         "isolate n3",
         "disk $leader: slow-fsync 5ms",
     ];
-    let faults = faults.map(|fault| format!("inject = '{fault}'"));
-    let steps = faults.iter().map(|fault| {
-        [
-            fault,
-            "wait = 'ok 20'",
-            "heal = 'all'",
-            "wait = 'serves $all'",
-        ]
-    });
+    let steps = String::from_iter(faults.map(fault_and_heal));
     let keys = "nodes = 3\nrate = 60\nseed = 6\nwarm_up = '0s'\nnetwork = 'switch'";
-    let plan = user
-        .results
-        .write_scenario(keys, &Vec::from_iter(steps.flatten()));
-    let verdict = user.run(&[&plan]);
+    user.run(&[&user.results.write_scenario(keys, &[&steps])]);
+    assert_eq!(user.results.finding("scenario")["validity"], "valid");
     if geteuid().is_root() {
         let plan = user.results.read("plan.toml");
         assert!(plan.contains("network_used = \"switch"), "{plan}");
-        assert_eq!(finding(&verdict, "faults")["details"]["type"], "confirmed");
+        let faults = user.results.finding("faults");
+        assert_eq!(faults["details"]["type"], "confirmed");
     }
 }
 
@@ -185,14 +166,8 @@ fn doctor_shows_settings_and_their_remedies() {
 fn namespace_limit_error_includes_the_remedy() {
     prerequisite::namespaces();
     prerequisite::root();
-    let user = Rootless::new("0600");
-    // A user namespace has its own limits, which its root user can set.
-    let forbid = "echo 0 >/proc/sys/user/max_user_namespaces && \
-                  exec setpriv --bounding-set=-all --inh-caps=-all \"$@\"";
     for arguments in [&["doctor"][..], &["run", "--sandbox", "namespaces"]] {
-        let mut command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "sh", "-c", forbid, "sh"]);
-        let output = command.arg(user.binary()).args(arguments).finish();
+        let output = confined(&Results::new(), arguments).finish();
         let (table, printed) = (stdout(&output), transcript(&output));
         assert_exit(&output, if arguments == ["doctor"] { 0 } else { 70 });
         let remedy = "sudo sysctl -w user.max_user_namespaces=15000";

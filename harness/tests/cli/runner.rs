@@ -23,15 +23,18 @@ const CLUSTERS_MAX: usize = 8;
 
 /// Declares the tests of a module. A function that is not listed is reported as dead code.
 ///
-/// A name alone is a plain test. Otherwise a [`Kind`] follows, as in `name: Cluster(5)`.
+/// A name alone is a plain test. Otherwise a [`Kind`] follows, as in `name: Cluster(5)`. A test
+/// that consists of one call needs no function: `name => assert_served("etcd")`.
 macro_rules! tests {
-    ($($name:ident $(: $kind:ident $arguments:tt)?),* $(,)?) => {
+    ($($name:ident $(: $kind:ident $arguments:tt)? $(=> $call:expr)?),* $(,)?) => {
         pub(crate) const TESTS: &[crate::runner::Test] = &[$(crate::runner::Test {
             path: concat!(module_path!(), "::", stringify!($name)),
             kind: tests!(@kind $($kind $arguments)?),
-            body: $name,
+            body: tests!(@body $name $($call)?),
         }),*];
     };
+    (@body $name:ident) => { $name };
+    (@body $name:ident $call:expr) => { || $call };
     (@kind) => { crate::runner::Kind::Plain };
     (@kind $kind:ident $arguments:tt) => { crate::runner::Kind::$kind $arguments };
 }

@@ -37,10 +37,8 @@ fn first_release_target_gets_correct_verdicts() {
         let plan = results.write_scenario(keys, &steps);
         let args = [&memory[..], &[&plan, "--results", "."]].concat();
         let output = first_target(&results, &args);
-        let printed = stdout(&output) + &stderr(&output);
         assert_exit(&output, code);
-        let verdict = results.verdict();
-        assert_eq!(verdict["consistency"]["validity"], consistency, "{printed}");
+        results.assert_validity("consistency", consistency);
     }
     let checked = first_target(&results, &["target", "check", "memory"]);
     let printed = stdout(&checked) + &stderr(&checked);

@@ -1,8 +1,10 @@
 //! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
-use crate::script::{assert_contains, assert_exit};
+use crate::script::{assert_contains, assert_error, assert_exit};
 use crate::simulation::Behavior;
-use crate::{Finish, Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::{
+    Array, Finish, Results, finding, ordeal, prerequisite, read, stderr, stdout, transcript, words,
+};
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
@@ -32,7 +34,7 @@ fn built_in_scenarios() -> Vec<(String, i32)> {
     let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios")).unwrap();
     let mut scenarios = Vec::new();
     for file in files {
-        let text = fs::read_to_string(file.unwrap().path()).unwrap();
+        let text = read(file.unwrap().path());
         let scenario = &toml::from_str::<Value>(&text).unwrap()["scenario"];
         let name = scenario["name"].as_str().unwrap().to_owned();
         let exit = scenario["exit"].as_i64().unwrap_or(0);
@@ -91,7 +93,7 @@ fn counterparts() -> Vec<[&'static str; 4]> {
 /// the run if its outcome differs from `outcome`.
 fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
     let results = Results::new();
-    let file = results.path().join("no-defect.toml");
+    let file = results.at("no-defect.toml");
     let mut flags = vec!["--seed=1"];
     let scenario = if let Some(defect) = change.strip_prefix("without `") {
         let plan = stdout(&run_scenario(&results, name, &["--dry-run"]));
@@ -179,14 +181,10 @@ fn failed_expectation_is_reported_and_reproducible() {
     let lines = results.json_lines("faults.jsonl");
     let steps = lines.iter().filter(|line| line["step"].is_u64());
     let ends: Vec<&str> = steps.filter_map(|line| line["what"].as_str()).collect();
-    let expected = [
-        "begun", "met", "begun", "met", "begun", "failed", "begun", "met", "begun", "met",
-    ];
-    assert_eq!(ends, expected, "{lines:#?}");
-    assert!(
-        lines.iter().any(|line| line["what"] == "healed"),
-        "{lines:#?}"
-    );
+    let expected = "begun met begun met begun failed begun met begun met";
+    assert_eq!(ends, words(expected), "{lines:#?}");
+    let is_heal = |line: &Value| line["what"] == "healed";
+    assert!(lines.iter().any(is_heal), "{lines:#?}");
     let page = results.read("report.html");
     assert!(page.contains("kill $old"), "the report must list the steps");
 
@@ -201,12 +199,12 @@ fn dry_run_prints_the_scenario_without_running() {
     assert_exit(&output, 0);
     let text = stdout(&output);
     assert_contains(&text, &["inject = \"kill $old\"", "seed = 7"]);
-    assert!(!results.path().join("runs").exists());
+    results.assert_no_run();
 }
 
 fn invalid_scenarios_are_rejected() {
     let results = Results::new();
-    let file = results.path().join("bad.toml");
+    let file = results.at("bad.toml");
     let mut messages = String::new();
     let mut reject = |name: &str| {
         let output = run_scenario(&results, name, &[]);
@@ -224,16 +222,12 @@ fn invalid_scenarios_are_rejected() {
     }
     insta::assert_snapshot!(messages);
     let output = run_scenario(&results, "s99-nothing", &[]);
-    assert_exit(&output, 64);
-    assert!(stderr(&output).contains("s99-nothing"));
+    assert_error(&output, 64, &["s99-nothing"]);
     let output = run_scenario(&results, &results.plan("nodes = 3\n"), &[]);
     assert_exit(&output, 64);
     let output = run_scenario(&results, "s02-leader-crash", &["--nemesis", "kill"]);
     assert_exit(&output, 64);
-    assert!(
-        !results.path().join("runs").exists(),
-        "no run must be started"
-    );
+    results.assert_no_run();
 }
 
 fn detects_page_cache_reuse_after_failed_fsync() {
@@ -241,11 +235,8 @@ fn detects_page_cache_reuse_after_failed_fsync() {
     let results = Results::new();
     let output = results.run(&["--defect", "page_cache_trusted", "--seed", "1"]);
     assert_exit(&output, 1);
-    let verdict = results.verdict();
-    let durability = &verdict["durability"];
-    assert_eq!(durability["validity"], "invalid", "{verdict:#}");
-    let mut findings = durability["findings"].as_array().unwrap().iter();
-    let cause = findings.find(|finding| finding["check"] == "failed_fsyncs");
-    let losses = cause.unwrap()["details"]["losses"].as_array().unwrap();
+    results.assert_validity("durability", "invalid");
+    let cause = results.finding("failed_fsyncs");
+    let losses = cause["details"]["losses"].items();
     assert!(losses.iter().any(|loss| loss["node"] == "n2"), "{losses:?}");
 }

@@ -1,8 +1,9 @@
 //! Waits, plans and assertions whose outcome does not depend on the speed of the machine.
 
-use crate::{Results, finding, stderr, transcript};
+use crate::{Array, Results, finding, has_text, stderr, transcript};
 use serde_json::Value;
-use std::process::Output;
+use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// The time after which something that a test waits for counts as hung.
@@ -17,6 +18,26 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Dur
         std::thread::sleep(Duration::from_millis(50));
     }
     start.elapsed()
+}
+
+/// Starts `run` with piped output, and waits until its log of faults at `path` contains `text`.
+pub(crate) fn start_until(run: &mut Command, path: &Path, text: &str) -> Child {
+    let run = run.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = run.spawn().unwrap();
+    wait_until("a fault", || {
+        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
+        has_text(path, text)
+    });
+    child
+}
+
+/// Returns a plan with these `settings` and `faults`, each with its start and duration in
+/// milliseconds.
+pub(crate) fn timed(settings: &str, faults: &[(u64, u64, &str)]) -> String {
+    let each = (1..).zip(faults).map(|(id, (at, length, fault))| {
+        format!("[[fault]]\nid = {id}\nat_ms = {at}\nfor_ms = {length}\nfault = '{fault}'\n")
+    });
+    format!("{settings}\n{}", String::from_iter(each))
 }
 
 /// Returns a plan with these `settings` and a scenario. Each line of `steps` has the keys of one
@@ -39,6 +60,11 @@ pub(crate) fn scenario(steps: &[&str]) -> String {
     script("", &steps.join("\n"))
 }
 
+/// Returns the steps that inject `fault`, let the clients work under it, and heal it.
+pub(crate) fn fault_and_heal(fault: &str) -> String {
+    format!("inject = '{fault}'\nwait = 'ok 20'\nheal = 'all'\nwait = 'serves $all'\n")
+}
+
 /// The settings of a small and mostly idle cluster.
 pub(crate) const LIGHT: &str = "rate = 60\nconcurrency = 3\nwarm_up = '0s'\nrecovery_bound = '60s'";
 
@@ -58,10 +84,23 @@ impl Results {
     /// Returns the evidence of each confirmed fault of the latest run.
     pub(crate) fn proofs(&self) -> Vec<Value> {
         let record = self.json("course.json");
-        let effects = record["faults"].as_array().unwrap().iter();
+        let effects = record["faults"].items().iter();
         let effects = effects.map(|fault| &fault["effect"]);
         let confirmed = effects.filter(|effect| effect["status"] == "installed");
         confirmed.map(|effect| effect["detail"].clone()).collect()
+    }
+
+    /// Asserts the validity of one `axis` of the latest run's verdict.
+    #[track_caller]
+    pub(crate) fn assert_validity(&self, axis: &str, validity: &str) {
+        let verdict = self.verdict();
+        assert_eq!(verdict[axis]["validity"], validity, "{axis}: {verdict:#}");
+    }
+
+    /// Asserts that no run directory was created.
+    #[track_caller]
+    pub(crate) fn assert_no_run(&self) {
+        assert!(!self.at("runs").exists(), "a run was started");
     }
 
     /// Asserts that the latest run found no violation, and that its cluster recovered. Whether

@@ -2,7 +2,7 @@
 
 use crate::browser::Page;
 use crate::script::{assert_contains, assert_error};
-use crate::{Finish, Results, copy_files, ordeal};
+use crate::{Finish, Results, copy_files, ordeal, read};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
@@ -29,15 +29,13 @@ impl Server {
     fn start() -> Self {
         let results = Results::new();
         for name in RUNS {
-            let run = results.path().join("runs").join(name);
+            let run = results.at("runs").join(name);
             copy_files("tests/runs/earlier", &run);
             ordeal(&["report"]).arg(&run).exits(0);
         }
         // Give the second run a different seed.
-        let other = results.path().join("runs").join(RUNS[1]);
-        let verdict = other.join("verdict.json");
-        let mut stored: serde_json::Value =
-            serde_json::from_slice(&fs::read(&verdict).unwrap()).unwrap();
+        let verdict = results.at("runs").join(RUNS[1]).join("verdict.json");
+        let mut stored: serde_json::Value = read(&verdict).parse().unwrap();
         stored["seed"] = json!(4711);
         fs::write(&verdict, stored.to_string()).unwrap();
         let mut command = ordeal(&["serve", "--port=0", "--results"]);
@@ -102,22 +100,15 @@ fn runs_are_listed_filtered_compared_and_archived() {
     assert!(server.get(&report).1.contains("<header class=\"invalid\">"));
     let files = format!("/results/runs/{}", RUNS[0]);
     assert!(all.contains(&format!("href=\"{files}\"")), "{all}");
-    let home = server
-        .results
-        .path()
-        .join("runs")
-        .join(RUNS[0])
-        .join("nodes/n1");
+    let home = server.results.at("runs").join(RUNS[0]).join("nodes/n1");
     fs::create_dir_all(&home).unwrap();
     fs::write(home.join("a b.html"), "<script>").unwrap();
     std::os::unix::fs::symlink("/", home.join("root")).unwrap();
     assert_contains(&server.get(&files).1, &[&report, "nodes/"]);
     let (_, listed) = server.get(&format!("{files}/nodes/n1"));
     assert!(listed.contains("n1/a%20b.html") && !listed.contains("n1/root"));
-    assert_contains(
-        &server.get(&format!("{files}/nodes/n1/a%20b.html")).0,
-        &["text/plain"],
-    );
+    let (head, _) = server.get(&format!("{files}/nodes/n1/a%20b.html"));
+    assert_contains(&head, &["text/plain"]);
     for outside in [
         "/results/runs".to_owned(),
         format!("{files}/nodes/n1/root"),
@@ -175,10 +166,8 @@ pub(crate) fn assert_browser_filters_and_compares(page: &mut Page) {
                     document.querySelector('form[action=\"/compare\"]').requestSubmit()",
         );
         assert_eq!(page.run("document.querySelectorAll('iframe').length"), 2);
-        assert_eq!(
-            page.run("document.documentElement.scrollWidth <= innerWidth + 1"),
-            true
-        );
+        let fits = page.run("document.documentElement.scrollWidth <= innerWidth + 1");
+        assert_eq!(fits, true);
         assert!(page.console.is_empty(), "{:#?}", page.console);
         let foreign = page.requests.iter().filter(|url| !url.starts_with(&own));
         assert_eq!(foreign.collect::<Vec<_>>(), Vec::<&String>::new());

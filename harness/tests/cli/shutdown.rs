@@ -1,24 +1,25 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
-use crate::leaks::{Machine, processes_of};
-use crate::script::{DEADLINE, LIGHT, assert_exit, script, wait_until};
+use crate::leaks::{Machine, child_of, processes_of, send};
+use crate::script::{DEADLINE, LIGHT, assert_exit, script, start_until, wait_until};
 use crate::simulation::{Behavior, Incident};
-use crate::{Results, prerequisite, stderr, stdout};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::{Results, has_text, prerequisite, stderr, stdout};
+use nix::sys::signal::Signal;
 use std::fs;
 use std::io::{Read, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 tests! {
-    sigkill_leaves_nothing_behind: Cluster(6),
-    sigterm_stops_gracefully_and_leaves_nothing_behind: Cluster(3),
+    sigkill_leaves_nothing_behind: Cluster(6) => assert_sigkill_cleans_up(DEADLINE),
+    sigterm_stops_gracefully_and_leaves_nothing_behind:
+        Cluster(3) => assert_sigterm_stops(DEADLINE),
     interrupt_heals_the_faults_and_gives_a_verdict,
     interrupt_during_startup_is_not_a_harness_failure,
     ctrl_c_ends_a_shell_loop: Cluster(1),
-    sigkill_cleans_up_within_a_second: Benchmark(),
-    sigterm_ends_a_run_quickly: Benchmark(),
+    sigkill_cleans_up_within_a_second:
+        Benchmark() => assert_sigkill_cleans_up(Duration::from_secs(1)),
+    sigterm_ends_a_run_quickly: Benchmark() => assert_sigterm_stops(Duration::from_secs(25)),
 }
 
 /// Returns a plan whose faults last until the run is stopped.
@@ -29,38 +30,8 @@ fn endless() -> String {
 
 /// Starts a run and waits until a fault is active, so that all of its resources exist.
 fn run_with_a_fault_installed(results: &Results) -> Child {
-    let mut child = results
-        .command(&[&results.plan(&endless())])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    wait_until("a fault", || {
-        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
-        fs::read_to_string(results.latest("faults.jsonl")).is_ok_and(|it| it.contains("\"paused\""))
-    });
-    child
-}
-
-fn signal(pid: u32, signal: Signal) {
-    kill(Pid::from_raw(i32::try_from(pid).unwrap()), signal).unwrap();
-}
-
-/// Returns the child processes of `pid`.
-fn children(pid: u32) -> Vec<u32> {
-    let path = format!("/proc/{pid}/task/{pid}/children");
-    let text = fs::read_to_string(path).unwrap_or_default();
-    text.split_whitespace()
-        .map(|child| child.parse().unwrap())
-        .collect()
-}
-
-fn sigkill_leaves_nothing_behind() {
-    assert_sigkill_cleans_up(DEADLINE);
-}
-
-fn sigkill_cleans_up_within_a_second() {
-    assert_sigkill_cleans_up(Duration::from_secs(1));
+    let mut run = results.command(&[&results.plan(&endless())]);
+    start_until(&mut run, &results.latest("faults.jsonl"), "\"paused\"")
 }
 
 fn assert_sigkill_cleans_up(within: Duration) {
@@ -73,13 +44,8 @@ fn assert_sigkill_cleans_up(within: Duration) {
             processes.len() >= 6,
             "expected three ordeal processes and three nodes: {processes:?}"
         );
-        let mut victim = child.id();
-        for _ in 0..generation {
-            victim = *children(victim)
-                .first()
-                .expect("the outer process is the parent of init, and init of the harness");
-        }
-        signal(victim, Signal::SIGKILL);
+        let victim = (0..generation).fold(child.id(), |parent, _| child_of(parent).unwrap());
+        send(victim, Signal::SIGKILL);
         let killed = Instant::now();
         let status = child.wait().unwrap();
         assert!(!status.success(), "a killed run must not exit with 0");
@@ -89,19 +55,11 @@ fn assert_sigkill_cleans_up(within: Duration) {
     }
 }
 
-fn sigterm_stops_gracefully_and_leaves_nothing_behind() {
-    assert_sigterm_stops_gracefully(DEADLINE);
-}
-
-fn sigterm_ends_a_run_quickly() {
-    assert_sigterm_stops_gracefully(Duration::from_secs(25));
-}
-
-fn assert_sigterm_stops_gracefully(within: Duration) {
+fn assert_sigterm_stops(within: Duration) {
     let (results, before) = (Results::new(), Machine::snapshot());
     let child = run_with_a_fault_installed(&results);
     let processes = processes_of(results.path());
-    signal(child.id(), Signal::SIGTERM);
+    send(child.id(), Signal::SIGTERM);
     let (start, output) = (Instant::now(), child.wait_with_output().unwrap());
     assert!(start.elapsed() < within, "{:?}", start.elapsed());
     assert_interrupted(&results, &output, Signal::SIGTERM);
@@ -121,12 +79,8 @@ fn interrupt_heals_the_faults_and_gives_a_verdict() {
     let results = Results::new();
     let output = results.simulate_plan(interrupted_after(2), &endless());
     assert_interrupted(&results, &output, Signal::SIGINT);
-    let verdict = results.verdict();
-    assert_eq!(verdict["progress"]["validity"], "valid", "{verdict:#}");
-    assert!(
-        verdict["timing"]["main_ms"].as_u64() < Some(3000),
-        "{verdict:#}"
-    );
+    results.assert_validity("progress", "valid");
+    assert!(results.main_ms() < 3000);
 }
 
 fn assert_interrupted(results: &Results, output: &Output, signal: Signal) {
@@ -179,8 +133,8 @@ fn ctrl_c_ends_a_shell_loop() {
         Ok(script) => script,
         Err(error) => prerequisite::missing("terminal", &format!("`script`: {error}")),
     };
-    let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
-    wait_until("a node", || log().contains("asleep"));
+    let log = results.latest("nodes/n3/log.txt");
+    wait_until("a node", || has_text(&log, "asleep"));
     let processes = processes_of(results.path());
     let mut keys = script.stdin.take().unwrap();
     keys.write_all(b"\x03").unwrap();
@@ -189,7 +143,7 @@ fn ctrl_c_ends_a_shell_loop() {
     screen.read_to_string(&mut printed).unwrap();
     drop(keys);
     script.wait().unwrap();
-    let runs = fs::read_dir(results.path().join("runs")).unwrap();
+    let runs = fs::read_dir(results.at("runs")).unwrap();
     let runs = runs.filter(|run| run.as_ref().unwrap().file_name() != "latest");
     assert_eq!(runs.count(), 1, "{printed}");
     // The harness removes the node data if it handled the signal.

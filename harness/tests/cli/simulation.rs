@@ -15,14 +15,14 @@ mod world;
 
 pub(crate) use behavior::*;
 
-use crate::Results;
 use crate::script::assert_exit;
+use crate::{Finish, Results, read, words};
 use cluster::SimulatedCluster;
 use ordeal::internal::{Provider, capture, main_on};
 use scheduler::simulate;
 use std::ffi::OsString;
-use std::fs;
 use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, ExitStatus, Output};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex};
@@ -55,6 +55,15 @@ pub(crate) fn main_if_requested() -> Option<ExitCode> {
     Some(if is_one_run { simulate(main) } else { main() })
 }
 
+/// Simulates the plan `text` in a new directory, and asserts its exit code.
+#[track_caller]
+pub(crate) fn simulated(behavior: Behavior, text: &str, code: i32) -> (Results, Output) {
+    let results = Results::new();
+    let output = results.simulate_plan(behavior, text);
+    assert_exit(&output, code);
+    (results, output)
+}
+
 impl Results {
     /// Like [`Results::run`], on a correct simulated cluster.
     pub(crate) fn simulate(&self, flags: &[&str]) -> Output {
@@ -85,7 +94,7 @@ impl Results {
         let (exit, printed) = capture(|| simulate(move || main_on(&provider, &args)));
         if let Some(world) = cluster.world.get() {
             let journal = world.lock().unwrap().journal.join("\n");
-            fs::write(self.path().join("journal"), journal).unwrap();
+            self.write("journal", journal);
         }
         let code = (0..=u8::MAX).find(|code| ExitCode::from(*code) == exit);
         Output {
@@ -93,6 +102,15 @@ impl Results {
             stdout: printed.stdout.into(),
             stderr: printed.stderr.into(),
         }
+    }
+
+    /// Passes the simulated `run` to the `command` `replay` or `shrink`, and asserts its exit code.
+    /// Returns the directory to which it wrote, and its output.
+    pub(crate) fn rerun(&self, command: &str, run: &Path, code: i32) -> (PathBuf, Output) {
+        let mut rerun = simulated_ordeal(&[command, "--jobs", "1", "--times", "1", "--results"]);
+        let output = rerun.arg(self.path()).arg(run).exits(code);
+        let directory = self.at(&format!("{command}s"));
+        (directory.join(run.file_name().unwrap()), output)
     }
 
     /// Describes a target for a simulated cluster, and returns its directory. The text `more`
@@ -105,16 +123,14 @@ impl Results {
 
     /// Writes the `target.toml` with this `text`, and returns its directory.
     pub(crate) fn description(&self, text: &str) -> String {
-        let directory = self.path().join("described");
-        fs::create_dir_all(&directory).unwrap();
-        fs::write(directory.join("target.toml"), text).unwrap();
-        directory.to_str().unwrap().to_owned()
+        self.write("described/target.toml", text);
+        self.at("described").display().to_string()
     }
 
     /// Returns the lines that contain one of `words`, of all that the nodes of the last simulated
     /// run printed. Each starts with its node, and declared commands appear as `n1 ran KEY`.
     pub(crate) fn journal(&self, words: &[&str]) -> Vec<String> {
-        let text = fs::read_to_string(self.path().join("journal")).unwrap();
+        let text = read(self.at("journal"));
         let lines = text
             .lines()
             .filter(|line| words.iter().any(|it| line.contains(it)));
@@ -165,13 +181,8 @@ fn seed_determines_all_evidence() {
         let results = Results::new();
         let output = results.simulate(&["--time", "4s", "--rate", "40", "--seed", seed]);
         assert_exit(&output, 0);
-        let files = [
-            "plan.toml",
-            "history.jsonl",
-            "faults.jsonl",
-            "cluster.jsonl",
-        ];
-        files.map(|file| results.read(file))
+        let files = words("plan.toml history.jsonl faults.jsonl cluster.jsonl");
+        Vec::from_iter(files.iter().map(|file| results.read(file)))
     };
     let (first, again, other) = (evidence("11"), evidence("11"), evidence("12"));
     for ((first, again), other) in first.iter().zip(&again).zip(&other) {

@@ -1,19 +1,23 @@
 //! The clients that `ordeal target new` generates, each tested alone against a stub node.
 
-use crate::{Finish, ordeal, prerequisite};
+use crate::{Finish, Results, ordeal, prerequisite, words};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use tempfile::TempDir;
 
 tests! {
-    python_client_forwards_values_and_classifies_errors,
-    shell_client_forwards_values_and_classifies_errors,
-    javascript_client_forwards_values_and_classifies_errors,
-    rust_client_forwards_values_and_classifies_errors,
-    go_client_forwards_values_and_classifies_errors,
+    python_client_forwards_values_and_classifies_errors
+        => assert_client("python", "", "python3 client.py"),
+    shell_client_forwards_values_and_classifies_errors
+        => assert_client("shell", "", "bash client.sh"),
+    javascript_client_forwards_values_and_classifies_errors
+        => assert_client("javascript", "", "node client.mjs"),
+    rust_client_forwards_values_and_classifies_errors
+        => assert_client("rust", "rustc client.rs", "./client"),
+    go_client_forwards_values_and_classifies_errors
+        => assert_client("go", "go build -o client client.go", "./client"),
 }
 
 /// Register values that a node returns, each with the JSON that the client must report. The shell
@@ -49,41 +53,17 @@ const FAILURES: [(Option<&str>, &str); 6] = [
     ),
 ];
 
-fn python_client_forwards_values_and_classifies_errors() {
-    assert_client("python", &[], &["python3", "client.py"]);
-}
-
-fn shell_client_forwards_values_and_classifies_errors() {
-    assert_client("shell", &[], &["bash", "client.sh"]);
-}
-
-fn javascript_client_forwards_values_and_classifies_errors() {
-    assert_client("javascript", &[], &["node", "client.mjs"]);
-}
-
-fn rust_client_forwards_values_and_classifies_errors() {
-    assert_client("rust", &["rustc", "client.rs"], &["./client"]);
-}
-
-fn go_client_forwards_values_and_classifies_errors() {
-    assert_client(
-        "go",
-        &["go", "build", "-o", "client", "client.go"],
-        &["./client"],
-    );
-}
-
 /// Tests the client in `language`, given the commands that build it (if any) and start it.
-fn assert_client(language: &str, build: &[&str], start: &[&str]) {
+fn assert_client(language: &str, build: &str, start: &str) {
+    let (build, start) = (words(build), &words(start));
     prerequisite::program(build.first().unwrap_or(&start[0]));
-    let directory = TempDir::with_prefix("ordeal-test-").unwrap();
-    ordeal(&["target", "new", "--client", language])
-        .arg(directory.path())
-        .exits(0);
+    let directory = Results::new();
+    let mut new = ordeal(&["target", "new", "--client", language]);
+    new.arg(directory.path()).exits(0);
     if let Some((program, args)) = build.split_first() {
         let mut compiler = Command::new(program);
         compiler.args(args).current_dir(directory.path());
-        compiler.env("GOCACHE", directory.path().join("cache"));
+        compiler.env("GOCACHE", directory.at("cache"));
         compiler.exits(0);
     }
     for (value, expected) in VALUES {
@@ -108,10 +88,8 @@ fn assert_client(language: &str, build: &[&str], start: &[&str]) {
     ] {
         let (condition, body) = forwarded(directory.path(), start, f, &value);
         // `assert_eq` would print the whole value.
-        assert!(
-            (condition.as_deref(), &*body) == expected,
-            "{language}, {f}"
-        );
+        let is_intact = (condition.as_deref(), &*body) == expected;
+        assert!(is_intact, "{language}, {f}");
     }
 }
 

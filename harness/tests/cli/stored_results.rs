@@ -1,10 +1,10 @@
 //! Tests the contents of `results/`: stored violations are still detected, and stored plans are
 //! still valid.
 
-use crate::{Finish, ordeal, stderr, stdout};
+use crate::{Array, Finish, ordeal, read, source, stderr, stdout};
 use serde_json::Value;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 tests! {
     stored_findings_are_reproduced,
@@ -13,13 +13,9 @@ tests! {
 
 /// Returns the entries of `results/NAME`, which must not be empty.
 fn entries_of(name: &str) -> Vec<PathBuf> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../results")
-        .join(name);
-    let entries = fs::read_dir(&directory)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let entries: Vec<PathBuf> = entries.collect();
+    let directory = source("../results").join(name);
+    let entries = fs::read_dir(&directory).unwrap();
+    let entries = Vec::from_iter(entries.map(|entry| entry.unwrap().path()));
     assert!(!entries.is_empty(), "{}", directory.display());
     entries
 }
@@ -28,7 +24,7 @@ fn entries_of(name: &str) -> Vec<PathBuf> {
 /// anomaly of the same kind and key for each stored one. Later versions may report more.
 fn reproduces(current: &Value, stored: &Value) -> bool {
     let anomalies = |finding: &Value| -> Vec<[Value; 2]> {
-        let anomalies = finding["anomalies"].as_array().unwrap().iter();
+        let anomalies = finding["anomalies"].items().iter();
         let identify = |anomaly: &Value| ["kind", "key"].map(|key| anomaly[key].clone());
         anomalies.map(identify).collect()
     };
@@ -41,32 +37,27 @@ fn reproduces(current: &Value, stored: &Value) -> bool {
 fn stored_findings_are_reproduced() {
     for directory in entries_of("findings") {
         let path = directory.display().to_string();
-        let page = fs::read_to_string(directory.join("README.md")).expect(&path);
+        let page = read(directory.join("README.md"));
         assert!(page.contains("ordeal run"), "{path} has no command");
         // `stored_plans_are_valid` covers a finding that keeps only its plan.
         if !directory.join("history.jsonl").exists() {
             continue;
         }
-        let stored = fs::read_to_string(directory.join("verdict.json")).expect(&path);
+        let stored = read(directory.join("verdict.json"));
         let stored: Value = serde_json::from_str(&stored).unwrap();
         let output = ordeal(&["check", "--json", &path]).finish();
         let checked: Value = serde_json::from_str(&stdout(&output))
             .unwrap_or_else(|_| panic!("{path}: {}", stderr(&output)));
-        let checked = checked[0]["findings"].as_array().unwrap();
+        let checked = checked[0]["findings"].items();
         for axis in ["consistency", "durability"] {
-            for finding in stored[axis]["findings"].as_array().unwrap() {
-                assert!(
-                    checked.iter().any(|current| reproduces(current, finding)),
-                    "{path}: {} was not reproduced",
-                    finding["check"]
-                );
+            for finding in stored[axis]["findings"].items() {
+                let is_found = checked.iter().any(|current| reproduces(current, finding));
+                assert!(is_found, "{path}: {} was not reproduced", finding["check"]);
             }
         }
         let is_violated = checked.iter().any(|one| one["validity"] == "invalid");
-        assert!(
-            is_violated || stored["progress"]["validity"] == "invalid",
-            "{path}"
-        );
+        let has_stalled = stored["progress"]["validity"] == "invalid";
+        assert!(is_violated || has_stalled, "{path}");
         let code = if is_violated { 1 } else { 3 };
         assert_eq!(output.status.code(), Some(code), "{path}");
     }

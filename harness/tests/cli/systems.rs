@@ -3,7 +3,9 @@
 
 use crate::checked_target::assert_client_passes;
 use crate::script::assert_exit;
-use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::{
+    Array, Finish, Results, ordeal, prerequisite, read, source, stderr, stdout, transcript, words,
+};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
 use serde_json::Value;
@@ -16,31 +18,41 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 tests! {
-    etcd_serves_all_its_workloads_together: Server(30),
-    redis_serves_all_its_workloads_together: Server(30),
-    nats_serves_all_its_workloads_together: Server(30),
-    postgres_serves_all_its_workloads_together: Server(30),
-    zookeeper_serves_all_its_workloads_together: Server(30),
-    mongodb_serves_all_its_workloads_together: Server(30),
-    sharded_mongodb_serves_all_its_workloads_together: Server(30),
-    galera_serves_all_its_workloads_together: Server(30),
-    patroni_serves_all_its_workloads_together: Server(30),
-    rabbitmq_serves_its_workload: Server(30),
-    consul_serves_all_its_workloads_together: Server(30),
-    valkey_serves_all_its_workloads_together: Server(30),
+    etcd_serves_all_its_workloads_together: Server(30) => assert_served("etcd"),
+    redis_serves_all_its_workloads_together: Server(30) => assert_served("redis"),
+    nats_serves_all_its_workloads_together: Server(30) => assert_served("nats"),
+    postgres_serves_all_its_workloads_together: Server(30) => assert_served("postgres"),
+    zookeeper_serves_all_its_workloads_together: Server(30) => assert_served("zookeeper"),
+    mongodb_serves_all_its_workloads_together: Server(30) => assert_served("mongodb"),
+    sharded_mongodb_serves_all_its_workloads_together:
+        Server(30) => assert_served("mongodb-sharded"),
+    galera_serves_all_its_workloads_together: Server(30) => assert_served("galera"),
+    patroni_serves_all_its_workloads_together: Server(30) => assert_served("patroni"),
+    rabbitmq_serves_its_workload: Server(30) => assert_served("rabbitmq"),
+    consul_serves_all_its_workloads_together: Server(30) => assert_served("consul"),
+    valkey_serves_all_its_workloads_together: Server(30) => assert_served("valkey"),
     etcd_reads_are_stale_only_if_serializable: Server(25),
-    redis_loses_acknowledged_writes_on_failover: Slow("takes a minute"),
+    redis_loses_acknowledged_writes_on_failover: Slow("takes a minute")
+        => assert_stored("redis-fail-over", "wait=0", "_ invalid _"),
     nats_loses_unsynced_writes_on_power_loss: Server(25),
-    postgres_keeps_flushed_writes_on_power_loss: Slow("takes 30 s"),
-    current_postgres_is_serializable: Slow("takes a minute"),
-    zookeeper_cannot_restart_without_its_first_snapshot: Slow("takes 40 s"),
+    postgres_keeps_flushed_writes_on_power_loss: Slow("takes 30 s")
+        => assert_on_fuse("postgres-power-loss", "commit=on", "valid valid _"),
+    current_postgres_is_serializable: Slow("takes a minute")
+        => assert_stored("postgres-serializable", "isolation=serializable", "valid valid valid"),
+    zookeeper_cannot_restart_without_its_first_snapshot: Slow("takes 40 s")
+        => assert_on_fuse("zookeeper-power-loss", "snapshots=unsynced", "valid valid invalid"),
     zookeeper_leader_loses_writes_after_a_failed_fsync:
-        SlowAlone("takes 15 s, and depends on timing"),
+        SlowAlone("takes 15 s, and depends on timing")
+        => assert_on_fuse("zookeeper-failed-fsync", "reads=quorum", "invalid _ _"),
     etcd_keeps_acknowledged_writes_after_a_failed_fsync:
-        Slow("takes 30 s, and the panic depends on page boundaries"),
-    redis_restarts_after_a_torn_power_loss: Slow("takes 30 s"),
-    zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader: Slow("takes a minute"),
-    postgres_standbys_reconnect_after_a_power_loss_during_setup: Slow("takes 20 s"),
+        Slow("takes 30 s, and the panic depends on page boundaries")
+        => assert_on_fuse("etcd-failed-fsync", "reads=linearizable", "valid valid _"),
+    redis_restarts_after_a_torn_power_loss: Slow("takes 30 s")
+        => assert_on_fuse("redis-torn-power-loss", "fsync=everysec", "valid valid valid"),
+    zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader: Slow("takes a minute")
+        => assert_stored("zookeeper-deposed-leader", "reads=quorum", "valid valid _"),
+    postgres_standbys_reconnect_after_a_power_loss_during_setup: Slow("takes 20 s")
+        => assert_on_fuse("postgres-standby-reconnects", "commit=on", "valid valid valid"),
     nats_stream_is_gone_only_if_missing_continuously: Waiting(10),
     example_on_hashicorp_raft_passes_a_default_run: Slow("builds a Go program"),
 }
@@ -48,11 +60,8 @@ tests! {
 /// Returns true if `output` is the usage error for a built-in system that is not installed. Only
 /// that error quotes the `install` key of the system's description.
 pub(crate) fn is_not_installed(system: &str, output: &Output) -> bool {
-    let path = format!(
-        "{}/systems/{system}/target.toml",
-        env!("CARGO_MANIFEST_DIR")
-    );
-    let description: toml::Table = fs::read_to_string(path).unwrap().parse().unwrap();
+    let path = source(&format!("systems/{system}/target.toml"));
+    let description: toml::Table = read(path).parse().unwrap();
     let install = description["install"].as_str().unwrap();
     output.status.code() == Some(64) && stderr(output).contains(install)
 }
@@ -62,7 +71,7 @@ fn successes(mix: &Mix, history: &Path) -> BTreeMap<String, usize> {
     let (load, mut pending) = (mix.build(1), BTreeMap::new());
     let names = mix.parts().into_iter().map(|part| (part.to_string(), 0));
     let mut successes: BTreeMap<String, usize> = names.collect();
-    for line in fs::read_to_string(history).unwrap().lines() {
+    for line in read(history).lines() {
         let event: Event = serde_json::from_str(line).unwrap();
         if event.kind == EventKind::Invoke {
             pending.insert(event.process, load.part_of(&event).unwrap());
@@ -76,7 +85,7 @@ fn successes(mix: &Mix, history: &Path) -> BTreeMap<String, usize> {
 /// Returns true if two processes had overlapping operations on the key of `anomaly`, before its
 /// last operation completed.
 fn follows_a_race(anomaly: &Value, history: &[Value]) -> bool {
-    let events = anomaly["events"].as_array().unwrap().iter();
+    let events = anomaly["events"].items().iter();
     let last = events.filter_map(Value::as_u64).max().unwrap();
     let last = history.iter().find(|event| event["index"] == last).unwrap();
     let mut pending = BTreeSet::new();
@@ -108,7 +117,7 @@ fn is_nats_issue_4320(results: &Results) -> bool {
     let findings = findings.into_iter().flatten().flatten();
     let mut invalid = findings.filter(|finding| finding["validity"] == "invalid");
     let is_known = |finding: &Value| {
-        let mut anomalies = finding["anomalies"].as_array().unwrap().iter();
+        let mut anomalies = finding["anomalies"].items().iter();
         matches!(finding["workload"].as_str(), Some("lock" | "register"))
             && anomalies.all(|anomaly| follows_a_race(anomaly, &history))
     };
@@ -124,7 +133,7 @@ fn assert_served(system: &str) {
     let mut new = ordeal(&["target", "new", "--like", system]);
     new.arg(&directory).exits(0);
     // Without faults, replicas need little time to converge.
-    let description = fs::read_to_string(directory.join("target.toml")).unwrap();
+    let description = read(directory.join("target.toml"));
     let description = description.replace("settle_time = \"15s\"", "settle_time = \"1s\"");
     fs::write(directory.join("target.toml"), &description).unwrap();
     let description: toml::Table = description.parse().unwrap();
@@ -150,10 +159,8 @@ fn assert_served(system: &str) {
     let is_known_bug =
         system == "nats" && output.status.code() == Some(1) && is_nats_issue_4320(&results);
     assert_exit(&output, i32::from(is_known_bug));
-    let successes = successes(
-        &toml::from_str(&mix).unwrap(),
-        &results.latest("history.jsonl"),
-    );
+    let mix = toml::from_str(&mix).unwrap();
+    let successes = successes(&mix, &results.latest("history.jsonl"));
     let is_served = successes.values().all(|count| *count > 0);
     assert!(is_served, "{successes:?}: {printed}");
     let names_responders = !["nats", "rabbitmq", "consul"].contains(&system);
@@ -162,116 +169,63 @@ fn assert_served(system: &str) {
     let responses = history.iter().filter(|event| event["type"] == "ok");
     let responders: BTreeSet<_> = responses.map(|event| event["node"].as_str()).collect();
     // This client sends everything to the primary, whichever node it was started for.
-    assert!(
-        system != "postgres" || responders.len() == 1,
-        "{responders:?}"
-    );
+    if system == "postgres" {
+        assert_eq!(responders.len(), 1, "{responders:?}");
+    }
     assert_client_passes(system, description["workloads"].as_array().unwrap());
 }
 
-fn etcd_serves_all_its_workloads_together() {
-    assert_served("etcd");
-}
-
-fn redis_serves_all_its_workloads_together() {
-    assert_served("redis");
-}
-
-fn nats_serves_all_its_workloads_together() {
-    assert_served("nats");
-}
-
-fn postgres_serves_all_its_workloads_together() {
-    assert_served("postgres");
-}
-
-fn zookeeper_serves_all_its_workloads_together() {
-    assert_served("zookeeper");
-}
-
-fn mongodb_serves_all_its_workloads_together() {
-    assert_served("mongodb");
-}
-
-fn sharded_mongodb_serves_all_its_workloads_together() {
-    assert_served("mongodb-sharded");
-}
-
-fn galera_serves_all_its_workloads_together() {
-    assert_served("galera");
-}
-
-fn patroni_serves_all_its_workloads_together() {
-    assert_served("patroni");
-}
-
-fn rabbitmq_serves_its_workload() {
-    assert_served("rabbitmq");
-}
-
-fn consul_serves_all_its_workloads_together() {
-    assert_served("consul");
-}
-
-fn valkey_serves_all_its_workloads_together() {
-    assert_served("valkey");
-}
-
-/// The expected validity of consistency, durability, progress and coverage. `_` matches any value,
-/// because a busy machine leaves some of them undecided.
-type ExpectedValidities = [&'static str; 4];
-
 /// Returns the path of the plan `name` in `results/plans`.
 fn stored(name: &str) -> String {
-    format!(
-        "{}/../results/plans/{name}.toml",
-        env!("CARGO_MANIFEST_DIR")
-    )
+    format!("{}/{name}.toml", source("../results/plans").display())
 }
 
 /// Writes the stored plan `name` for a few clients, with the scenario `steps` instead of its timed
 /// faults. Returns its path.
 fn untimed(place: &Results, name: &str, steps: &[&str]) -> String {
-    let mut plan: toml::Table = fs::read_to_string(stored(name)).unwrap().parse().unwrap();
+    let mut plan: toml::Table = read(stored(name)).parse().unwrap();
     plan.retain(|key, _| !["nemesis", "time", "rate", "fault"].contains(&key));
     // A reader is never blocked by a write.
-    let readers = if plan["workload"].as_str() == Some("register") {
-        3
-    } else {
-        0
-    };
+    let is_register = plan["workload"].as_str() == Some("register");
+    let readers = if is_register { 3 } else { 0 };
     let keys = format!("concurrency = 3\nreaders = {readers}\nrate = 60\nwarm_up = '0s'\n{plan}");
     place.write_scenario(&keys, steps)
 }
 
-/// Runs the file `plan` with `option` and checks the verdict. `system` is the name for
-/// `ORDEAL_REQUIRE`.
-fn assert_validities(
-    system: &str,
-    plan: &str,
-    option: &str,
-    code: Option<i32>,
-    expected: ExpectedValidities,
-) {
+/// Runs the file `plan` with `option`. `system` is the name for `ORDEAL_REQUIRE`.
+///
+/// The words of `expected` are the validities of consistency, durability and progress, and an
+/// `invalid` also determines the exit code. `_` matches any validity, because a busy machine leaves
+/// some of them undecided.
+fn assert_validities(system: &str, plan: &str, option: &str, expected: &str) {
     let results = Results::new();
     let output = results.run(&[plan, "--option", option, "--seed", "1"]);
-    let printed = transcript(&output);
     if is_not_installed(system, &output) {
         prerequisite::missing(system, &stderr(&output));
     }
-    let verdict = fs::read_to_string(results.latest("verdict.json"));
-    let verdict: Value = serde_json::from_str(&verdict.expect(&printed)).unwrap();
-    for (category, wanted) in ["consistency", "durability", "progress", "coverage"]
-        .iter()
-        .zip(expected)
-    {
-        let validity = &verdict[category]["validity"];
-        assert!(
-            wanted == "_" || validity == wanted,
-            "{category} is {validity}: {printed}"
-        );
+    let printed = transcript(&output);
+    assert!(results.latest("verdict.json").exists(), "{printed}");
+    let axes = [("consistency", 1), ("durability", 1), ("progress", 3)];
+    for ((axis, code), wanted) in axes.into_iter().zip(words(expected)) {
+        if wanted != "_" {
+            results.assert_validity(axis, wanted);
+        }
+        if wanted == "invalid" {
+            assert_exit(&output, code);
+        }
     }
-    assert!(code.is_none() || output.status.code() == code, "{printed}");
+}
+
+/// Like [`assert_validities`], for the stored plan `name`, which starts with its system.
+fn assert_stored(name: &str, option: &str, expected: &str) {
+    let (system, _) = name.split_once('-').unwrap();
+    assert_validities(system, &stored(name), option, expected);
+}
+
+/// Like [`assert_stored`], for a plan that needs simulated disks.
+fn assert_on_fuse(name: &str, option: &str, expected: &str) {
+    prerequisite::fuse();
+    assert_stored(name, option, expected);
 }
 
 fn etcd_reads_are_stale_only_if_serializable() {
@@ -284,23 +238,14 @@ fn etcd_reads_are_stale_only_if_serializable() {
     ];
     let (place, name) = (Results::new(), "etcd-serializable-reads");
     let plan = &untimed(&place, name, &steps);
-    let expected = ["invalid", "_", "_", "_"];
-    assert_validities("etcd", plan, "reads=serializable", Some(1), expected);
+    assert_validities("etcd", plan, "reads=serializable", "invalid _ _");
     // With these reads, the old leader serves nothing.
     let plan = &untimed(&place, name, &steps[..4]);
-    let expected = ["valid", "valid", "_", "_"];
-    assert_validities("etcd", plan, "reads=linearizable", None, expected);
-}
-
-fn redis_loses_acknowledged_writes_on_failover() {
-    let expected = ["_", "invalid", "_", "_"];
-    let plan = &stored("redis-fail-over");
-    assert_validities("redis", plan, "wait=0", Some(1), expected);
+    assert_validities("etcd", plan, "reads=linearizable", "valid valid _");
 }
 
 fn nats_loses_unsynced_writes_on_power_loss() {
     prerequisite::fuse();
-    let expected = ["_", "invalid", "_", "_"];
     let steps = [
         "wait = 'ok 60'",
         "inject = 'power-loss all'",
@@ -308,60 +253,7 @@ fn nats_loses_unsynced_writes_on_power_loss() {
     ];
     let place = Results::new();
     let plan = untimed(&place, "nats-power-loss", &steps);
-    assert_validities("nats", &plan, "sync=default", Some(1), expected);
-}
-
-fn postgres_keeps_flushed_writes_on_power_loss() {
-    prerequisite::fuse();
-    let expected = ["valid", "valid", "_", "_"];
-    let plan = &stored("postgres-power-loss");
-    assert_validities("postgres", plan, "commit=on", None, expected);
-}
-
-fn current_postgres_is_serializable() {
-    let plan = &stored("postgres-serializable");
-    let expected = ["valid", "valid", "valid", "_"];
-    assert_validities("postgres", plan, "isolation=serializable", None, expected);
-}
-
-fn zookeeper_cannot_restart_without_its_first_snapshot() {
-    prerequisite::fuse();
-    let expected = ["valid", "valid", "invalid", "_"];
-    let plan = &stored("zookeeper-power-loss");
-    assert_validities("zookeeper", plan, "snapshots=unsynced", Some(3), expected);
-}
-
-fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
-    prerequisite::fuse();
-    let plan = &stored("zookeeper-failed-fsync");
-    let expected = ["invalid", "_", "_", "_"];
-    assert_validities("zookeeper", plan, "reads=quorum", Some(1), expected);
-}
-
-fn etcd_keeps_acknowledged_writes_after_a_failed_fsync() {
-    prerequisite::fuse();
-    let (plan, expected) = (&stored("etcd-failed-fsync"), ["valid", "valid", "_", "_"]);
-    assert_validities("etcd", plan, "reads=linearizable", None, expected);
-}
-
-fn redis_restarts_after_a_torn_power_loss() {
-    prerequisite::fuse();
-    let plan = &stored("redis-torn-power-loss");
-    let expected = ["valid", "valid", "valid", "_"];
-    assert_validities("redis", plan, "fsync=everysec", None, expected);
-}
-
-fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
-    let plan = &stored("zookeeper-deposed-leader");
-    let expected = ["valid", "valid", "_", "_"];
-    assert_validities("zookeeper", plan, "reads=quorum", None, expected);
-}
-
-fn postgres_standbys_reconnect_after_a_power_loss_during_setup() {
-    prerequisite::fuse();
-    let plan = &stored("postgres-standby-reconnects");
-    let expected = ["valid", "valid", "valid", "_"];
-    assert_validities("postgres", plan, "commit=on", None, expected);
+    assert_validities("nats", &plan, "sync=default", "_ invalid _");
 }
 
 /// Acts as a NATS server that answers every request with "stream not found".
@@ -418,12 +310,10 @@ fn example_on_hashicorp_raft_passes_a_default_run() {
     let results = Results::new();
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hashicorp-raft");
     let mut build = Command::new("go");
-    build
-        .args(["build", "-o"])
-        .arg(results.path().join("raftkv"));
+    build.args(["build", "-o"]).arg(results.at("raftkv"));
     build.envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")]);
     assert!(build.current_dir(source).status().unwrap().success());
-    let target = results.path().join("target.toml");
+    let target = results.at("target.toml");
     fs::copy(format!("{source}/target.toml"), &target).unwrap();
     let plan = results.plan("seed = 1");
     let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);

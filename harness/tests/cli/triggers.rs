@@ -1,11 +1,10 @@
 //! Faults at packets, log lines and status changes, and at chosen places of a disk.
 
 use crate::own_target::StarterTarget;
-use crate::script::{LIGHT, assert_exit, script};
-use crate::simulation::{Behavior, NO_STORAGE, simulated_ordeal};
-use crate::{Finish, Results, finding, prerequisite, transcript};
+use crate::script::{LIGHT, assert_exit, script, timed};
+use crate::simulation::{Behavior, NO_STORAGE};
+use crate::{Results, prerequisite, read, transcript};
 use std::collections::BTreeSet;
-use std::fs;
 
 tests! {
     power_loss_follows_a_reply_and_damage_stays_in_its_region: Cluster(10),
@@ -70,10 +69,8 @@ fn log_line_fires_a_fault_only_if_it_matches() {
     ] {
         let results = Results::new();
         let target = results.described("[logs]\nevents = { wrote = '^wrote entry' }");
-        let fault = format!("id = 1, at_ms = 200, for_ms = 500, fault = 'kill that on {trigger}'");
-        let plan = results.plan(&format!(
-            "nodes = 1\nrate = 40\ntime = '1s'\nfault = [{{ {fault} }}]"
-        ));
+        let faults = [(200, 500, &*format!("kill that on {trigger}"))];
+        let plan = results.plan(&timed("nodes = 1\nrate = 40\ntime = '1s'", &faults));
         let printed = transcript(&results.simulate(&[&plan, "--target", &target]));
         let causes = results.proofs().into_iter();
         let causes = Vec::from_iter(causes.map(|proof| proof["cause"]["kind"].clone()));
@@ -121,10 +118,7 @@ fn scenario_whose_trigger_never_fires_is_undecided() {
         { wait = 'ok 30' },
     ]";
     simulate(&results, text);
-    assert_eq!(
-        finding(&results.verdict(), "triggers")["validity"],
-        "unknown"
-    );
+    assert_eq!(results.finding("triggers")["validity"], "unknown");
 }
 
 fn shrinking_keeps_the_trigger() {
@@ -133,18 +127,10 @@ fn shrinking_keeps_the_trigger() {
         { id = 1, at_ms = 100, for_ms = 200, fault = 'pause n1' },
         { id = 2, at_ms = 500, for_ms = 1000, fault = 'kill that on log wrote entry * #3' },
     ]";
-    assert_exit(
-        &results.simulate(&[&results.plan(text), "--defect", NO_STORAGE]),
-        1,
-    );
+    let output = results.simulate(&[&results.plan(text), "--defect", NO_STORAGE]);
+    assert_exit(&output, 1);
     let run = results.latest("").canonicalize().unwrap();
-    let mut shrink = simulated_ordeal(&["shrink", "--times", "1", "--results"]);
-    shrink.arg(results.path()).arg(&run).exits(0);
-    let directory = results
-        .path()
-        .join("shrinks")
-        .join(run.file_name().unwrap());
-    let shrunk = fs::read_to_string(directory.join("plan.toml")).unwrap();
+    let shrunk = read(results.rerun("shrink", &run, 0).0.join("plan.toml"));
     assert!(shrunk.contains("on log wrote entry * #3"), "{shrunk}");
     assert!(!shrunk.contains("pause n1"), "{shrunk}");
 }

@@ -1,10 +1,11 @@
 //! Tests runs without namespaces.
 
-use crate::leaks::{Machine, processes_with};
-use crate::script::{DEADLINE, LIGHT, assert_contains, assert_error, script, wait_until};
-use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::leaks::{Machine, processes_with, send};
+use crate::script::{
+    DEADLINE, LIGHT, assert_contains, assert_error, fault_and_heal, script, wait_until,
+};
+use crate::{Finish, Results, has_text, ordeal, prerequisite, stderr, stdout, unshared};
+use nix::sys::signal::Signal;
 use std::fs;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
@@ -13,21 +14,17 @@ tests! {
     run_falls_back_and_confirms_every_kind_of_fault: Unprivileged(12),
     daemon_dies_with_any_process_of_the_run: Unprivileged(6),
     needs_of_namespaces_are_reported,
-    port_of_another_program_is_never_used: Unprivileged(1),
+    port_of_another_program_is_never_used,
 }
 
 /// Returns a command that runs ordeal where it cannot create namespaces.
-fn confined(results: &Results, arguments: &[&str]) -> Command {
+pub(crate) fn confined(results: &Results, arguments: &[&str]) -> Command {
     let mut command = ordeal(&[]);
     if prerequisite::lack_of_namespaces().is_none() {
         // A user namespace has its own limits, which its root user can set.
         let forbid = "echo 0 >/proc/sys/user/max_user_namespaces && \
-                      exec setpriv --bounding-set=-all --inh-caps=-all \"$0\" \"$@\"";
-        command = Command::new("unshare");
-        command.args(["--user", "--map-root-user", "sh", "-c", forbid]);
-        command
-            .arg(env!("CARGO_BIN_EXE_ordeal"))
-            .env("NO_COLOR", "1");
+                      set -- setpriv --bounding-set=-all --inh-caps=-all \"$@\"";
+        command = unshared("--user --map-root-user", forbid);
     }
     command.args(arguments).current_dir(results.path());
     command
@@ -44,18 +41,14 @@ fn run_falls_back_and_confirms_every_kind_of_fault() {
         "disk $leader: slow-fsync 5ms",
     ];
     faults.extend(cfg!(target_arch = "x86_64").then_some("clock n1: +30s"));
-    let step =
-        |it| format!("inject = '{it}'\nwait = 'ok 20'\nheal = 'all'\nwait = 'serves $all'\n");
-    let steps = String::from_iter(faults.iter().map(step));
+    let steps = String::from_iter(faults.iter().copied().map(fault_and_heal));
     let plan = results.plan(&script(&format!("nodes = 3\nseed = 1\n{LIGHT}"), &steps));
     let directory = results.path().to_str().unwrap();
     let output = confined(&results, &["run", &plan, "--results", directory]).finish();
     results.assert_survived(&output);
     assert_eq!(results.proofs().len(), faults.len());
-    assert_contains(
-        stderr(&output).lines().next().unwrap(),
-        &["--sandbox unprivileged"],
-    );
+    let printed = stderr(&output);
+    assert_contains(printed.lines().next().unwrap(), &["--sandbox unprivileged"]);
     assert_contains(&results.read("plan.toml"), &["sandbox = \"unprivileged\""]);
     before.assert_clean(results.path(), &[].into(), DEADLINE);
 }
@@ -83,27 +76,20 @@ fn daemon_dies_with_any_process_of_the_run() {
         let steps = "inject = 'kill n1'\nheal = 'all'\nwait = 'serves $all'\nwait = '100s'";
         let mut run = results.command(&[&results.plan(&script(&settings, steps))]);
         run.env("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
-        let mut run = run
-            .stdin(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let faults = || fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default();
+        let mut run = run.stdin(Stdio::null()).start();
         // The kill has taken the first daemon with it.
         wait_until("the restart", || {
-            faults().contains("\"healed\"") && daemons().len() == 1
+            has_text(results.latest("faults.jsonl"), "\"healed\"") && daemons().len() == 1
         });
         let child_of = |parent| {
             let mut all = processes_with(results.path()).into_iter();
             all.find(|pid| parent_of(*pid) == parent).unwrap()
         };
         let guard = child_of(run.id());
-        let pids = [run.id(), guard, child_of(guard)].map(|it| Pid::from_raw(it.cast_signed()));
+        let pids = [run.id(), guard, child_of(guard)];
         // If they are stopped first, none can react to the death of another.
         for signal in [Signal::SIGSTOP, Signal::SIGKILL] {
-            victims
-                .iter()
-                .for_each(|index| kill(pids[*index], signal).unwrap());
+            victims.iter().for_each(|index| send(pids[*index], signal));
         }
         run.wait().unwrap();
         if victims.len() == 3 {
@@ -117,24 +103,15 @@ fn daemon_dies_with_any_process_of_the_run() {
 
 fn needs_of_namespaces_are_reported() {
     let results = Results::new();
-    let run = |flags: &[&str]| {
-        confined(&results, &["run", "--seed", "1"])
-            .args(flags)
-            .finish()
-    };
-    assert_error(
-        &run(&["--nemesis", "power-loss"]),
-        64,
-        &["FUSE", "--sandbox namespaces"],
-    );
+    let run = |flags: &[&str]| confined(&results, &[&["run", "--seed=1"], flags].concat()).finish();
+    let power_loss = run(&["--nemesis", "power-loss"]);
+    assert_error(&power_loss, 64, &["FUSE", "--sandbox namespaces"]);
     for flags in [["--sandbox", "namespaces"], ["--network", "switch"]] {
         assert_error(&run(&flags), 70, &["cannot create namespaces"]);
     }
     let table = stdout(&confined(&results, &["doctor"]).exits(0));
-    assert_contains(
-        &table,
-        &["--sandbox unprivileged", "partition  yes", "power-loss NO"],
-    );
+    let expected = ["--sandbox unprivileged", "partition  yes", "power-loss NO"];
+    assert_contains(&table, &expected);
     assert_contains(table.lines().last().unwrap(), &["works here", "power-loss"]);
     assert_eq!(fs::read_dir(results.path()).unwrap().count(), 0);
 }

@@ -1,12 +1,13 @@
 //! Directories and plans from someone else: links, special files and embedded commands.
 
-use crate::{Finish, Results, ordeal, stderr, transcript};
+use crate::script::assert_contains;
+use crate::{Finish, Results, copy_files, ordeal, read, stderr, transcript};
 use nix::sys::stat::Mode;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 tests! {
     report_neither_reads_nor_writes_through_links,
@@ -25,11 +26,8 @@ const SECRET: &str = "s3cr3t-of-the-user";
 fn received(fixture: &str) -> (Results, PathBuf) {
     let results = Results::new();
     results.write("outside", SECRET);
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/e5442589");
-    let copy = results.path().join("received");
-    let mut command = Command::new("cp");
-    command.arg("-r").arg(released.join(fixture)).arg(&copy);
-    assert!(command.status().unwrap().success());
+    let copy = results.at("received");
+    copy_files(&format!("tests/released/e5442589/{fixture}"), &copy);
     (results, copy)
 }
 
@@ -43,25 +41,17 @@ fn plant(path: &Path, target: Option<&Path>) {
     }
 }
 
-fn command(results: &Results, args: &[&str]) -> Command {
-    let mut command = ordeal(args);
-    command.env("ORDEAL_STATE_DIR", results.path().join("state"));
-    command.current_dir(results.path());
-    command
-}
-
 /// Runs `args`, and asserts the exit code and that `outside` was neither shown nor changed.
 fn assert_confined(results: &Results, args: &[&str], exit: i32) {
-    let output = command(results, args).exits(exit);
+    let output = results.enter(ordeal(args)).exits(exit);
     let text = transcript(&output);
     assert!(!text.contains(SECRET), "{args:?}: {text}");
-    let outside = fs::read_to_string(results.path().join("outside"));
-    assert_eq!(outside.unwrap(), SECRET, "{args:?}");
+    assert_eq!(read(results.at("outside")), SECRET, "{args:?}");
 }
 
 fn report_neither_reads_nor_writes_through_links() {
     let (results, run) = received("valid-run");
-    let outside = results.path().join("outside");
+    let outside = results.at("outside");
     for name in [".report.html.part", "summary.md", "nodes/n1/log.txt"] {
         plant(&run.join(name), Some(&outside));
     }
@@ -70,9 +60,9 @@ fn report_neither_reads_nor_writes_through_links() {
     plant(&run.join("nodes/n3"), Some(results.path()));
     results.write("log.txt", SECRET);
     // The user may name a link.
-    plant(&results.path().join("named"), Some(&run));
+    plant(&results.at("named"), Some(&run));
     assert_confined(&results, &["report", "named"], 0);
-    let page = fs::read_to_string(run.join("report.html")).unwrap();
+    let page = read(run.join("report.html"));
     assert!(!page.contains(SECRET));
 }
 
@@ -97,33 +87,30 @@ fn linked_or_special_evidence_is_rejected() {
 
 fn linked_programs_and_runs_are_rejected() {
     let (results, run) = received("violated-run");
-    let plan = fs::read_to_string(run.join("plan.toml")).unwrap();
+    let plan = read(run.join("plan.toml"));
     let plan = plan + "\n[system.programs]\ntool = 'target/tool'\n";
     fs::write(run.join("plan.toml"), plan).unwrap();
-    plant(
-        &run.join("target/tool"),
-        Some(&results.path().join("outside")),
-    );
+    plant(&run.join("target/tool"), Some(&results.at("outside")));
     assert_confined(&results, &["run", "received/plan.toml"], 64);
     assert_confined(&results, &["replay", "received"], 64);
-    plant(&results.path().join("case/runs/latest"), Some(&run));
+    plant(&results.at("case/runs/latest"), Some(&run));
     assert_confined(&results, &["report", "case"], 64);
     assert_confined(&results, &["check", "case"], 64);
-    plant(&results.path().join("other/runs"), Some(results.path()));
+    plant(&results.at("other/runs"), Some(results.path()));
     assert_confined(&results, &["clean", "--dry-run", "--results", "other"], 64);
-    plant(&results.path().join("case/runs/one/sandbox.json"), None);
-    plant(&results.path().join("case/runs/.removed-two"), None);
+    plant(&results.at("case/runs/one/sandbox.json"), None);
+    plant(&results.at("case/runs/.removed-two"), None);
     assert_confined(&results, &["clean", "--dry-run", "--results", "case"], 0);
 }
 
 fn campaign_directory_is_confined() {
     let (results, campaign) = received("campaign");
-    let outside = results.path().join("outside");
+    let outside = results.at("outside");
     for name in ["index.html", "summary.md", "skipped.jsonl"] {
         plant(&campaign.join(name), Some(&outside));
     }
     assert_confined(&results, &["campaign", "received", "--shard", "1/1"], 1);
-    plant(&results.path().join("merged/journal.jsonl"), Some(&outside));
+    plant(&results.at("merged/journal.jsonl"), Some(&outside));
     assert_confined(&results, &["merge", "received"], 1);
     plant(&campaign.join("journal.jsonl"), Some(&outside));
     assert_confined(&results, &["merge", "received"], 64);
@@ -143,7 +130,7 @@ const PLAN: &str = "target = 'kv'\nnodes = 1\nnemesis = 'none'\n\
 /// Runs `args`, on a terminal on which `answer` is typed if there is one. Returns whether the
 /// `version` command of [`PLAN`] was executed.
 fn executes(results: &Results, args: &[&str], answer: Option<&str>) -> (bool, Output) {
-    let (mut command, mark) = (command(results, args), results.path().join("executed"));
+    let (mut command, mark) = (results.enter(ordeal(args)), results.at("executed"));
     let terminal = nix::pty::openpty(None, None).unwrap();
     let mut keyboard = fs::File::from(terminal.master);
     if let Some(answer) = answer {
@@ -160,17 +147,15 @@ fn embedded_commands_need_approval_on_a_terminal() {
     results.write("plan.toml", PLAN);
     let run = ["run", "plan.toml"];
     let (is_executed, output) = executes(&results, &run, None);
-    assert!(
-        is_executed && stderr(&output).contains("client"),
-        "{output:?}"
-    );
+    assert!(is_executed, "{output:?}");
+    assert_contains(&stderr(&output), &["client"]);
     for args in [&run[..], &["run", "plan.toml", "--runs", "2"]] {
         let (is_executed, output) = executes(&results, args, Some(""));
         assert_eq!((is_executed, output.status.code()), (false, Some(64)));
     }
     assert!(executes(&results, &run, Some("y")).0);
     assert!(executes(&results, &run, Some("n")).0, "it is recorded");
-    fs::write(results.path().join("plan.toml"), PLAN.replace("80", "81")).unwrap();
+    results.write("plan.toml", PLAN.replace("80", "81"));
     assert!(!executes(&results, &run, Some("n")).0, "the plan changed");
     assert!(executes(&results, &["run", "plan.toml", "--yes"], Some("n")).0);
 }
@@ -178,7 +163,7 @@ fn embedded_commands_need_approval_on_a_terminal() {
 fn plan_of_an_own_target_needs_no_approval() {
     let results = Results::new();
     let (_, target) = PLAN.split_once("[system]\n").unwrap();
-    fs::write(results.path().join("target.toml"), target).unwrap();
+    results.write("target.toml", target);
     results.write("plan.toml", PLAN);
     assert!(executes(&results, &["run", "--target", "./target.toml"], Some("n")).0);
     assert!(executes(&results, &["run", "plan.toml"], Some("n")).0);
@@ -187,14 +172,11 @@ fn plan_of_an_own_target_needs_no_approval() {
 fn declined_replay_and_shrink_run_nothing() {
     let (results, run) = received("violated-run");
     // An unread terminal holds only a few kilobytes, so use the short target.
-    let plan = fs::read_to_string(run.join("plan.toml")).unwrap();
+    let plan = read(run.join("plan.toml"));
     let (settings, _) = plan.split_once("[system]\n").unwrap();
     let (_, target) = PLAN.split_once("[system]\n").unwrap();
-    fs::write(
-        run.join("plan.toml"),
-        format!("{settings}[system]\n{target}"),
-    )
-    .unwrap();
+    let plan = format!("{settings}[system]\n{target}");
+    results.write("received/plan.toml", plan);
     for command in ["replay", "shrink"] {
         let args = [command, "received", "--jobs", "1"];
         let (is_executed, output) = executes(&results, &args, Some("n"));

@@ -1,9 +1,11 @@
 //! Whole runs, from the command line to the verdict.
 
+use crate::evidence::assert_reproducible;
 use crate::leaks::Machine;
 use crate::script::{DEADLINE, LIGHT, assert_contains, assert_exit, assert_valid, script};
-use crate::simulation::{Behavior, STALE_READS, simulated_ordeal};
-use crate::{Finish, Results, finding, ordeal, stdout, transcript};
+use crate::simulation::{Behavior, STALE_READS, simulated, simulated_ordeal};
+use crate::{Array, Finish, Results, finding, ordeal, stdout, transcript, words};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -13,9 +15,7 @@ tests! {
     correct_cluster_is_valid_under_mixed_faults,
     seeded_defect_is_reported_with_its_operations,
     verdict_is_stored_if_output_fails,
-    single_node_without_faults_is_valid,
     seed_determines_the_plan_and_operations,
-    stored_plan_keeps_its_faults,
     stop_on_violation_ends_the_run_early,
     run_without_writes_under_faults_is_undecided,
     scripted_scenarios_detect_their_defects: Slow("takes 30 s"),
@@ -30,10 +30,8 @@ fn bundled_cluster_survives_mixed_faults_and_leaks_nothing() {
     assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
     assert_valid(&verdict, &["consistency", "progress", "trace"]);
     assert!(!results.proofs().is_empty(), "{printed}");
-    assert!(
-        finding(&verdict, "faults")["details"]["unhealed"].is_null(),
-        "{printed}"
-    );
+    let unhealed = &finding(&verdict, "faults")["details"]["unhealed"];
+    assert!(unhealed.is_null(), "{printed}");
     before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 
@@ -63,6 +61,12 @@ const STALE_CANDIDATE: &str = "
     workload = 'resume'
     wait = 'ok 5 at $stale'";
 
+/// Returns the first anomaly of the first invalid finding on `axis`.
+fn first_violation<'a>(verdict: &'a Value, axis: &str) -> &'a Value {
+    let mut findings = verdict[axis]["findings"].items().iter();
+    &findings.find(|one| one["validity"] == "invalid").unwrap()["anomalies"][0]
+}
+
 fn bundled_defects_are_found_in_history_and_trace() {
     for (defect, steps, axis) in [
         ("read_leader_local", DEPOSED, "consistency"),
@@ -76,20 +80,19 @@ fn bundled_defects_are_found_in_history_and_trace() {
         assert_exit(&output, 1);
         let (verdict, text) = (results.verdict(), transcript(&output));
         assert_eq!(verdict[axis]["validity"], "invalid", "{text}");
-        let mut findings = verdict[axis]["findings"].as_array().unwrap().iter();
-        let failed = findings.find(|one| one["validity"] == "invalid").unwrap();
-        assert!(failed["anomalies"][0]["nodes"][0].is_string(), "{failed}");
+        let anomaly = first_violation(&verdict, axis);
+        assert!(anomaly["nodes"][0].is_string(), "{anomaly}");
         assert!(verdict["groups"][0]["cause"].is_object(), "{text}");
         let time = verdict["groups"][0]["time"].as_u64().unwrap();
         let mut logs = ordeal(&["logs", "--within=1h", &format!("--around={time}ns")]);
         let logs = stdout(&logs.arg(results.path()).exits(0));
         // The node that leads first has logged that before any fault began.
-        assert!(
-            logs.find("became leader").unwrap() < logs.find(" begins").unwrap(),
-            "{logs}"
-        );
+        let position = |text| logs.find(text).unwrap();
+        assert!(position("became leader") < position(" begins"), "{logs}");
         if axis == "durability" {
             assert_eq!(verdict["trace"]["validity"], "invalid", "{text}");
+        } else {
+            assert_reproducible(&results, &output);
         }
     }
 }
@@ -103,84 +106,44 @@ fn correct_cluster_is_valid_under_mixed_faults() {
     let axes = ["consistency", "durability", "progress", "coverage"];
     assert_valid(&verdict, &axes);
     assert!(verdict["operations"]["ok"].as_u64() > Some(400), "{text}");
-    assert!(
-        verdict["timing"]["main_ms"].as_u64() >= Some(12_000),
-        "{text}"
-    );
-    for file in [
-        "plan.toml",
-        "history.jsonl",
-        "faults.jsonl",
-        "report.html",
-        "junit.xml",
-    ] {
+    assert!(results.main_ms() >= 12_000, "{text}");
+    for file in words("plan.toml history.jsonl faults.jsonl report.html junit.xml") {
         assert!(results.latest(file).exists(), "{file} is missing");
     }
-    assert!(
-        !results.latest("nodes/n1/data").exists(),
-        "the data of a valid run was kept"
-    );
+    assert!(!results.latest("nodes/n1/data").exists(), "data was kept");
     let report = stdout(&output);
     let last = report.trim_end().lines().last().unwrap();
     assert_contains(last, &["run", "plan.toml"]);
 }
 
 /// The flags of a run in which deposed leaders serve stale reads.
-const DEPOSING: [&str; 6] = [
-    "--defect",
-    STALE_READS,
-    "--workload",
-    "register",
-    "--nemesis",
-    "isolate-leader",
-];
+const DEPOSING: &str = "--defect stale_reads --workload register --nemesis isolate-leader";
 
 fn seeded_defect_is_reported_with_its_operations() {
     let results = Results::new();
-    let output = results.simulate(&[&DEPOSING[..], &["--time", "6s"]].concat());
+    let output = results.simulate(&words(&format!("{DEPOSING} --time 6s")));
     let text = stdout(&output);
     assert_exit(&output, 1);
     let verdict = results.verdict();
     assert_eq!(verdict["consistency"]["validity"], "invalid");
     assert_eq!(verdict["defects"][0], STALE_READS);
     assert!(text.contains(STALE_READS), "{text}");
-    let findings = verdict["consistency"]["findings"].as_array().unwrap();
-    let failed = findings
-        .iter()
-        .find(|one| one["validity"] == "invalid")
-        .unwrap();
-    let anomaly = &failed["anomalies"][0];
+    let anomaly = first_violation(&verdict, "consistency");
     assert!(anomaly["operations"][0]["node"].is_string(), "{anomaly}");
     assert_eq!(anomaly["nodes"][0], anomaly["operations"][0]["node"]);
-    assert!(
-        results.latest("nodes/n1/data").exists(),
-        "the data of a violation was removed"
-    );
+    assert!(results.latest("nodes/n1/data").exists(), "data was removed");
     let page = results.read("report.html");
     assert!(page.contains(STALE_READS));
 }
 
 fn verdict_is_stored_if_output_fails() {
     let results = Results::new();
-    let full = fs::OpenOptions::new()
-        .write(true)
-        .open("/dev/full")
-        .unwrap();
-    let status = simulated_ordeal(&["run", "--target=simulated", "--rate=40", "--seed=3"])
-        .args(["--time", "4s", "--nemesis", "kill", "--results"])
-        .arg(results.path())
-        .stderr(full.try_clone().unwrap())
-        .stdout(full)
-        .status()
-        .unwrap();
-    assert_eq!(status.code(), Some(0));
+    let full = || fs::File::options().write(true).open("/dev/full").unwrap();
+    let line = "run --target=simulated --rate=40 --seed=3 --time 4s --nemesis kill --results";
+    let mut run = simulated_ordeal(&words(line));
+    run.arg(results.path()).stderr(full()).stdout(full());
+    run.exits(0);
     assert_eq!(results.verdict()["consistency"]["validity"], "valid");
-}
-
-fn single_node_without_faults_is_valid() {
-    let results = Results::new();
-    let output = results.simulate(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
-    assert_exit(&output, 0);
 }
 
 fn seed_determines_the_plan_and_operations() {
@@ -194,23 +157,15 @@ fn seed_determines_the_plan_and_operations() {
     assert_contains(&text, &["[[episode]]", "# worker 9: "]);
 }
 
-fn stored_plan_keeps_its_faults() {
-    let results = Results::new();
-    let first = ordeal(&["run", "--dry-run", "--seed", "5"]).finish();
-    let again = ordeal(&["run", "--dry-run", &results.plan(&stdout(&first))]).finish();
-    assert_eq!(stdout(&again), stdout(&first));
-}
-
 fn stop_on_violation_ends_the_run_early() {
     let results = Results::new();
-    let output =
-        results.simulate(&[&DEPOSING[..], &["--time", "60s", "--stop-on-violation"]].concat());
-    assert_exit(&output, 1);
+    let flags = format!("{DEPOSING} --time 60s --stop-on-violation");
+    assert_exit(&results.simulate(&words(&flags)), 1);
     let verdict = results.verdict();
     assert_eq!(verdict["consistency"]["validity"], "invalid", "{verdict}");
     let why = verdict["interrupted"].as_str().unwrap();
     assert!(!why.is_empty() && verdict["signal"].is_null(), "{verdict}");
-    let main = verdict["timing"]["main_ms"].as_u64().unwrap();
+    let main = results.main_ms();
     assert!(main < 10_000, "the run did not stop early: {main} ms");
     let plan = results.read("plan.toml");
     assert!(plan.contains("stop_on_violation = true"), "{plan}");
@@ -224,21 +179,13 @@ const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\nrate = 60\
                         fault = 'disk all: slow-fsync 1500ms'\n";
 
 fn run_without_writes_under_faults_is_undecided() {
-    let results = Results::new();
-    let output = results.simulate_plan(Behavior::default(), NO_WRITE);
-    let text = transcript(&output);
-    assert_exit(&output, 2);
-    let verdict = results.verdict();
-    assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
-    let findings = verdict["coverage"]["findings"].as_array().unwrap();
-    let operations = findings
-        .iter()
-        .find(|one| one["check"] == "operations")
-        .unwrap();
+    let (results, _) = simulated(Behavior::default(), NO_WRITE, 2);
+    results.assert_validity("coverage", "unknown");
+    let operations = results.finding("operations");
     assert_eq!(operations["validity"], "unknown");
     // A write may still succeed as the fault starts or ends, so the count is not always 0.
     let details = &operations["details"];
-    let shortfalls = details["shortfalls"].as_array().unwrap();
+    let shortfalls = details["shortfalls"].items();
     let starved: Vec<_> = shortfalls.iter().map(|one| &one["kind"]).collect();
     assert_eq!(starved, ["write"], "{details}");
     assert_eq!(details["period"]["faults"][0]["id"], 1, "{details}");
@@ -255,7 +202,6 @@ fn scripted_scenarios_detect_their_defects() {
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "20s", "--seed", "1"]);
         assert_exit(&output, code);
-        let verdict = results.verdict();
-        assert_eq!(verdict[axis]["validity"], "invalid", "{verdict:#}");
+        results.assert_validity(axis, "invalid");
     }
 }

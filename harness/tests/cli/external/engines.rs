@@ -3,18 +3,18 @@
 
 use super::{assert_exit, plan, proofs};
 use crate::script::wait_until;
-use crate::{Finish, Results, findings, prerequisite, stdout, transcript};
+use crate::{Finish, Results, anomalies, prerequisite, read, source, stdout};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 tests! {
-    ssh_set_finds_stale_reads_and_always_heals: SlowAlone("takes two minutes; .ci/engines runs it"),
+    ssh_set_finds_stale_reads_and_always_heals:
+        SlowAlone("takes two minutes; .ci/engines runs it") => test_ready_set(Engine::Ssh),
     container_set_finds_stale_reads_and_always_heals:
-        SlowAlone("takes two minutes; .ci/engines runs it"),
+        SlowAlone("takes two minutes; .ci/engines runs it") => test_ready_set(Engine::Docker),
     kubectl_example_injects_its_faults_into_a_mock:
         SlowAlone("starts etcd on ssh hosts; .ci/engines runs it"),
     faults_of_another_tool_are_checked_without_privileges:
@@ -46,10 +46,6 @@ struct PrivateHost {
     pid: String,
     engine: Engine,
     results: Results,
-}
-
-fn source(path: &str) -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
 impl PrivateHost {
@@ -92,7 +88,7 @@ impl PrivateHost {
         let (at, text) = (dir.display(), examples.join(format!("{name}.toml")));
         let docker =
             format!("['docker', '--config={at}/docker', '--host=unix://{at}/docker.sock']");
-        let text = (fs::read_to_string(text).unwrap())
+        let text = read(text)
             .replace("[\"ssh\"]", &format!("['ssh', '-F', '{at}/ssh-config']"))
             .replace("[\"docker\"]", &docker)
             .replace(
@@ -120,14 +116,12 @@ impl PrivateHost {
     }
 
     fn output(&self, script: &str) -> String {
-        let output = self.shell(script).finish();
-        assert!(output.status.success(), "{script}: {}", transcript(&output));
-        stdout(&output)
+        stdout(&self.shell(script).exits(0))
     }
 
     /// Returns a command that runs `plan`, and writes its process id to the file `controller`.
     fn run(&self, plan: &str, flags: &str) -> Command {
-        fs::write(self.results.path().join("input.toml"), plan).unwrap();
+        self.results.write("input.toml", plan);
         let run = "run input.toml --target ./target.toml --results .";
         self.shell(&format!("echo $$ >controller && exec $0 {run} {flags}"))
     }
@@ -155,8 +149,7 @@ impl PrivateHost {
     fn kill_controller_during(&self, faults: &[&str], delay: Duration) {
         let planned = Vec::from_iter(faults.iter().map(|fault| (0, 600_000, *fault)));
         drop(fs::remove_file(self.results.latest("faults.jsonl")));
-        let mut run = self.run(&plan("11m", &planned), "--allow-faults");
-        let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+        let mut run = self.run(&plan("11m", &planned), "--allow-faults").start();
         wait_until("the faults", || {
             let events = fs::read_to_string(self.results.latest("faults.jsonl"));
             events.is_ok_and(|text| text.matches("\"installed\"").count() == faults.len())
@@ -181,8 +174,7 @@ fn only_serializable_reads_are_stale(host: &PrivateHost) {
         (2000, 500, "kill n1"),
         (11_000, 1500, "pause n2"),
     ];
-    let output = host.run(&plan("15s", &faults), "--allow-faults").output();
-    assert_exit(&output.unwrap(), 0, "");
+    host.run(&plan("15s", &faults), "--allow-faults").exits(0);
     assert_eq!(proofs(&host.results).len(), 3);
     let events = host.results.json_lines("faults.jsonl");
     let is_heal = |it: &&Value| it["fault"] == 1 && it["what"] == "healing";
@@ -195,17 +187,11 @@ fn only_serializable_reads_are_stale(host: &PrivateHost) {
     assert_eq!(host.leftovers(), "");
 
     let flags = "--allow-faults --option reads=serializable";
-    let output = host
-        .run(&plan("6s", &[(0, 5000, "isolate n1")]), flags)
-        .output();
-    assert_exit(&output.unwrap(), 1, "");
+    let mut run = host.run(&plan("6s", &[(0, 5000, "isolate n1")]), flags);
+    run.exits(1);
     let verdict = host.results.verdict();
-    let anomalies = findings(&verdict).filter_map(|it| it["anomalies"].as_array());
-    let mut anomalies = anomalies.flatten();
-    assert!(
-        anomalies.any(|it| it["details"]["stale_read"] == true),
-        "{verdict:#}"
-    );
+    let is_stale = |it: &Value| it["details"]["stale_read"] == true;
+    assert!(anomalies(&verdict).any(is_stale), "{verdict:#}");
 }
 
 fn faults_expire_without_the_controller(host: &PrivateHost) {
@@ -262,14 +248,6 @@ fn test_ready_set(engine: Engine) {
     assert_exit(&run.finish(), 70, "192.0.2.1 is not an address");
 }
 
-fn ssh_set_finds_stale_reads_and_always_heals() {
-    test_ready_set(Engine::Ssh);
-}
-
-fn container_set_finds_stale_reads_and_always_heals() {
-    test_ready_set(Engine::Docker);
-}
-
 /// A `kubectl` that runs a command on the ssh host of a pod. Like a kubelet, it restarts a killed
 /// process.
 const KUBECTL: &str = r#"#!/bin/sh
@@ -291,19 +269,16 @@ fn kubectl_example_injects_its_faults_into_a_mock() {
     host.output("mount --bind hosts /etc/hosts");
     host.results.program("bin/kubectl", KUBECTL);
     let faults = [(0, 5000, "isolate leader"), (7000, 1000, "kill n2")];
-    let output = host.run(&plan("10s", &faults), "--allow-faults").output();
-    assert_exit(&output.unwrap(), 0, "");
-    assert_eq!(
-        (proofs(&host.results).len(), host.leftovers()),
-        (2, String::new())
-    );
+    host.run(&plan("10s", &faults), "--allow-faults").exits(0);
+    assert_eq!(proofs(&host.results).len(), 2);
+    assert_eq!(host.leftovers(), "");
 }
 
 fn faults_of_another_tool_are_checked_without_privileges() {
     let host = PrivateHost::start(Engine::Ssh);
     host.output("sed -i '/^.external.ssh/,$d' target.toml; chmod 777 .; cp $0 ordeal");
     let settings = plan("8s", &[]).replace("nemesis = 'none'\n", "");
-    fs::write(host.results.path().join("input.toml"), settings).unwrap();
+    host.results.write("input.toml", settings);
     let nft = "ip netns exec host1 nft";
     let rules = "add table inet t; add chain inet t c { type filter hook input priority 0; }; \
                  add rule inet t c ip saddr { 192.0.2.2, 192.0.2.3 } drop";

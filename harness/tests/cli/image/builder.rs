@@ -1,6 +1,6 @@
 //! Builds images from the programs of this machine, without an engine or a registry.
 
-use crate::Finish;
+use crate::{Array, Finish, prerequisite};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
@@ -127,9 +127,11 @@ impl Image {
         Image { document, layers }
     }
 
-    /// Returns an image of this machine's etcd, or `None` if that is not installed.
-    pub(crate) fn etcd() -> Option<Self> {
-        installed("etcd").zip(installed("etcdctl"))?;
+    /// Returns an image of this machine's etcd.
+    pub(crate) fn etcd() -> Self {
+        if installed("etcd").is_none() || installed("etcdctl").is_none() {
+            prerequisite::missing("etcd", "apt install etcd-server etcd-client");
+        }
         let config = json!({
             "User": "app", "Entrypoint": ["/entrypoint"], "Cmd": ["etcd"],
             "Env": ["PATH=/bin", "ETCD_DATA_DIR=/var/lib/etcd"],
@@ -139,7 +141,7 @@ impl Image {
         let etcd = etcd
             .directory("var/lib/etcd")
             .script("entrypoint", "exec \"$@\"");
-        Some(Image::new(&config, &[Layer::base(), etcd]))
+        Image::new(&config, &[Layer::base(), etcd])
     }
 
     pub(crate) fn digest(&self) -> String {
@@ -149,10 +151,7 @@ impl Image {
     /// Writes the archive that `docker save` would write.
     pub(crate) fn save(&self, path: &Path) {
         let config = format!("{}.json", &self.digest()[7..]);
-        let count = self.document["rootfs"]["diff_ids"]
-            .as_array()
-            .unwrap()
-            .len();
+        let count = self.document["rootfs"]["diff_ids"].items().len();
         let names = Vec::from_iter((0..count).map(|index| format!("{index}/layer.tar")));
         let manifest = json!([{"Config": config, "RepoTags": ["test:1"], "Layers": names}]);
         let mut archive = Layer::default().file(&config, self.document.to_string());

@@ -2,7 +2,9 @@
 
 use super::builder::{Image, Layer, installed};
 use super::{User, write_scripted_target};
-use crate::{Finish, prerequisite, transcript};
+use crate::prerequisite::as_root;
+use crate::script::assert_contains;
+use crate::{Finish, prerequisite, read, transcript, words};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
@@ -28,10 +30,8 @@ fn cached(user: &User) -> Vec<std::path::PathBuf> {
 /// Converts a compose file that refers to `image`, which unpacks it. Returns the output.
 fn unpack(user: &User, image: &str) -> String {
     let _ = fs::remove_dir_all(user.path("new"));
-    user.write(
-        "compose.yaml",
-        &format!("services: {{a: {{image: {image}}}}}"),
-    );
+    let file = format!("services: {{a: {{image: {image}}}}}");
+    user.write("compose.yaml", &file);
     user.expect(0, "target new new --from compose.yaml")
 }
 
@@ -54,22 +54,14 @@ fn links_cannot_leave_the_root() {
     let image = Image::new(&json!({}), &[layer, attack.file("file", "changed")]);
     image.save(&user.path("image.tar"));
     unpack(&user, "image.tar");
-    assert_eq!(
-        fs::read_to_string(outside.join("victim")).unwrap(),
-        "intact"
-    );
+    assert_eq!(read(outside.join("victim")), "intact");
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
     let root = cached(&user)[0].join("rootfs");
     assert!(root.join("outside/planted").exists() && !root.join("device").exists());
-    assert!(
-        root.join(outside.strip_prefix("/").unwrap())
-            .join("planted")
-            .exists()
-    );
-    assert_eq!(
-        root.join("setuid").metadata().unwrap().mode() & 0o7777,
-        0o755
-    );
+    let confined = root.join(outside.strip_prefix("/").unwrap());
+    assert!(confined.join("planted").exists());
+    let mode = root.join("setuid").metadata().unwrap().mode();
+    assert_eq!(mode & 0o7777, 0o755);
 }
 
 /// Returns images that must be rejected, each with the reason.
@@ -115,24 +107,15 @@ fn invalid_images(victim: &str) -> Vec<(&'static str, Image)> {
 fn invalid_archives_are_rejected_and_leave_nothing() {
     let user = User::current();
     let reject = |case: &str, source: &str| {
-        user.write(
-            "target.toml",
-            &format!("name = 't'\nimage = '{source}'\ntest_commands = true"),
-        );
-        let printed = user.expect(64, RUN);
+        let description = format!("name = 't'\nimage = '{source}'\ntest_commands = true");
+        user.write("target.toml", &description);
+        let printed = user.results().mask(&user.expect(64, RUN));
         assert!(cached(&user).is_empty(), "{case}");
-        let error = printed
-            .lines()
-            .find(|line| line.starts_with("ordeal: "))
-            .unwrap();
-        let error = error.replace(user.results().path().to_str().unwrap(), "DIR");
-        let words = error
-            .split(' ')
-            .map(|it| if it.contains("sha256") { "DIGEST" } else { it });
-        format!(
-            "{case}: {}\n",
-            Vec::from_iter(words).join(" ").replace("arm64", "amd64")
-        )
+        let error = printed.lines().find(|line| line.starts_with("ordeal: "));
+        let words = error.unwrap().split(' ');
+        let words = words.map(|it| if it.contains("sha256") { "DIGEST" } else { it });
+        let error = Vec::from_iter(words).join(" ").replace("arm64", "amd64");
+        format!("{case}: {error}\n")
     };
     user.write("victim", "");
     let mut errors = String::new();
@@ -175,10 +158,7 @@ fn plan_pins_the_digest_until_the_cache_is_cleaned() {
     user.expect(0, "clean --results . --images");
     assert!(cached(&user).is_empty());
     let printed = user.expect(64, "run plan.toml --results . --yes");
-    assert!(
-        printed.contains(&format!("requires sha256:{hex}")),
-        "{printed}"
-    );
+    assert_contains(&printed, &[&format!("requires sha256:{hex}")]);
 }
 
 /// Starts a registry on loopback, pushes `image.tar`, and runs `$@` twice. It hides the machine's
@@ -212,24 +192,17 @@ fn name_is_resolved_once_through_a_private_registry() {
     fs::create_dir(user.path("engines")).unwrap();
     symlink(skopeo, user.path("engines/skopeo")).unwrap();
     let (run, mut command) = (user.command(RUN), Command::new("unshare"));
-    command.args((!nix::unistd::geteuid().is_root()).then_some("--map-root-user"));
+    command.args(words(as_root()));
     command.args(["--net", "--pid", "--fork", "--mount-proc"]);
     command.args(["sh", "-c", WITH_REGISTRY, "sh"]);
     command.arg(run.get_program()).args(run.get_args());
-    command.envs(
-        run.get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
-    let output = command
-        .env("HOME", user.path(""))
-        .current_dir(user.path(""))
-        .exits(0);
+    command.envs([("NO_COLOR", "1"), ("PATH", prerequisite::path())]);
+    command.env("HOME", user.path(""));
+    let output = user.results().enter(command).exits(0);
     let printed = transcript(&output);
     let (first, second) = printed.split_once("again\n").unwrap();
-    assert!(
-        first.contains("exporting") && !second.contains("exporting"),
-        "{printed}"
-    );
+    assert_contains(first, &["exporting"]);
+    assert!(!second.contains("exporting"), "{printed}");
     assert_eq!(cached(&user).len(), 1);
 }
 
