@@ -2,16 +2,14 @@
 
 use crate::names;
 use crate::span::Span;
-use crate::target::system::{prepare_path, template};
+use crate::target::system::{embeddable, prepare_path, stays_inside, template};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The size of the largest text file that a plan embeds.
-const TEXT_BYTES_MAX: u64 = 256 << 10;
 const TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(24 * 3600);
 
 /// A custom workload. `docs/your-workload.md` documents the keys.
@@ -159,9 +157,8 @@ impl Definition {
         }
         names.retain(|name| !name.is_empty() && !self.texts.contains_key(name));
         for name in names {
-            let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
             let path = directory.join(&name);
-            if !Path::new(&name).components().all(is_inside) || !path.is_file() {
+            if !stays_inside(&name) || !path.is_file() {
                 return Err(format!(
                     "{name} must be a file in or below the workload file's directory; create or \
                      build {}, or use an absolute path without {{dir}}",
@@ -169,18 +166,11 @@ impl Definition {
                 ));
             }
             let unreadable = |error| format!("cannot read {}: {error}", path.display());
-            let size = path.metadata().map_err(unreadable)?.len();
-            let bytes = (size <= TEXT_BYTES_MAX).then(|| fs::read(&path));
-            match bytes
-                .transpose()
-                .map_err(unreadable)?
-                .map(String::from_utf8)
-            {
-                Some(Ok(text)) => drop(self.texts.insert(name, text)),
-                _ => drop(
-                    self.programs
-                        .insert(name, path.canonicalize().map_err(unreadable)?),
-                ),
+            if let Some(text) = embeddable(&path).map_err(unreadable)? {
+                self.texts.insert(name, text);
+            } else {
+                let path = path.canonicalize().map_err(unreadable)?;
+                self.programs.insert(name, path);
             }
         }
         Ok(())

@@ -26,7 +26,7 @@ mod task;
 pub(crate) mod template;
 
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
-pub(crate) use description::{External, Role, key_prefix};
+pub(crate) use description::{External, Role, embeddable, key_prefix};
 pub(crate) use installation::search_path;
 pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
@@ -54,7 +54,7 @@ use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -165,15 +165,15 @@ impl System {
     }
 }
 
+/// Returns true if the path `name` is relative and has no `..`.
+pub(crate) fn stays_inside(name: &str) -> bool {
+    let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
+    Path::new(name).components().all(is_inside)
+}
+
 /// Returns the path of the file `name` in `dir`, and creates its parent directories.
 pub(crate) fn prepare_path(dir: &Path, name: &str) -> io::Result<PathBuf> {
-    let is_inside = Path::new(name).components().all(|part| {
-        matches!(
-            part,
-            std::path::Component::Normal(_) | std::path::Component::CurDir
-        )
-    });
-    if !is_inside {
+    if !stays_inside(name) {
         let message = format!("{name} is outside the target directory");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
     }

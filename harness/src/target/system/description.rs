@@ -3,6 +3,11 @@
 //! A plan embeds the description and the contents of the files that it refers to, so that the run
 //! can be repeated on another machine.
 
+/// Returns a `SystemError` with the formatted message from the enclosing function.
+macro_rules! bail {
+    ($($message:tt)+) => { return Err(SystemError(format!($($message)+))) };
+}
+
 mod client;
 mod external;
 mod files;
@@ -22,7 +27,7 @@ use crate::guarantees::Guarantees;
 use crate::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use external::{External, key_prefix};
-pub(crate) use files::build_command;
+pub(crate) use files::{build_command, embeddable};
 pub(super) use operations::Action;
 pub(crate) use operations::Logs;
 use operations::{Admin, CustomFault};
@@ -34,11 +39,11 @@ pub(crate) use role::Role;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use timeouts::{Timeouts, Timing};
 
 /// The name of the description in a target directory.
-pub(super) const FILE: &str = "target.toml";
+const FILE: &str = "target.toml";
 const SIDECARS: Alias = Alias::new("beside", "sidecars");
 const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     aliases: &[
@@ -355,26 +360,27 @@ impl Description {
             .map_err(|error| SystemError(format!("invalid target description {file}: {error}")))
     }
 
+    /// Returns each option with its value in `options`, or else with its default.
+    fn selected<'a>(
+        &'a self,
+        options: &'a BTreeMap<String, String>,
+    ) -> impl Iterator<Item = (&'a TargetOption, &'a str)> {
+        let value = |name: &String| options.get(name).map(String::as_str);
+        let all = self.options.iter();
+        all.map(move |(name, option)| (option, value(name).unwrap_or(option.default_value())))
+    }
+
     /// Returns the minimum cluster size for `options`. Options that are not set use their defaults.
     pub(crate) fn min_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
-        let needed = self.options.iter().map(|(name, option)| {
-            let value = options.get(name).map(String::as_str);
-            option.min_nodes(value.unwrap_or(option.default_value()))
-        });
+        let needed = self.selected(options).map(|it| it.0.min_nodes(it.1));
         needed.fold(self.nodes.max(self.min_role_nodes()), u32::max)
     }
 
     /// Returns what the system guarantees with `options`.
     pub(crate) fn guarantees_with(&self, options: &BTreeMap<String, String>) -> Guarantees {
-        let selected = self.options.iter().filter_map(|(name, option)| {
-            let value = options.get(name).map(String::as_str);
-            option
-                .guarantees
-                .get(value.unwrap_or(option.default_value()))
-        });
-        self.guarantees
-            .clone()
-            .replaced_by(&Vec::from_iter(selected))
+        let selected = self.selected(options);
+        let selected = Vec::from_iter(selected.filter_map(|(it, value)| it.guarantees.get(value)));
+        self.guarantees.clone().replaced_by(&selected)
     }
 
     /// Returns the cluster size for `ordeal target check`: the smallest on which everything that
@@ -439,6 +445,12 @@ impl Description {
         self.check_config_paths(&resolved)?;
         Ok(resolved)
     }
+}
+
+/// Returns true if `path` has a `..` component.
+fn climbs(path: impl AsRef<Path>) -> bool {
+    let mut parts = path.as_ref().components();
+    parts.any(|part| part == Component::ParentDir)
 }
 
 fn join_names(workloads: impl Iterator<Item = WorkloadName>) -> String {

@@ -2,27 +2,19 @@
 
 use super::Description;
 
-/// The `target.toml` of a built-in system, and the names and contents of its other files.
-struct BuiltIn {
-    name: &'static str,
-    toml: &'static str,
-    files: &'static [(&'static str, &'static str)],
-}
+/// The names and contents of the files of a built-in system, `target.toml` first.
+type Files = &'static [(&'static str, &'static str)];
 
 macro_rules! built_in {
     ($name:literal: $($file:literal),+) => {
-        BuiltIn {
-            name: $name,
-            toml: include_str!(concat!("../../../systems/", $name, "/target.toml")),
-            files: &[$((
-                $file,
-                include_str!(concat!("../../../systems/", $name, "/", $file)),
-            )),+],
-        }
+        ($name, &[
+            ("target.toml", include_str!(concat!("../../../systems/", $name, "/target.toml"))),
+            $(($file, include_str!(concat!("../../../systems/", $name, "/", $file)))),+
+        ])
     };
 }
 
-const ALL: [BuiltIn; 12] = [
+const ALL: [(&str, Files); 12] = [
     built_in!("etcd": "client.py"),
     built_in!("redis": "client.py", "prepare.sh"),
     built_in!("nats": "client.py", "node.sh", "sync-default.conf", "sync-always.conf"),
@@ -39,26 +31,23 @@ const ALL: [BuiltIn; 12] = [
 
 /// Returns the names of the built-in systems.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    ALL.iter().map(|system| system.name)
+    ALL.iter().map(|(name, _)| *name)
 }
 
 /// Returns the description of the built-in system `name`, with its files embedded.
 pub(crate) fn get(name: &str) -> Option<Description> {
-    let system = ALL.iter().find(|system| system.name == name)?;
-    let mut description = Description::parse(system.toml).expect("built-in descriptions are valid");
-    let files = system.files.iter();
-    description.embedded_files = files
-        .map(|(name, text)| ((*name).to_owned(), (*text).to_owned()))
-        .collect();
+    let files = files(name);
+    let ((_, toml), others) = files.split_first()?;
+    let mut description = Description::parse(toml).expect("built-in descriptions are valid");
+    let owned = |&(name, text): &(&str, &str)| (name.to_owned(), text.to_owned());
+    description.embedded_files = others.iter().map(owned).collect();
     Some(description)
 }
 
 /// Returns the names and contents of the files of the built-in system `name`, `target.toml` first.
 pub(crate) fn files(name: &str) -> Vec<(&'static str, &'static str)> {
-    let system = ALL.iter().find(|system| system.name == name);
-    system.map_or(Vec::new(), |system| {
-        [&[(super::description::FILE, system.toml)], system.files].concat()
-    })
+    let system = ALL.iter().find(|(known, _)| *known == name);
+    system.map_or(Vec::new(), |(_, files)| files.to_vec())
 }
 
 #[cfg(test)]

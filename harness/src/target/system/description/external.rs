@@ -108,20 +108,20 @@ impl ExternalNode {
         ip.ok_or_else(|| failed("it has no IPv4 address".to_owned()))
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self, node: Node) -> Result<(), SystemError> {
         let (address, host) = (&self.address, self.host());
         if self.name().is_empty() || address.contains(':') && self.port().is_none() {
-            return Err(format!(
-                "address must be a host name or an IPv4 address, optionally with `:PORT`, got \
-                 {address:?}"
-            ));
+            bail!(
+                "external.nodes: {node}: address must be a host name or an IPv4 address, \
+                 optionally with `:PORT`, got {address:?}"
+            );
         }
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@:/".contains(c);
         if !host.starts_with(|c: char| c.is_ascii_alphanumeric()) || !host.chars().all(is_plain) {
-            return Err(format!(
-                "the host must start with a letter or a digit, and consist of those and `-_.@:/`, \
-                 got {host:?}"
-            ));
+            bail!(
+                "external.nodes: {node}: the host must start with a letter or a digit, and consist \
+                 of those and `-_.@:/`, got {host:?}"
+            );
         }
         Ok(())
     }
@@ -232,26 +232,22 @@ impl External {
     }
 
     fn check(&self) -> Result<(), SystemError> {
-        let at = |key: &str, message| Err(SystemError::at(format!("external.{key}"), message));
         let (count, (least, most)) = (self.nodes.len(), EXPIRY_LIMITS_S);
         if !(1..=NODES_MAX.into()).contains(&count) {
-            return at("nodes", format!("list 1 to {NODES_MAX} nodes, got {count}"));
+            bail!("external.nodes: list 1 to {NODES_MAX} nodes, got {count}");
         }
         for (number, node) in (1..).zip(&self.nodes) {
-            node.check()
-                .or_else(|message| at("nodes", format!("n{number}: {message}")))?;
+            node.check(Node(number))?;
         }
         let expiry = self.expiry().as_secs();
         if !(least..=most).contains(&expiry) {
-            let message = format!("must be between {least}s and {most}s, got {expiry}s");
-            return at("expiry", message);
+            bail!("external.expiry: must be between {least}s and {most}s, got {expiry}s");
         }
         if self.ssh.is_some() && self.containers.is_some() {
-            let message = "cannot be combined with [external.ssh]; remove one".to_owned();
-            return at("containers", message);
+            bail!("external.containers: cannot be combined with [external.ssh]; remove one");
         }
         match self.commands().iter().find(|(_, args)| args.is_empty()) {
-            Some((key, _)) => Err(SystemError::at(key, "the command is empty")),
+            Some((key, _)) => bail!("{key}: the command is empty"),
             None => Ok(()),
         }
     }
@@ -311,8 +307,7 @@ impl Description {
         };
         external.check()?;
         if let Some(key) = self.key_for_own_nodes() {
-            let message = "this key is for nodes that ordeal starts; remove it, or [external]";
-            return Err(SystemError::at(key, message));
+            bail!("{key}: this key is for nodes that ordeal starts; remove it, or [external]");
         }
         if !self.client.command.iter().any(|it| it.contains("{prefix}")) {
             let message = "the client of an external cluster must put a prefix before all keys, \
@@ -324,18 +319,17 @@ impl Description {
         self.check_roles(Some(count))?;
         let topology = self.topology(count);
         for (node, listed) in Node::first(count).zip(&external.nodes) {
-            let expected = (!self.roles.is_empty()).then(|| &topology.role_of(node).name);
-            if listed.role.as_ref() != expected {
+            let expected = &topology.role_of(node).name;
+            if self.roles.is_empty() && listed.role.is_some() {
+                bail!("external.nodes: {node} has a role, but there are no [roles]");
+            } else if !self.roles.is_empty() && listed.role.as_ref() != Some(expected) {
                 let roles = topology.roles.iter();
                 let order = Vec::from_iter(roles.map(|it| format!("{} {}", it.count, it.name)));
-                let message = match expected {
-                    None => format!("{node} has a role, but there are no [roles]"),
-                    Some(role) => format!(
-                        "{node} must have `role = \"{role}\"`; the roles' counts and order are: {}",
-                        order.join(", ")
-                    ),
-                };
-                return Err(SystemError::at("external.nodes", message));
+                bail!(
+                    "external.nodes: {node} must have `role = \"{expected}\"`; the roles' counts \
+                     and order are: {}",
+                    order.join(", ")
+                );
             }
         }
         Ok(())
@@ -354,8 +348,7 @@ impl Description {
         for (key, args) in commands.iter().filter(|(key, _)| key.ends_with(".heal")) {
             let mut of_run = ["{prefix}", "{cluster}", "{home}", "{data}", "{shared}"].into_iter();
             if let Some(name) = of_run.find(|name| args.iter().any(|arg| arg.contains(*name))) {
-                let message = format!("{name} has another value in `ordeal heal`; do not use it");
-                return Err(SystemError::at(key, message));
+                bail!("{key}: {name} has another value in `ordeal heal`; do not use it");
             }
         }
         Ok(())
@@ -374,14 +367,8 @@ impl Description {
             return Some((*key).to_owned());
         }
         self.roles().iter().find_map(|role| {
-            let is_wrong = |(key, value): &(String, toml::Value)| {
-                let is_set = value.as_array().is_none_or(|list| !list.is_empty());
-                is_set && !ROLE_KEYS.split(' ').any(|known| known == key)
-            };
-            let (key, _) = toml::Table::try_from(role)
-                .ok()?
-                .into_iter()
-                .find(is_wrong)?;
+            let is_allowed = |key: &str| ROLE_KEYS.split(' ').any(|known| known == key);
+            let key = role.keys().find(|key| !is_allowed(key))?;
             Some(format!("{}{key}", role.prefix))
         })
     }

@@ -2,13 +2,13 @@
 //! copied next to it.
 
 use super::super::{DIR, prepare_path, template};
-use super::{Description, Placeholders, SHARED, Site, SystemError};
+use super::{Description, Placeholders, SHARED, Site, SystemError, climbs};
 use crate::store::confined::{self, UnsafePath};
 use nix::unistd::{AccessFlags, access};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::{Component, Path};
+use std::path::Path;
 
 /// The size of the largest text file that a plan embeds.
 const TEXT_BYTES_MAX: u64 = 256 << 10;
@@ -30,22 +30,17 @@ impl Description {
         self.locate_images(directory);
         let names = self.referenced_files();
         if names.len() > FILES_MAX {
-            return Err(SystemError(format!(
+            bail!(
                 "the description refers to more than {FILES_MAX} files, counting every \
                  combination of option values"
-            )));
+            );
         }
         for name in names {
             if self.embedded_files.contains_key(&name) || self.programs.contains_key(&name) {
                 continue;
             }
-            if Path::new(&name)
-                .components()
-                .any(|part| part == Component::ParentDir)
-            {
-                let message =
-                    format!("file {name} must be inside the target directory, without `..`");
-                return Err(SystemError(message));
+            if climbs(&name) {
+                bail!("file {name} must be inside the target directory, without `..`");
             }
             let path = directory.join(&name);
             let missing = |source: io::Error| match source.kind() {
@@ -56,19 +51,15 @@ impl Description {
                 )),
                 _ => SystemError::unreadable(&path, &source),
             };
-            let metadata = fs::metadata(&path).map_err(missing)?;
-            if metadata.is_dir() {
-                return Err(SystemError(format!(
+            if path.is_dir() {
+                bail!(
                     "{name} is a directory, but only files are copied into a run; refer to a \
                      server that needs a directory by its absolute path"
-                )));
+                );
             }
-            let size = metadata.len();
-            let text = (size <= TEXT_BYTES_MAX).then(|| fs::read(&path));
-            let text = text.transpose().map_err(missing)?;
-            match text.map(String::from_utf8) {
-                Some(Ok(text)) => drop(self.embedded_files.insert(name, text)),
-                _ => drop(self.programs.insert(name, path)),
+            match embeddable(&path).map_err(missing)? {
+                Some(text) => drop(self.embedded_files.insert(name, text)),
+                None => drop(self.programs.insert(name, path)),
             }
         }
         Ok(())
@@ -87,10 +78,8 @@ impl Description {
             let copy = prepare_path(&directory.join(DIR), name)?;
             if copy.canonicalize().ok() != program.canonicalize().ok() {
                 // An earlier copy may be read-only, so remove it instead of overwriting it.
-                match fs::remove_file(&copy) {
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                    _ => fs::copy(&*program, &copy)?,
-                };
+                confined::remove(&copy)?;
+                fs::copy(&*program, &copy)?;
             }
             // Keep using the original if the copy is not executable, as on a `noexec` mount.
             let is_executable = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
@@ -119,18 +108,13 @@ impl Description {
     /// Rejects an argument that is the bare name of a file in `directory`. Processes run in other
     /// working directories, so they would not find the file.
     fn check_bare_file_names(&self, directory: &Path) -> Result<(), SystemError> {
-        let is_local_file = |arg: &str| {
+        for (key, arg) in self.argument_templates() {
             let is_bare = arg.contains('.') && !arg.contains(['/', '{']);
-            is_bare && directory.join(arg).is_file()
-        };
-        let mut templates = self.argument_templates().into_iter();
-        match templates.find(|(_, arg)| is_local_file(arg)) {
-            None => Ok(()),
-            Some((key, arg)) => Err(SystemError::at(
-                key,
-                format!("{arg} is a file in the target directory; write {{dir}}/{arg}"),
-            )),
+            if is_bare && directory.join(&arg).is_file() {
+                bail!("{key}: {arg} is a file in the target directory; write {{dir}}/{arg}");
+            }
         }
+        Ok(())
     }
 
     /// Rejects configuration files outside the run directory. They would never be removed, and an
@@ -146,16 +130,13 @@ impl Description {
             for text in role.config.keys() {
                 let (home, shared) = (site.home(node), site.run_dir.join(SHARED));
                 let path = home.join(values.fill(text));
-                let is_inside = [&home, &shared, &site.dir]
-                    .iter()
-                    .any(|it| path.starts_with(it));
-                if !is_inside || path.components().any(|part| part == Component::ParentDir) {
-                    let message = "the path is outside the run directory; start it with {data}/, \
-                                   {home}/ or {dir}/, and do not use `..`";
-                    return Err(SystemError::at(
-                        format!("{}config.{text}", role.prefix),
-                        message,
-                    ));
+                let roots = [&home, &shared, &site.dir];
+                if !roots.iter().any(|it| path.starts_with(it)) || climbs(&path) {
+                    bail!(
+                        "{}config.{text}: the path is outside the run directory; start it with \
+                         {{data}}/, {{home}}/ or {{dir}}/, and do not use `..`",
+                        role.prefix
+                    );
                 }
             }
         }
@@ -164,12 +145,8 @@ impl Description {
 
     /// Returns the names in `files` and those that a template mentions as `{dir}/NAME`.
     pub(in crate::target::system) fn referenced_files(&self) -> BTreeSet<String> {
-        let mut names: BTreeSet<String> = self.files.iter().cloned().collect();
-        names.extend(
-            self.roles
-                .values()
-                .flat_map(|role| role.files.iter().cloned()),
-        );
+        let of_roles = self.roles.values().flat_map(|role| &role.files);
+        let mut names = BTreeSet::from_iter(self.files.iter().chain(of_roles).cloned());
         for (_, text) in self.templates() {
             for name in template::files_in(&text) {
                 names.extend(self.expand_options(name));
@@ -199,6 +176,14 @@ impl Description {
             .map(|assignment| fill_known(name, assignment))
             .collect()
     }
+}
+
+/// Returns the contents of the file at `path`, if it is a text that is small enough for a plan.
+pub(crate) fn embeddable(path: &Path) -> io::Result<Option<String>> {
+    if fs::metadata(path)?.len() > TEXT_BYTES_MAX {
+        return Ok(None);
+    }
+    Ok(String::from_utf8(fs::read(path)?).ok())
 }
 
 /// Returns the build command in the header of `source`, if there is one.

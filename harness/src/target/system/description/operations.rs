@@ -134,14 +134,11 @@ impl Logs {
             .iter()
             .map(|(name, it)| (format!("events.{name}"), it));
         for (key, pattern) in fail.chain(ignore).chain(events) {
-            let message = match Regex::new(pattern) {
-                Err(error) => format!("invalid regular expression {pattern:?}: {error}"),
-                Ok(regex) if regex.is_match("") => {
-                    format!("{pattern:?} matches an empty line; make it more specific")
-                }
-                Ok(_) => continue,
-            };
-            return Err(SystemError::at(format!("logs.{key}"), message));
+            match Regex::new(pattern) {
+                Err(error) => bail!("logs.{key}: invalid regular expression {pattern:?}: {error}"),
+                Ok(regex) if !regex.is_match("") => {}
+                _ => bail!("logs.{key}: {pattern:?} matches an empty line; make it more specific"),
+            }
         }
         Ok(())
     }
@@ -154,10 +151,7 @@ impl Description {
         let custom = self.faults.iter().map(|(name, fault)| {
             let declaration = CustomDeclaration {
                 role: fault.role.clone().unwrap_or_else(|| roles[0].name.clone()),
-                nodes: fault
-                    .nodes
-                    .clone()
-                    .unwrap_or_else(|| SELECTORS[0].to_owned()),
+                nodes: fault.nodes.as_deref().unwrap_or(SELECTORS[0]).to_owned(),
                 may_stop: fault.stops_node,
             };
             (name.clone(), declaration)
@@ -193,37 +187,34 @@ impl Description {
 
     /// Validates the three tables, and `[external]`.
     pub(super) fn check_operations(&self) -> Result<(), SystemError> {
-        self.check_admin()
-            .map_err(|(key, message)| SystemError::at(format!("admin.{key}"), message))?;
+        self.check_admin()?;
         for (name, fault) in &self.faults {
-            let at = |key| move |message| SystemError::at(format!("faults.{name}{key}"), message);
-            check_name(name).map_err(at(""))?;
+            let key = format!("faults.{name}");
+            check_name(&key, name)?;
             if name.parse::<Nemesis>().is_ok() || self.roles.contains_key(name) {
-                return Err(at("")(format!(
-                    "{name} is already a nemesis or a role; choose another name"
-                )));
+                bail!("{key}: {name} is already a nemesis or a role; choose another name");
             }
             if fault.stops_node && fault.heal.is_none() && self.external.is_some() {
-                let message = "in an external cluster, add a `heal` that starts the node";
-                return Err(at(".stops_node")(message.to_owned()));
+                bail!(
+                    "{key}.stops_node: in an external cluster, add a `heal` that starts the node"
+                );
             }
             if let Some(role) = &fault.role {
-                self.check_role_name(role).map_err(at(".role"))?;
+                self.check_role_name(&format!("{key}.role"), role)?;
             }
             if let Some(nodes) = &fault.nodes {
                 let known = names::exact("value", nodes, SELECTORS);
-                known.map_err(|error| at(".nodes")(error.to_string()))?;
+                known.map_err(|error| SystemError::at(format!("{key}.nodes"), error))?;
             }
         }
         self.logs.check()?;
         self.check_external()
     }
 
-    fn check_admin(&self) -> Result<(), (&'static str, String)> {
+    fn check_admin(&self) -> Result<(), SystemError> {
         let admin = &self.admin;
         if let Some(role) = &admin.role {
-            self.check_role_name(role)
-                .map_err(|message| ("role", message))?;
+            self.check_role_name("admin.role", role)?;
         }
         let role = &self.roles()[self.topology(0).admin_role];
         let can_add = admin.add_member.is_some() || role.join.is_some();
@@ -240,7 +231,7 @@ impl Description {
                 _ if role.prefix.is_empty() => "`client.reports_leader = true`".to_owned(),
                 _ => format!("`{}reports_leader = true`", role.prefix),
             };
-            return Err((key, format!("this operation requires {needed}")));
+            bail!("admin.{key}: this operation requires {needed}");
         }
         Ok(())
     }

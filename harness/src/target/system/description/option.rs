@@ -69,34 +69,26 @@ impl TargetOption {
     }
 
     /// Validates the definition.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), SystemError> {
         let default = self.default_value();
         if self.number && !self.values.is_empty() {
-            return Err("`values` and `number` are mutually exclusive; remove one".to_owned());
+            bail!("`values` and `number` are mutually exclusive; remove one");
         }
         if self.replicas && !self.number {
-            return Err("`replicas` requires `number = true`".to_owned());
+            bail!("`replicas` requires `number = true`");
         }
         if self.number && !is_number(default) {
-            return Err(format!(
-                "the default must be a non-negative integer, got {default:?}"
-            ));
+            bail!("the default must be a non-negative integer, got {default:?}");
         }
         if !self.values.is_empty() && !self.values.iter().any(|value| value == default) {
-            return Err(format!(
-                "the default must be one of `values`, got {default:?}"
-            ));
+            bail!("the default must be one of `values`, got {default:?}");
         }
-        match self
-            .needs
-            .iter()
-            .find(|(_, text)| parse_version(text).is_empty())
-        {
-            Some((value, text)) => Err(format!(
-                "needs.{value} must contain a version number such as 2.10, got {text:?}"
-            )),
-            None => Ok(()),
+        for (value, text) in &self.needs {
+            if parse_version(text).is_empty() {
+                bail!("needs.{value} must contain a version number such as 2.10, got {text:?}");
+            }
         }
+        Ok(())
     }
 
     /// Checks that `value` is allowed. `name` is the option's name, for the error message.
@@ -182,7 +174,7 @@ mod tests {
     #[test]
     fn invalid_numbers_are_rejected() {
         let wait = option("number = true\nreplicas = true\ndefault = '0'");
-        assert_eq!(wait.check(), Ok(()));
+        wait.check().unwrap();
         assert!(wait.check_value("wait", "49").is_ok());
         assert!(option("default = 'a'").check_value("any", "b").is_ok());
         let values = "abc,-1,+1,1.5,, 1,99999999999,50,4294967295".split(',');
@@ -205,7 +197,7 @@ mod tests {
     fn only_older_versions_miss_a_requirement() {
         let sync =
             option("values = ['default', 'always']\nneeds = { always = 'nats-server 2.10' }");
-        assert_eq!(sync.check(), Ok(()));
+        sync.check().unwrap();
         let unmet = |found| sync.unmet_requirement("always", found);
         assert_eq!(unmet("nats-server: v2.9.10"), Some("nats-server 2.10"));
         for found in "nats-server: v2.10.0,v3.0,nats-server 2.10,unknown".split(',') {

@@ -133,16 +133,20 @@ impl Role {
         self.reports_leader == Some(true)
     }
 
+    /// Returns the keys that the role sets.
+    pub(super) fn keys(&self) -> impl Iterator<Item = String> + use<> {
+        let mut table = toml::Table::try_from(self).unwrap_or_default();
+        table.retain(|_, value| value.as_array().is_none_or(|list| !list.is_empty()));
+        table.into_iter().map(|(key, _)| key)
+    }
+
     /// Returns the role's commands, each with its key. `sidecars` is that key's spelling.
     pub(super) fn commands(&self, sidecars: &str) -> Vec<(String, &[String])> {
         let mut commands = vec![("command".to_owned(), &self.command)];
         commands.extend(self.prepare.iter().map(|it| ("prepare".to_owned(), it)));
         commands.extend(self.bootstrap.iter().map(|it| ("bootstrap".to_owned(), it)));
         let optional = [&self.ready, &self.recover, &self.join, &self.upgrade];
-        for (key, command) in ["ready", "recover", "join", "upgrade"]
-            .into_iter()
-            .zip(optional)
-        {
+        for (key, command) in std::iter::zip(["ready", "recover", "join", "upgrade"], optional) {
             commands.extend(command.as_ref().map(|it| (key.to_owned(), it)));
         }
         for (name, sidecar) in &self.sidecars {
@@ -175,12 +179,8 @@ impl Description {
             role.has_status = Some(reports || has_status);
             role.port = if role.port == 0 { self.port } else { role.port };
             role.user = role.user.take().or_else(|| self.user.clone());
-            role.env = self
-                .env
-                .clone()
-                .into_iter()
-                .chain(role.env.clone())
-                .collect();
+            let own = std::mem::replace(&mut role.env, self.env.clone());
+            role.env.extend(own);
         }
         roles.sort_by_key(|role| !role.serves_clients());
         roles
@@ -267,116 +267,81 @@ impl Description {
     /// Validates the roles and their references to each other, and that they fit into `nodes`
     /// nodes if that is given.
     pub(crate) fn check_roles(&self, nodes: Option<u16>) -> Result<(), SystemError> {
-        let (roles, unset) = (self.roles(), Role::default());
+        let (roles, top_level, count) = (self.roles(), self.top_level_role(), self.default_nodes());
         let unset = Role {
             name: Topology::DEFAULT_ROLE.to_owned(),
-            ..unset
+            ..Role::default()
         };
-        if !self.roles.is_empty() && self.top_level_role() != unset {
-            let keys = toml::Table::try_from(self.top_level_role()).unwrap_or_default();
-            let mut keys = keys
-                .iter()
-                .filter(|(_, value)| value.as_array().is_none_or(|it| !it.is_empty()));
-            let key = keys.next().map_or("command", |(key, _)| key);
-            let message = "with [roles], this key belongs to a role; move it there";
-            return Err(SystemError::at(key, message));
+        if !self.roles.is_empty() && top_level != unset {
+            let key = top_level.keys().next().unwrap_or("command".to_owned());
+            bail!("{key}: with [roles], this key belongs to a role; move it there");
         }
-        if self.default_nodes() > NODES_MAX.into() {
-            let message = format!(
-                "a cluster has at most {NODES_MAX} nodes, got {}",
-                self.default_nodes()
-            );
-            return Err(SystemError::at("roles", message));
+        if count > NODES_MAX.into() {
+            bail!("roles: a cluster has at most {NODES_MAX} nodes, got {count}");
         }
         if !roles[0].serves_clients() {
-            return Err(SystemError::at(
-                "roles",
-                "no role serves clients; remove one `serves_clients = false`",
-            ));
+            bail!("roles: no role serves clients; remove one `serves_clients = false`");
         }
-        for role in &roles {
-            let invalid = |(key, message)| {
-                SystemError::at(
-                    format!("{}{key}", role.prefix).trim_end_matches('.'),
-                    message,
-                )
-            };
-            self.check_role(role).map_err(invalid)?;
-        }
+        roles.iter().try_for_each(|role| self.check_role(role))?;
         if let Some(nodes) = nodes.filter(|nodes| u32::from(*nodes) < self.min_role_nodes()) {
-            return Err(SystemError::at(
-                "roles",
-                format!("they do not fit into {nodes} nodes"),
-            ));
+            bail!("roles: they do not fit into {nodes} nodes");
         }
         self.check_promises()?;
         self.check_images()?;
         start::check_order(&roles)
     }
 
-    /// Validates one role. An error has the key and a message.
-    fn check_role(&self, role: &Role) -> Result<(), (&'static str, String)> {
-        check_name(&role.name).map_err(|message| ("", message))?;
+    fn check_role(&self, role: &Role) -> Result<(), SystemError> {
+        let (prefix, count) = (&role.prefix, role.count());
+        check_name(prefix.trim_end_matches('.'), &role.name)?;
         role.check_container()?;
-        let checked = self.check_volumes_from(role);
-        checked.map_err(|message| ("volumes_from", message))?;
+        self.check_volumes_from(role)?;
         if let Some(group) = &role.group {
-            check_name(group).map_err(|message| ("group", message))?;
+            check_name(&format!("{prefix}group"), group)?;
             let namesake = self.roles.get(group).and_then(|other| other.group.as_ref());
             if namesake.is_some_and(|other| other != group) {
-                return Err((
-                    "group",
-                    format!("{group} is a role of another group; choose another name"),
-                ));
+                bail!("{prefix}group: {group} is a role of another group; choose another name");
             }
         }
         for name in &role.after {
-            self.check_role_name(name)
-                .map_err(|message| ("after", message))?;
+            self.check_role_name(&format!("{prefix}after"), name)?;
         }
         match role.availability() {
-            _ if role.count() == 0 => Err(("count", "must be at least 1, got 0".to_owned())),
-            Availability::AtLeast(needed) if needed > role.count() => Err((
-                "available",
-                format!("{needed} exceeds the role's count of {}", role.count()),
-            )),
-            _ if role.port == 0 && self.needs_port(role) => Err((
-                "port",
-                "set it to a TCP port between 1 and 65535".to_owned(),
-            )),
+            _ if count == 0 => bail!("{prefix}count: must be at least 1, got 0"),
+            Availability::AtLeast(needed) if needed > count => {
+                bail!("{prefix}available: {needed} exceeds the role's count of {count}")
+            }
+            _ if role.port == 0 && self.needs_port(role) => {
+                bail!("{prefix}port: set it to a TCP port between 1 and 65535")
+            }
             _ if role.can_downgrade && role.upgrade.is_none() => {
-                Err(("can_downgrade", "requires an `upgrade` command".to_owned()))
+                bail!("{prefix}can_downgrade: requires an `upgrade` command")
             }
-            _ if role.join.is_some() && role.upgrade.is_some() => {
-                let message = "cannot be combined with `join`, which names one version; remove one";
-                Err(("upgrade", message.to_owned()))
-            }
+            _ if role.join.is_some() && role.upgrade.is_some() => bail!(
+                "{prefix}upgrade: cannot be combined with `join`, which names one version; remove \
+                 one"
+            ),
             _ => Ok(()),
         }
     }
 
-    /// Checks that `name` is a role.
-    pub(super) fn check_role_name(&self, name: &str) -> Result<(), String> {
-        let known = self.roles.keys().map(String::as_str);
-        names::exact("role", name, known)
-            .map(drop)
-            .map_err(|error| error.to_string())
+    /// Checks that `name`, the value of `key`, is a role.
+    pub(super) fn check_role_name(&self, key: &str, name: &str) -> Result<(), SystemError> {
+        let known = names::exact("role", name, self.roles.keys().map(String::as_str));
+        known.map(drop).map_err(|error| SystemError::at(key, error))
     }
 }
 
 /// Checks that `name` can stand for a role, a group or a custom fault in the notation of faults.
-pub(super) fn check_name(name: &str) -> Result<(), String> {
+pub(super) fn check_name(key: &str, name: &str) -> Result<(), SystemError> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !name.starts_with(|c: char| c.is_ascii_lowercase()) || !name.chars().all(is_plain) {
-        Err(format!(
-            "the name {name:?} must start with a lowercase letter, and consist of lowercase \
+        bail!(
+            "{key}: the name {name:?} must start with a lowercase letter, and consist of lowercase \
              letters, digits and `-`"
-        ))
+        );
     } else if is_reserved(name) {
-        Err(format!(
-            "{name:?} has a meaning in the notation of faults; choose another name"
-        ))
-    } else {
-        Ok(())
+        bail!("{key}: {name:?} has a meaning in the notation of faults; choose another name");
     }
+    Ok(())
 }

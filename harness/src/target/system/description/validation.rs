@@ -38,11 +38,8 @@ impl Description {
             let key = format!("{}command", role.prefix);
             commands.retain(|(other, command)| *other != key || !command.is_empty());
         }
-        commands.extend(
-            self.bootstrap
-                .iter()
-                .map(|it| ("bootstrap".to_owned(), it.as_slice())),
-        );
+        let bootstrap = self.bootstrap.iter().map(Vec::as_slice);
+        commands.extend(bootstrap.map(|it| ("bootstrap".to_owned(), it)));
         commands.extend(self.operation_commands());
         // The nodes of an external cluster have no command.
         commands.retain(|(_, command)| self.external.is_none() || !command.is_empty());
@@ -95,12 +92,12 @@ impl Description {
     /// # Errors
     /// The first invalid value, with its key.
     pub(in crate::target::system) fn check(&self) -> Result<(), SystemError> {
-        self.check_values().map_err(SystemError)?;
+        self.check_values()?;
         self.check_roles(None)?;
         self.check_operations()?;
         self.check_lists_and_options()?;
         self.check_guarantees()?;
-        let ports = || self.roles.values().flat_map(|role| role.ports.keys());
+        let ports = || self.port_names().into_iter();
         let defined = self.lists.keys().chain(self.options.keys()).chain(ports());
         let known = defined
             .map(String::as_str)
@@ -131,26 +128,33 @@ impl Description {
     }
 
     /// Validates the name, the workloads, the commands and the numeric keys.
-    fn check_values(&self) -> Result<(), String> {
+    fn check_values(&self) -> Result<(), SystemError> {
+        let name = &self.name;
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if self.name.is_empty() || !self.name.chars().all(is_allowed) {
-            return Err(format!(
-                "name must consist of letters, digits, `-`, `_` and `.`, got {:?}",
-                self.name
-            ));
+        if name.is_empty() || !name.chars().all(is_allowed) {
+            bail!("name must consist of letters, digits, `-`, `_` and `.`, got {name:?}");
         }
         if let Some(mix) = self.workloads.iter().find(|name| name.is_mix()) {
             let parts = join_names(mix.parts());
-            return Err(format!(
+            bail!(
                 "workloads must not contain {mix}, which is a mix; list its parts instead: {parts}"
-            ));
+            );
         }
-        self.check_test_commands()?;
+        let has_client = !self.client.is_absent() || !self.workloads.is_empty();
+        if self.test_commands && !self.has_images() {
+            bail!("test_commands: requires `image`");
+        } else if self.test_commands && has_client {
+            bail!("test_commands: remove `workloads` and [client], or this key");
+        } else if !self.test_commands && self.test_template.is_some() {
+            bail!("test_template: requires `test_commands`");
+        } else if !self.test_commands && self.client.is_absent() {
+            bail!(
+                "client.command must start with an executable; add a [client] table that has one"
+            );
+        }
         for (key, command) in self.commands(&self.roles()) {
             if command.first().is_none_or(String::is_empty) {
-                return Err(format!(
-                    "{key} must start with an executable, got {command:?}"
-                ));
+                bail!("{key} must start with an executable, got {command:?}");
             }
         }
         let concurrency = self.client.spellings.name(client::MAX_CONCURRENT_REQUESTS);
@@ -161,7 +165,7 @@ impl Description {
             (&concurrency, requests, CONCURRENT_REQUESTS_MAX),
         ] {
             if !(1..=max).contains(&value) {
-                return Err(format!("{key} must be between 1 and {max}, got {value}"));
+                bail!("{key} must be between 1 and {max}, got {value}");
             }
         }
         Ok(())
@@ -181,8 +185,7 @@ impl Description {
         for (key, guarantees) in tables {
             let mut named = guarantees.levels.keys();
             if let Some(name) = named.find(|name| !self.workloads.contains(name)) {
-                let problem = format!("{name} is not in `workloads`; add it there, or remove it");
-                return Err(SystemError::at(key, problem));
+                bail!("{key}: {name} is not in `workloads`; add it there, or remove it");
             }
             let checked = guarantees.check();
             checked.map_err(|error| SystemError::at(key, error))?;
@@ -190,16 +193,16 @@ impl Description {
         Ok(())
     }
 
+    /// Returns the names in the `ports` of all roles.
+    fn port_names(&self) -> BTreeSet<&String> {
+        BTreeSet::from_iter(self.roles.values().flat_map(|role| role.ports.keys()))
+    }
+
     /// Validates the options, and the names of lists and options, which become placeholders.
     fn check_lists_and_options(&self) -> Result<(), SystemError> {
         let lists = self.lists.keys().map(|name| ("lists", name));
         let options = self.options.keys().map(|name| ("options", name));
-        let ports: BTreeSet<&String> = self
-            .roles
-            .values()
-            .flat_map(|role| role.ports.keys())
-            .collect();
-        let ports = ports.into_iter().map(|name| ("ports", name));
+        let ports = self.port_names().into_iter().map(|name| ("ports", name));
         let mut used: BTreeSet<&str> = PLACEHOLDERS.into();
         for (table, name) in lists.chain(options).chain(ports) {
             let problem = if !template::is_name(name) {
@@ -209,8 +212,7 @@ impl Description {
             } else {
                 continue;
             };
-            let message = format!("the name {name:?} {problem}");
-            return Err(SystemError::at(format!("{table}.{name}"), message));
+            bail!("{table}.{name}: the name {name:?} {problem}");
         }
         for (name, option) in &self.options {
             let checked = option.check();

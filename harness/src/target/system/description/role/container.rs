@@ -1,10 +1,10 @@
 //! The keys of a role that runs in a container, and the images that they refer to.
 
-use super::super::{Description, SystemError};
+use super::super::{Description, SystemError, climbs};
 use super::Role;
 use crate::image::{self, TMPFS};
 use std::collections::BTreeSet;
-use std::path::{Component, Path};
+use std::path::Path;
 
 impl Role {
     /// Returns the templates among the container's keys, each with its key.
@@ -23,8 +23,9 @@ impl Role {
             .collect()
     }
 
-    /// Validates the container's keys. An error has the key and a message.
-    pub(super) fn check_container(&self) -> Result<(), (&'static str, String)> {
+    /// Validates the container's keys.
+    pub(super) fn check_container(&self) -> Result<(), SystemError> {
+        let prefix = &self.prefix;
         let keys = [
             ("entrypoint", self.entrypoint.is_some()),
             ("workdir", self.workdir.is_some()),
@@ -35,53 +36,34 @@ impl Role {
             ("hostnames", !self.hostnames.is_empty()),
             ("one_shot", self.one_shot),
         ];
-        if let Some((key, _)) = keys
-            .iter()
-            .find(|(_, is_set)| *is_set && self.image.is_none())
-        {
-            return Err((key, "requires `image`".to_owned()));
+        if let (None, Some((key, _))) = (&self.image, keys.iter().find(|(_, is_set)| *is_set)) {
+            bail!("{prefix}{key}: requires `image`");
         }
         if self.one_shot && self.serves_clients() {
-            return Err(("one_shot", "requires `serves_clients = false`".to_owned()));
+            bail!("{prefix}one_shot: requires `serves_clients = false`");
         }
         let volumes = self.volumes.iter().map(|it| ("volumes", it));
         let scratch = self.scratch.iter().map(|it| ("scratch", it));
         let mounts = self.mounts.keys().map(|it| ("mounts", it));
-        let climbs = |path: &str| {
-            Path::new(path)
-                .components()
-                .any(|it| it == Component::ParentDir)
-        };
         for (key, path) in volumes.chain(scratch).chain(mounts) {
             if !path.starts_with('/') || climbs(path) {
-                return Err((
-                    key,
-                    format!("{path:?} must be an absolute path without `..`"),
-                ));
+                bail!("{prefix}{key}: {path:?} must be an absolute path without `..`");
             }
         }
-        let is_anchored = |it: &str| {
-            ["/", "{dir}/", "{shared}"]
-                .iter()
-                .any(|p| it.starts_with(p))
-        };
-        if let Some(source) = self
-            .mounts
-            .values()
-            .find(|it| *it != TMPFS && (!is_anchored(it) || climbs(it)))
-        {
-            let message = "must be `tmpfs`, or start with /, {dir}/ or {shared} and have no `..`";
-            return Err(("mounts", format!("{source:?} {message}")));
+        for source in self.mounts.values().filter(|it| *it != TMPFS) {
+            let anchors = ["/", "{dir}/", "{shared}"];
+            if !anchors.iter().any(|it| source.starts_with(it)) || climbs(source) {
+                let rule = "must be `tmpfs`, or start with /, {dir}/ or {shared} and have no `..`";
+                bail!("{prefix}mounts: {source:?} {rule}");
+            }
         }
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.{}".contains(c);
         let is_wrong = |name: &&String| name.is_empty() || !name.chars().all(is_plain);
-        match self.hostnames.iter().find(is_wrong) {
-            None => Ok(()),
-            Some(name) => {
-                let message = "must consist of letters, digits, `-`, `_`, `.` and placeholders";
-                Err(("hostnames", format!("{name:?} {message}")))
-            }
+        if let Some(name) = self.hostnames.iter().find(is_wrong) {
+            let rule = "must consist of letters, digits, `-`, `_`, `.` and placeholders";
+            bail!("{prefix}hostnames: {name:?} {rule}");
         }
+        Ok(())
     }
 }
 
@@ -120,42 +102,26 @@ impl Description {
     }
 
     /// Checks that each entry of the `volumes_from` of `role` names a path of another role.
-    pub(super) fn check_volumes_from(&self, role: &Role) -> Result<(), String> {
+    pub(super) fn check_volumes_from(&self, role: &Role) -> Result<(), SystemError> {
+        let key = format!("{}volumes_from", role.prefix);
         for (path, source) in &role.volumes_from {
             let is_shared = |it: &String| it.starts_with("{shared}");
             if !role.volumes.contains(path) && !role.mounts.get(path).is_some_and(is_shared) {
-                return Err(format!("{path:?} is not in `volumes`; add it there"));
+                bail!("{key}: {path:?} is not in `volumes`; add it there");
             }
-            let parts = source.split_once(":/");
-            let invalid = || format!("{source:?} must be ROLE:PATH, such as \"setup:/data\"");
-            self.check_role_name(parts.ok_or_else(invalid)?.0)?;
+            match source.split_once(":/") {
+                Some((name, _)) => self.check_role_name(&key, name)?,
+                None => bail!("{key}: {source:?} must be ROLE:PATH, such as \"setup:/data\""),
+            }
         }
         Ok(())
     }
 
     pub(super) fn check_images(&self) -> Result<(), SystemError> {
-        match self.image_digests.values().find(|it| !image::is_digest(it)) {
-            None => Ok(()),
-            Some(digest) => Err(SystemError::at(
-                "image_digests",
-                format!("{digest:?} must be `sha256:` and 64 hexadecimal digits"),
-            )),
+        if let Some(digest) = self.image_digests.values().find(|it| !image::is_digest(it)) {
+            bail!("image_digests: {digest:?} must be `sha256:` and 64 hexadecimal digits");
         }
-    }
-
-    /// Checks that the description has either a client or test commands.
-    pub(in crate::target::system::description) fn check_test_commands(&self) -> Result<(), String> {
-        let has_client = !self.client.is_absent() || !self.workloads.is_empty();
-        Err(match self.test_commands {
-            true if !self.has_images() => "test_commands: requires `image`",
-            true if has_client => "test_commands: remove `workloads` and [client], or this key",
-            false if self.test_template.is_some() => "test_template: requires `test_commands`",
-            false if self.client.is_absent() => {
-                "client.command must start with an executable; add a [client] table that has one"
-            }
-            _ => return Ok(()),
-        }
-        .to_owned())
+        Ok(())
     }
 
     /// Makes the paths of archives absolute. A relative one starts at `directory`.
@@ -175,23 +141,20 @@ impl Description {
     /// If an image is unavailable or invalid, or a mounted path of the machine does not exist.
     pub(crate) fn fetch_images(&mut self) -> Result<(), SystemError> {
         for role in self.roles() {
+            let prefix = role.prefix;
             let is_missing =
                 |it: &&String| it.starts_with('/') && !it.contains('{') && !Path::new(it).exists();
             if let Some(source) = role.mounts.values().find(is_missing) {
-                let message = format!("{source} does not exist; create it, or remove the entry");
-                return Err(SystemError::at(format!("{}mounts", role.prefix), message));
+                bail!("{prefix}mounts: {source} does not exist; create it, or remove the entry");
             }
-            let Some(source) = role
-                .image
-                .filter(|it| !self.unpacked_images.contains_key(it))
-            else {
+            let is_new = |source: &String| !self.unpacked_images.contains_key(source);
+            let Some(source) = role.image.filter(is_new) else {
                 continue;
             };
             let pinned = self.image_digests.get(&source).map(String::as_str);
-            let image = image::fetch(&source, pinned).map_err(|error| {
-                let message = format!("cannot use {source}: {error}");
-                SystemError::at(format!("{}image", role.prefix), message)
-            })?;
+            let failed =
+                |error| SystemError(format!("{prefix}image: cannot use {source}: {error}"));
+            let image = image::fetch(&source, pinned).map_err(failed)?;
             self.image_digests.insert(source.clone(), image.digest);
             self.unpacked_images.insert(source, image.directory);
         }

@@ -21,14 +21,12 @@ impl Description {
 
     pub(super) fn check_promises(&self) -> Result<(), SystemError> {
         if self.partial_partitions && self.demand().is_none() {
-            let message = "requires `available` for every role";
-            return Err(SystemError::at("partial_partitions", message));
+            bail!("partial_partitions: requires `available` for every role");
         }
         let least = self.min_nodes(&BTreeMap::new());
         match self.max_nodes {
             Some(most) if !(least..=NODES_MAX.into()).contains(&most) => {
-                let message = format!("must be between {least} and {NODES_MAX}, got {most}");
-                Err(SystemError::at("max_nodes", message))
+                bail!("max_nodes: must be between {least} and {NODES_MAX}, got {most}")
             }
             _ => Ok(()),
         }

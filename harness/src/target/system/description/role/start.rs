@@ -38,9 +38,8 @@ pub(super) fn check_order(roles: &[Role]) -> Result<(), SystemError> {
         match waiting.first() {
             None => return Ok(()),
             Some(role) if waiting.len() == names.len() => {
-                let names = Vec::from_iter(names).join(", ");
-                let message = format!("the start order of {names} is circular; remove an entry");
-                return Err(SystemError::at(format!("{}after", role.prefix), message));
+                let (prefix, names) = (&role.prefix, Vec::from_iter(names).join(", "));
+                bail!("{prefix}after: the start order of {names} is circular; remove an entry");
             }
             Some(_) => {}
         }
