@@ -13,9 +13,10 @@ mod processes;
 mod temporary;
 
 pub(crate) use alarm::Alarm;
-pub(crate) use approvals::Approvals;
+pub(crate) use approvals::{Approvals, is_of_another_user};
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
+pub(crate) use log::tail;
 pub(crate) use node_logs::{
     JOURNAL_FILE, LOG_TIMES_FILE, LogLine, LogMark, MessageRecord, NodeLogs,
 };
@@ -90,9 +91,8 @@ impl RunDirectory {
         let held = lock_directory(&path).map_err(error_context("open the directory", &path))?;
         link_latest(&runs, &path)?;
         Ok(RunDirectory {
-            path,
-            alarm: Alarm::default(),
             _held: held.map(Arc::new),
+            ..RunDirectory::existing(path)
         })
     }
 
@@ -291,10 +291,7 @@ pub(crate) fn link_latest(runs: &Path, run: &Path) -> Result<(), StoreError> {
 
 fn utc_stamp(now: SystemTime) -> String {
     let rfc3339 = humantime::format_rfc3339_seconds(now).to_string();
-    rfc3339
-        .chars()
-        .filter(|c| !matches!(c, '-' | ':'))
-        .collect()
+    rfc3339.replace(['-', ':'], "")
 }
 
 #[cfg(test)]

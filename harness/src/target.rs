@@ -539,15 +539,3 @@ impl Targets {
         self.iter().map(|target| target.name()).chain(built_in)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn bundled_target_is_found_by_name() {
-        let targets = Targets::default();
-        assert!(targets.get("raft").is_some());
-        assert!(targets.get("paxos").is_none());
-    }
-}

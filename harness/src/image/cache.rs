@@ -13,11 +13,12 @@ use super::layer::Unpacker;
 use super::{context, digest, root};
 use crate::console::print_error_line;
 use crate::printable;
+use crate::store::is_of_another_user;
 use indicatif::{ProgressBar, ProgressStyle};
 use nix::unistd::{User, geteuid};
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 const CONFIG: &str = "config.json";
@@ -57,11 +58,7 @@ impl Cache {
     /// directory, as under `sudo --preserve-env`, because that user could replace the images.
     pub(crate) fn locate() -> Option<Self> {
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
-        let is_own = |path: &PathBuf| {
-            let owner = path.ancestors().find_map(|it| it.metadata().ok());
-            path.is_absolute()
-                && owner.is_some_and(|it| [0, geteuid().as_raw()].contains(&it.uid()))
-        };
+        let is_own = |path: &PathBuf| path.is_absolute() && !is_of_another_user(path);
         let account = User::from_uid(geteuid()).ok().flatten();
         let candidates = [
             variable("ORDEAL_CACHE_DIR"),
@@ -82,11 +79,9 @@ impl Cache {
             .recursive(true)
             .mode(0o700)
             .create(&cache.0);
+        let path = cache.0.display();
         created.map_err(|error| {
-            io::Error::other(format!(
-                "cannot create {}: {error}; {advice}",
-                cache.0.display()
-            ))
+            io::Error::other(format!("cannot create {path}: {error}; {advice}"))
         })?;
         Ok(cache)
     }

@@ -94,13 +94,9 @@ pub(crate) struct Running(u32);
 impl Running {
     /// Returns the container of the node whose directory is `home`, if it is running.
     pub(crate) fn of(home: &Path) -> Option<Self> {
-        let mut file = File::open(home.join(PID_FILE)).ok()?;
+        let file = File::open(home.join(PID_FILE)).ok()?;
         file.try_lock_shared().err()?;
-        io::read_to_string(&mut file)
-            .ok()?
-            .parse()
-            .ok()
-            .map(Running)
+        io::read_to_string(file).ok()?.parse().ok().map(Running)
     }
 
     /// Returns the location at which this process can read the container's `path`.
@@ -162,8 +158,17 @@ impl Container {
         });
         // If the child has failed, it has printed the reason.
         if outer.read_exact(&mut [0]).is_ok() {
-            map_ids(child, "uid_map", (!has_many_ids).then_some(account.uid))?;
-            map_ids(child, "gid_map", (!has_many_ids).then_some(account.gid))?;
+            let single = |id: u32, own: u32| (!has_many_ids).then(|| format!("{id} {own} 1"));
+            map_ids(
+                child,
+                "uid_map",
+                single(account.uid, unistd::geteuid().into()),
+            )?;
+            map_ids(
+                child,
+                "gid_map",
+                single(account.gid, unistd::getegid().into()),
+            )?;
             pid_file.write_all(child.to_string().as_bytes())?;
             outer.write_all(&[0])?;
         }
@@ -244,22 +249,15 @@ impl Container {
     }
 }
 
-/// Writes the id map `file` of `child`. Either every id stands for itself, or the sandbox's only id
-/// stands for `single`.
-fn map_ids(child: Pid, file: &str, single: Option<u32>) -> io::Result<()> {
+/// Writes the id map `file` of `child`. Every id stands for itself, unless there is a `single` line
+/// for the sandbox's only id.
+fn map_ids(child: Pid, file: &str, single: Option<String>) -> io::Result<()> {
     let own = fs::read_to_string(format!("/proc/self/{file}"))?;
-    let identity = own
-        .lines()
-        .map(|line| match Vec::from_iter(line.split_whitespace())[..] {
-            [first, _, count] => format!("{first} {first} {count}\n"),
-            _ => String::new(),
-        });
-    let own = if file == "uid_map" {
-        unistd::geteuid().as_raw()
-    } else {
-        unistd::getegid().as_raw()
+    let identity = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+        [first, _, count] => format!("{first} {first} {count}\n"),
+        _ => String::new(),
     };
-    let map = single.map_or_else(|| identity.collect(), |id| format!("{id} {own} 1"));
+    let map = single.unwrap_or_else(|| own.lines().map(identity).collect());
     fs::write(format!("/proc/{child}/{file}"), map).map_err(context(format!("cannot write {file}")))
 }
 

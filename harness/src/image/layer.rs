@@ -94,12 +94,10 @@ impl<'a> Unpacker<'a> {
             Some(b"" | b"." | b"..") => return Err(io::Error::other("it is an invalid whiteout")),
             Some(hidden) => {
                 let hidden = directory.join(OsStr::from_bytes(hidden));
-                let is_own = self.written.contains(&hidden);
-                return if is_own {
-                    Ok(())
-                } else {
-                    root::remove(&hidden)
-                };
+                if self.written.contains(&hidden) {
+                    return Ok(());
+                }
+                return root::remove(&hidden);
             }
             None => {}
         }

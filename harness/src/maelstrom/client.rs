@@ -5,7 +5,7 @@ use super::link::{PORT, excerpt};
 use super::network::Network;
 use super::settings::Settings;
 use super::translation;
-use crate::target::parts::{Driver, NodePrograms, Parts, Start, StatusProbe, Task, TaskError};
+use crate::target::parts::{Driver, NodePrograms, Parts, Start, StatusProbe};
 use crate::target::{
     BoxFuture, Client, ClientError, NodeProgram, NodeReport, NodeSpec, Outcome, Probe, Reply,
 };
@@ -111,18 +111,6 @@ impl Driver for WithHub {
     fn status(&self, node: SocketAddr, _: Duration) -> Result<Box<dyn StatusProbe>, ClientError> {
         let probe: Box<dyn Probe> = Box::new(Readiness(self.hub.clone(), self.node_at(node)?));
         Ok(Box::new(probe))
-    }
-
-    fn declares(&self, _: Node, _: &Task) -> Option<String> {
-        None
-    }
-
-    fn perform<'a>(
-        &'a self,
-        _: (Node, Ipv4Addr),
-        _: &'a Task,
-    ) -> BoxFuture<'a, Result<String, TaskError>> {
-        Box::pin(async { Err(TaskError::Refused("the target has no tasks".to_owned())) })
     }
 }
 

@@ -263,7 +263,7 @@ impl Session {
                 reply,
             };
             state.pending.insert(self.id.clone(), open);
-            let dest = self.hub.network.id(node);
+            let dest = self.hub.network.settings.id(node);
             state.send(node, FROM_CLIENT, [&self.id, &dest], &body);
         }
         replied.await.ok()

@@ -28,11 +28,6 @@ pub(super) enum Party {
 }
 
 impl Network {
-    /// Returns the id of `node` in messages.
-    pub(super) fn id(&self, node: Node) -> String {
-        self.settings.id(node)
-    }
-
     /// Returns the party that has the given `id`, if there is one.
     pub(super) fn party(&self, id: &str) -> Option<Party> {
         let ids = &self.settings.node_ids;
@@ -47,13 +42,15 @@ impl Network {
         }
         let number: u16 = id.strip_prefix('n')?.parse().ok()?;
         let node = Node(number.checked_add(self.settings.ids_from_zero.into())?);
-        ((1..=self.nodes).contains(&node.0) && self.id(node) == id).then_some(Party::Node(node))
+        let is_known = (1..=self.nodes).contains(&node.0) && self.settings.id(node) == id;
+        is_known.then_some(Party::Node(node))
     }
 
     /// Returns the bodies of the requests that `node` receives before all others.
     pub(super) fn greetings(&self, node: Node) -> Vec<Value> {
-        let ids = Vec::from_iter(Node::first(self.nodes).map(|node| self.id(node)));
-        let mut bodies = vec![json!({"type": "init", "node_id": self.id(node), "node_ids": ids})];
+        let id = |node| self.settings.id(node);
+        let ids = Vec::from_iter(Node::first(self.nodes).map(id));
+        let mut bodies = vec![json!({"type": "init", "node_id": id(node), "node_ids": ids})];
         if self.settings.workload == MaelstromWorkload::Broadcast {
             let entry = |index: usize| {
                 let others = neighbors(self.settings.topology, ids.len(), index);

@@ -64,7 +64,7 @@ impl Approvals {
 
 /// Returns true if `path` would be inside another user's directory, as under `sudo --preserve-env`.
 /// Root must neither trust that user's record nor leave its own files there.
-fn is_of_another_user(path: &Path) -> bool {
+pub(crate) fn is_of_another_user(path: &Path) -> bool {
     let nearest = path.ancestors().find_map(|path| path.metadata().ok());
     nearest.is_some_and(|nearest| ![0, geteuid().as_raw()].contains(&nearest.uid()))
 }

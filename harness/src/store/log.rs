@@ -9,18 +9,19 @@ const BYTES_MAX: u64 = 64 << 10;
 /// The maximum number of characters that are shown of one line.
 const LINE_MAX: usize = 1000;
 
+/// Reads the last `bytes_max` bytes of `file`. Also returns true if it has more.
+pub(crate) fn tail(mut file: File, bytes_max: u64) -> io::Result<(Vec<u8>, bool)> {
+    let (from, mut bytes) = (file.metadata()?.len().saturating_sub(bytes_max), Vec::new());
+    file.seek(SeekFrom::Start(from))?;
+    file.take(bytes_max).read_to_end(&mut bytes)?;
+    Ok((bytes, from > 0))
+}
+
 /// Returns the last `lines_max` lines of the log at `path`, or an empty string if it cannot be
 /// read.
 pub(super) fn last_lines(path: &Path, lines_max: usize) -> String {
-    let read = || -> io::Result<(Vec<u8>, bool)> {
-        let mut file = File::open(path)?;
-        let from = file.metadata()?.len().saturating_sub(BYTES_MAX);
-        file.seek(SeekFrom::Start(from))?;
-        let mut bytes = Vec::new();
-        file.take(BYTES_MAX).read_to_end(&mut bytes)?;
-        Ok((bytes, from > 0))
-    };
-    let (bytes, is_cut) = read().unwrap_or_default();
+    let read = File::open(path).and_then(|file| tail(file, BYTES_MAX));
+    let (bytes, is_cut) = read.unwrap_or_default();
     excerpt(&bytes, is_cut, lines_max)
 }
 
@@ -28,15 +29,8 @@ pub(super) fn last_lines(path: &Path, lines_max: usize) -> String {
 /// does not start at the beginning of the log.
 fn excerpt(bytes: &[u8], is_cut: bool, lines_max: usize) -> String {
     // The cut may fall inside a UTF-8 sequence.
-    let continuation_bytes = bytes
-        .iter()
-        .take(3)
-        .take_while(|byte| **byte & 0xc0 == 0x80);
-    let from = if is_cut {
-        continuation_bytes.count()
-    } else {
-        0
-    };
+    let is_continuation = |byte: &&u8| is_cut && **byte & 0xc0 == 0x80;
+    let from = bytes.iter().take(3).take_while(is_continuation).count();
     let text = String::from_utf8_lossy(&bytes[from..]);
     let lines: Vec<&str> = text.lines().collect();
     let first = lines.len().saturating_sub(lines_max);

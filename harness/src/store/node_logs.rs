@@ -162,10 +162,7 @@ impl NodeLogs {
     }
 
     fn log(&self, node: Node) -> io::Result<File> {
-        File::open(confined::inside(
-            &self.run,
-            format!("nodes/{node}/log.txt"),
-        )?)
+        File::open(confined::inside(&self.run, super::node_log(node))?)
     }
 
     /// Returns the well-formed lines of the JSON Lines file `name`.

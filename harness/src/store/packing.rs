@@ -69,11 +69,8 @@ fn make_hole(file: &File, from: u64, to: u64) -> io::Result<()> {
     if to <= from {
         return Ok(());
     }
-    let [from, length] = [from, to - from].map(i64::try_from);
-    let (from, length) = (
-        from.map_err(io::Error::other)?,
-        length.map_err(io::Error::other)?,
-    );
+    let signed = |offset| i64::try_from(offset).map_err(io::Error::other);
+    let (from, length) = (signed(from)?, signed(to - from)?);
     let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
     Ok(fallocate(file, flags, from, length)?)
 }

@@ -103,14 +103,18 @@ pub(crate) trait Driver: Send + Sync {
     ) -> Result<Box<dyn StatusProbe>, ClientError>;
 
     /// Returns the key that declares `task` for `node`, or `None` if the target has no such task.
-    fn declares(&self, node: Node, task: &Task) -> Option<String>;
+    fn declares(&self, _node: Node, _task: &Task) -> Option<String> {
+        None
+    }
 
     /// Performs a declared `task` for `node`. Returns the last line of its output.
     fn perform<'a>(
         &'a self,
-        node: (Node, Ipv4Addr),
-        task: &'a Task,
-    ) -> BoxFuture<'a, Result<String, TaskError>>;
+        _node: (Node, Ipv4Addr),
+        _task: &'a Task,
+    ) -> BoxFuture<'a, Result<String, TaskError>> {
+        Box::pin(async { Err(TaskError::Refused("the target has no tasks".to_owned())) })
+    }
 
     /// Queries the membership and the log of the node at `ip`. Returns `None` if the status polls
     /// provide them instead.

@@ -218,14 +218,7 @@ fn mount_directory(
             fill_if_empty(source, initial)?;
         }
         // The directory for assertions contains a mount.
-        let mounted = mount(
-            Some(source),
-            &target,
-            NONE,
-            MsFlags::MS_BIND | MsFlags::MS_REC,
-            NONE,
-        );
-        return mounted.map_err(context(format!("cannot bind {source:?}")));
+        return bind_with(source, &target, MsFlags::MS_REC);
     }
     if container.tmpfs.contains(path) {
         return mount_new("tmpfs", &target, MsFlags::MS_NOSUID, "mode=1777");
@@ -364,7 +357,11 @@ fn mount_new(kind: &str, target: &Path, flags: MsFlags, options: &str) -> io::Re
 }
 
 fn bind(source: &Path, target: &Path) -> io::Result<()> {
-    let mounted = mount(Some(source), target, NONE, MsFlags::MS_BIND, NONE);
+    bind_with(source, target, MsFlags::empty())
+}
+
+fn bind_with(source: &Path, target: &Path, flags: MsFlags) -> io::Result<()> {
+    let mounted = mount(Some(source), target, NONE, MsFlags::MS_BIND | flags, NONE);
     mounted.map_err(context(format!("cannot bind {source:?}")))
 }
 

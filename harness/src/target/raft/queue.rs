@@ -56,16 +56,12 @@ impl RaftClient {
     /// there are many large values. A transaction that conflicts with another client changes
     /// nothing and is retried.
     pub(super) async fn take(&self, limit: usize) -> Reply {
-        let to_result = |elements| to_result(elements, limit);
         let mut foreign = ForeignValues::default();
         let (mut taken, mut attempts) = (Vec::new(), 0);
         while attempts < ATTEMPTS_MAX {
-            let seen: Result<GetResponse, Reply> = self.post("kv/get", &get(QUEUE)).await;
-            let seen = match seen {
+            let seen: GetResponse = match self.post("kv/get", &get(QUEUE)).await {
                 Ok(seen) => seen,
-                Err(reply) => {
-                    return interrupted(reply.harmless_if(true), taken, limit);
-                }
+                Err(reply) => return interrupted(reply.harmless_if(true), taken, limit),
             };
             let mut list = match seen.value {
                 Some(Value::Array(list)) => list,
@@ -73,7 +69,7 @@ impl RaftClient {
             };
             let rest = list.split_off(batch_size(&list, limit));
             if seen.mod_index == 0 || list.is_empty() {
-                return foreign.annotate(ok(to_result(taken), &seen.meta));
+                return foreign.annotate(ok(to_result(taken, limit), &seen.meta));
             }
             let unchanged = equal(QUEUE.to_owned(), GuardTarget::ModIndex(seen.mod_index));
             let is_complete = limit == 1 || rest.is_empty();
@@ -88,7 +84,7 @@ impl RaftClient {
                 Ok(response) if response.succeeded => {
                     taken.extend(resolve_large_values(list, &response.ops, &mut foreign));
                     if is_complete {
-                        return foreign.annotate(ok(to_result(taken), &response.meta));
+                        return foreign.annotate(ok(to_result(taken, limit), &response.meta));
                     }
                     attempts = 0;
                 }

@@ -181,25 +181,16 @@ impl RaftClient {
 
     async fn transaction(&self, steps: &Value) -> Result<Reply, Reply> {
         let steps = steps.as_array().into_iter().flatten();
-        let steps: Vec<Value> = steps.cloned().collect();
-        let named = steps
-            .iter()
-            .map(|step| json!([step[0], format!("txn/{}", step[1]), step[2]]));
-        let ops = serde_json::from_value(named.collect());
-        let ops: Vec<MicroOp> = ops.map_err(|error| {
-            Reply::fail(
-                "UNSERVED",
-                format!("the bundled node does not support this transaction: {error}"),
-            )
+        let name = |step: &Value| json!([step[0], format!("txn/{}", step[1]), step[2]]);
+        let ops = serde_json::from_value(steps.clone().map(name).collect()).map_err(|error| {
+            let reason = format!("the bundled node does not support this transaction: {error}");
+            Reply::fail("UNSERVED", reason)
         })?;
         let response = self.transact(Vec::new(), ops).await?;
-        let seen = response.ops.into_iter().map(|op| match op {
-            MicroOp::Read { value, .. } => value,
-            _ => None,
-        });
-        let done = steps.into_iter().zip(seen).map(|(step, seen)| match seen {
+        let seen = response.ops.iter().map(value_read);
+        let done = steps.zip(seen).map(|(step, seen)| match seen {
             Some(seen) => json!([step[0], step[1], seen]),
-            None => step,
+            None => step.clone(),
         });
         Ok(ok(Value::from_iter(done), &response.meta))
     }
@@ -209,7 +200,7 @@ impl RaftClient {
         let reads = (0..ACCOUNTS).map(|number| read(account(number)));
         let response = self.transact(Vec::new(), reads.collect()).await?;
         let balances = (0..ACCOUNTS).zip(&response.ops).map(|(number, op)| {
-            let balance = balance(op).cloned().unwrap_or(json!(INITIAL_BALANCE));
+            let balance = value_read(op).cloned().unwrap_or(json!(INITIAL_BALANCE));
             (number.to_string(), balance)
         });
         Ok(ok(balances.collect::<Map<_, _>>(), &response.meta))
@@ -225,19 +216,16 @@ impl RaftClient {
         let seen = seen.map_err(|reply| reply.harmless_if(true))?;
         let (mut guards, mut writes) = (Vec::new(), Vec::new());
         for ((key, op), moved) in accounts.into_iter().zip(&seen.ops).zip([-amount, amount]) {
-            let found = balance(op);
+            let found = value_read(op);
             let current = found.and_then(Value::as_i64).unwrap_or(INITIAL_BALANCE);
             if current + moved < 0 {
                 let reason = format!("insufficient funds: {key} has {current}");
                 return Err(Reply::fail("TOO_LITTLE", reason));
             }
-            guards.push(equal(
-                key.clone(),
-                match found {
-                    Some(found) => GuardTarget::Value(found.clone()),
-                    None => GuardTarget::Version(0),
-                },
-            ));
+            let unchanged = found
+                .cloned()
+                .map_or(GuardTarget::Version(0), GuardTarget::Value);
+            guards.push(equal(key.clone(), unchanged));
             let value = json!(current + moved);
             writes.push(MicroOp::Write { key, value });
         }
@@ -274,17 +262,12 @@ impl RaftClient {
         let response = self
             .transact(vec![is_holder], vec![MicroOp::Delete { key }])
             .await?;
-        let result = if response.succeeded {
-            Value::Null
-        } else {
-            json!(false)
-        };
-        Ok(ok(result, &response.meta))
+        Ok(ok((!response.succeeded).then_some(false), &response.meta))
     }
 }
 
 /// Returns the value that `op` read, if it is a read of an existing key.
-fn balance(op: &MicroOp) -> Option<&Value> {
+fn value_read(op: &MicroOp) -> Option<&Value> {
     match op {
         MicroOp::Read { value, .. } => value.as_ref(),
         _ => None,

@@ -34,7 +34,7 @@ impl System {
             .unwrap_or(Node(1))
     }
 
-    fn values(&self, node: Node) -> Placeholders<'_> {
+    pub(super) fn values(&self, node: Node) -> Placeholders<'_> {
         Placeholders::new(&self.description, &self.options, self.site(), node)
     }
 
@@ -79,9 +79,14 @@ impl System {
             cluster: site.addresses.clone(),
             hostnames: container::nodes_by_name(&self.values(Node(1))),
         };
-        let (command, log) = (self.client_command(node), self.pool.log.clone());
-        (role.has_status == Some(true))
-            .then(|| ProgramProbe::new(command, protocol, format, log, deadline))
+        (role.has_status == Some(true)).then(|| ProgramProbe {
+            command: self.client_command(node),
+            protocol,
+            format,
+            log: self.pool.log.clone(),
+            deadline,
+            program: None,
+        })
     }
 }
 

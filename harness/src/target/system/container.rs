@@ -102,13 +102,10 @@ fn hosts(values: &Placeholders<'_>) -> String {
 impl System {
     /// Adds `hostnames` to the sandbox's `/etc/hosts`, because a server may refer clients to them.
     pub(super) fn publish_hostnames(&self) -> io::Result<()> {
-        let Some(site) = self.site.get() else {
-            return Ok(());
-        };
+        let (site, values) = (self.site(), self.values(Node(1)));
         if site.roles.iter().all(|role| role.hostnames.is_empty()) {
             return Ok(());
         }
-        let values = Placeholders::new(&self.description, &self.options, site, Node(1));
         let (machine, path) = (Path::new("/etc/hosts"), site.run_dir.join("hostnames"));
         fs::write(
             &path,
@@ -120,14 +117,10 @@ impl System {
 
     /// Discards what the containers, which have exited, wrote outside their volumes.
     pub(super) fn release_containers(&self) {
-        for site in self
-            .site
-            .get()
-            .filter(|_| self.description.has_images())
-            .iter()
-        {
-            site.nodes()
-                .for_each(|node| image::release(&site.home(node)));
+        if let Some(site) = self.site.get().filter(|_| self.description.has_images()) {
+            for node in site.nodes() {
+                image::release(&site.home(node));
+            }
         }
     }
 }

@@ -35,7 +35,7 @@ use std::process::{Command, ExitCode};
 const PREPARED: &str = "prepared";
 
 /// The instructions for starting one node, with all placeholders expanded.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Launch {
     data: PathBuf,
     home: PathBuf,
@@ -60,12 +60,13 @@ pub(super) struct Launch {
 }
 
 /// The expected lifetime of the main process.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Kind {
     Server,
     /// The process runs until it has succeeded once, and the node is idle from then on.
     OneShot,
     /// The process is not part of the node.
+    #[default]
     Task,
 }
 
@@ -91,20 +92,14 @@ impl Launch {
             container.entrypoint = role.entrypoint.as_ref().map(|it| values.fill_all(it));
             container.inherits_command = command.is_empty();
         }
-        let sidecars = role.sidecars.iter();
-        launch
-            .programs
-            .extend(sidecars.map(|(name, it)| (name.clone(), values.fill_all(&it.command))));
-        let config = role.config.iter();
+        for (name, sidecar) in &role.sidecars {
+            let command = values.fill_all(&sidecar.command);
+            launch.programs.push((name.clone(), command));
+        }
+        let file = |(path, text): (&String, &String)| (values.fill(path).into(), values.fill(text));
         Launch {
-            prepare: role
-                .prepare
-                .iter()
-                .map(|args| values.fill_all(args))
-                .collect(),
-            config: config
-                .map(|(path, text)| (values.fill(path).into(), values.fill(text)))
-                .collect(),
+            prepare: role.prepare.iter().map(|it| values.fill_all(it)).collect(),
+            config: role.config.iter().map(file).collect(),
             stop_signal: role.stop_signal,
             stop_codes: role.stop_codes.clone(),
             kind: if role.one_shot {
@@ -132,15 +127,9 @@ impl Launch {
             host: (is_on_host && values.description.has_own_hosts()).then(|| host_of(values)),
             user: role.user.clone().filter(|_| is_on_host),
             container: container::of(values, joins),
-            kind: Kind::Task,
-            prepare: Vec::new(),
-            config: BTreeMap::new(),
             programs: vec![(values.description.name.clone(), args)],
-            stop_signal: StopSignal::default(),
-            stop_codes: Vec::new(),
             has_test_commands: values.description.test_commands,
-            pid: 0,
-            inside: None,
+            ..Launch::default()
         }
     }
 
@@ -231,13 +220,12 @@ impl Launch {
         self.pid = std::process::id();
         fs::create_dir_all(self.home.join(ASSERTIONS_DIR))?;
         let failed = |key| move |error| io::Error::other(format!("cannot apply `{key}`: {error}"));
-        let entered = self.host.iter().try_for_each(|host| host.enter(&self.home));
-        entered.map_err(failed("own_host"))?;
-        let entered = self
-            .user
-            .iter()
-            .try_for_each(|user| host::become_user(user));
-        entered.map_err(failed("user"))?;
+        if let Some(host) = &self.host {
+            host.enter(&self.home).map_err(failed("own_host"))?;
+        }
+        if let Some(user) = &self.user {
+            host::become_user(user).map_err(failed("user"))?;
+        }
         let marker = self.begin_preparation()?;
         if let Some(container) = &self.container {
             match container

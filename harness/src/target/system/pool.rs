@@ -4,10 +4,11 @@
 //! time starting interpreters.
 
 use super::description::ClientProgram;
-use super::program::{ClientOutput, Program, ProtocolViolation, network_namespace};
+use super::program::{ClientOutput, Program, ProtocolViolation};
 use super::request::ProgramRequest;
 use super::{Protocol, compat};
 use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply, RequestContext};
+use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::Request;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -80,7 +81,8 @@ impl Pool {
         timeout: Duration,
     ) -> Result<PooledClient, ClientError> {
         self.violation.check(&self.log)?;
-        let PooledProgram { program, users } = self.reserve_slot((network_namespace(), node));
+        let route = (Namespace::name_of_current(), node);
+        let PooledProgram { program, users } = self.reserve_slot(route);
         let start = async || {
             let (log, violation) = (&self.log, &self.violation);
             let started =
@@ -105,11 +107,9 @@ impl Pool {
     /// # Errors
     /// If any program has violated the protocol or is hung.
     pub(super) async fn finish(&self) -> Result<(), ClientError> {
-        let pooled_programs = std::mem::take(&mut *self.programs.lock())
-            .into_values()
-            .flatten();
-        let started = pooled_programs.filter_map(|pooled| pooled.program.get()?.clone().ok());
-        let programs: Vec<Program> = started.collect();
+        let all = std::mem::take(&mut *self.programs.lock()).into_values();
+        let started = |pooled: PooledProgram| pooled.program.get()?.clone().ok();
+        let programs = Vec::from_iter(all.flatten().filter_map(started));
         for program in &programs {
             program.wait_until_idle().await;
         }
@@ -123,16 +123,11 @@ impl Pool {
         let programs = programs.entry(route).or_default();
         programs.retain(|pooled| !pooled.has_ended());
         let slots = self.client.max_concurrent_requests as usize;
-        let has_free_slot = |pooled: &&PooledProgram| Arc::strong_count(&pooled.users) <= slots;
-        programs
-            .iter()
-            .find(has_free_slot)
-            .cloned()
-            .unwrap_or_else(|| {
-                let added = PooledProgram::default();
-                programs.push(added.clone());
-                added
-            })
+        let has_free_slot = |pooled: &PooledProgram| Arc::strong_count(&pooled.users) <= slots;
+        match programs.iter().position(has_free_slot) {
+            Some(index) => programs[index].clone(),
+            None => programs.push_mut(PooledProgram::default()).clone(),
+        }
     }
 }
 
@@ -163,7 +158,7 @@ impl PooledClient {
 
     /// Sends the `setup` request once.
     pub(super) async fn set_up(&mut self, timeout: Duration) -> Result<(), String> {
-        let request = ProgramRequest::setup(self.protocol);
+        let request = ProgramRequest::control(self.protocol, "setup", None);
         match self.control(request, timeout).await {
             Ok(Some(Outcome::Ok(_))) => Ok(()),
             Ok(Some(Outcome::Fail(reason) | Outcome::Info(reason))) => Err(reason.0),

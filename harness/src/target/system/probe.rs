@@ -2,11 +2,12 @@
 //! faults do not affect them.
 
 use super::description::Protocol;
-use super::program::{ClientOutput, Program, ProtocolViolation, network_namespace};
+use super::program::{ClientOutput, Program, ProtocolViolation};
 use super::request::ProgramRequest;
 use super::status::StatusFormat;
 use crate::target::parts::{Status, StatusProbe};
 use crate::target::{BoxFuture, NodeReport, Outcome, Probe};
+use ordeal_nemesis::network::Namespace;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,37 +20,20 @@ const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A probe that sends status requests to a dedicated instance of the client program.
 pub(super) struct ProgramProbe {
-    command: Vec<String>,
-    protocol: Protocol,
-    format: StatusFormat,
-    log: ClientOutput,
-    deadline: Duration,
+    pub(super) command: Vec<String>,
+    pub(super) protocol: Protocol,
+    pub(super) format: StatusFormat,
+    pub(super) log: ClientOutput,
+    pub(super) deadline: Duration,
     /// The running program and the network namespace in which it was started. A node gets a new
     /// namespace after a power loss, and then needs a new program.
-    program: Option<(PathBuf, Program)>,
+    pub(super) program: Option<(PathBuf, Program)>,
 }
 
 impl ProgramProbe {
-    pub(super) fn new(
-        command: Vec<String>,
-        protocol: Protocol,
-        format: StatusFormat,
-        log: ClientOutput,
-        deadline: Duration,
-    ) -> Self {
-        ProgramProbe {
-            command,
-            protocol,
-            format,
-            log,
-            deadline,
-            program: None,
-        }
-    }
-
     /// Returns the program for the current network namespace, and starts it if necessary.
     async fn program(&mut self) -> Option<Program> {
-        let current = network_namespace()?;
+        let current = Namespace::name_of_current()?;
         let running = self.program.take();
         let running =
             running.filter(|(namespace, program)| *namespace == current && !program.has_ended());
@@ -68,9 +52,7 @@ impl ProgramProbe {
         self.program = Some((current, program.clone()));
         Some(program)
     }
-}
 
-impl ProgramProbe {
     /// Sends a request without arguments. Returns `None` if there is no response in time.
     async fn call(&mut self, request: ProgramRequest) -> Option<Outcome<Value>> {
         let program = self.program().await?;
@@ -92,14 +74,8 @@ impl StatusProbe for ProgramProbe {
 
     fn promote_primary(&mut self) -> BoxFuture<'_, Result<u64, String>> {
         Box::pin(async move {
-            match self
-                .call(ProgramRequest::control(
-                    self.protocol,
-                    "promote-primary",
-                    None,
-                ))
-                .await
-            {
+            let request = ProgramRequest::control(self.protocol, "promote-primary", None);
+            match self.call(request).await {
                 Some(Outcome::Ok(epoch)) => Ok(epoch.as_u64().unwrap_or(0)),
                 Some(Outcome::Fail(reason) | Outcome::Info(reason)) => Err(reason.0),
                 None => Err("the client did not respond".to_owned()),

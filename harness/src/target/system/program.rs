@@ -88,12 +88,6 @@ impl ClientOutput {
     }
 }
 
-/// Returns the ID of this thread's network namespace, which programs started from it inherit, or
-/// `None` if `/proc` does not provide it.
-pub(super) fn network_namespace() -> Option<PathBuf> {
-    ordeal_nemesis::network::Namespace::name_of_current()
-}
-
 /// A cloneable handle for sending concurrent requests to one client program.
 #[derive(Clone)]
 pub(super) struct Program {
@@ -108,7 +102,7 @@ struct QueuedRequest {
     request: ProgramRequest,
     request_timeout: Duration,
     /// The caller's slot in the pool, held until the response arrives.
-    slot: Option<Arc<dyn Send + Sync>>,
+    _slot: Option<Arc<dyn Send + Sync>>,
     response: oneshot::Sender<ProgramResponse>,
 }
 
@@ -124,37 +118,28 @@ impl Program {
         violation: &ProtocolViolation,
         ready_timeout: Duration,
     ) -> Result<Self, ClientError> {
-        let command_line = command.join(" ");
-        let start_error = |error: io::Error| {
-            ClientError::new(format!(
-                "cannot start client program `{command_line}`: {error}"
-            ))
-        };
-        let mut process = Process::start(command, node, log).map_err(start_error)?;
-        let ready = process.first_line(ready_timeout).await;
-        let not_ready = |message| {
-            Err(ClientError::new(format!(
-                "client program `{command_line}` {message}"
-            )))
-        };
-        match ready {
-            Ok(Some(line)) if line.trim_ascii() == b"ready" => {}
+        let name = format!("client program `{}`", command.join(" "));
+        let failed = |error| ClientError::new(format!("cannot start {name}: {error}"));
+        let mut process = Process::start(command, node, log).map_err(failed)?;
+        let problem = match process.first_line(ready_timeout).await {
+            Ok(Some(line)) if line.trim_ascii() == b"ready" => None,
             Ok(Some(line)) => {
                 let line = String::from_utf8_lossy(&line);
-                return not_ready(format!(
+                Some(format!(
                     "must print `ready` as its first line, got {line:?}"
-                ));
+                ))
             }
             Ok(None) => {
                 let exit = process.describe_exit().await;
-                return not_ready(format!("exited before it printed `ready` ({exit})"));
+                Some(format!("exited before it printed `ready` ({exit})"))
             }
-            Err(_) => {
-                let hint = overload_hint();
-                return not_ready(format!(
-                    "did not print `ready` within {ready_timeout:?}{hint}"
-                ));
-            }
+            Err(_) => Some(format!(
+                "did not print `ready` within {ready_timeout:?}{}",
+                overload_hint()
+            )),
+        };
+        if let Some(problem) = problem {
+            return Err(ClientError::new(format!("{name} {problem}")));
         }
         let (requests, queue) = mpsc::unbounded_channel();
         let (count_sender, pending_count) = watch::channel(0);
@@ -200,7 +185,7 @@ impl Program {
         let queued = QueuedRequest {
             request,
             request_timeout,
-            slot,
+            _slot: slot,
             response: sender,
         };
         self.requests.send(queued).ok()?;
@@ -222,8 +207,7 @@ struct PendingRequest {
     line: String,
     /// The time at which the program is considered hung if it has not responded.
     deadline: Instant,
-    _slot: Option<Arc<dyn Send + Sync>>,
-    response: oneshot::Sender<ProgramResponse>,
+    queued: QueuedRequest,
 }
 
 /// The task that owns a program's pipes and matches responses to requests.
@@ -286,8 +270,7 @@ impl ProgramTask {
         let pending = PendingRequest {
             line: line.clone(),
             deadline,
-            _slot: queued.slot,
-            response: queued.response,
+            queued,
         };
         self.pending.insert(self.last_id, pending);
         self.count_sender.send_replace(self.pending.len());
@@ -316,7 +299,7 @@ impl ProgramTask {
         };
         let pending = pending.ok_or_else(|| invalid("no pending request matches it"))?;
         // A caller that gave up has already recorded the operation as indeterminate.
-        drop(pending.response.send(response));
+        drop(pending.queued.response.send(response));
         Ok(())
     }
 

@@ -64,11 +64,8 @@ impl ProgramRequest {
             request.value.clone()
         };
         ProgramRequest {
-            f: request.f.to_owned(),
-            context: None,
             key: Some(json!(request.key)),
-            value: Some(value),
-            protocol,
+            ..Self::control(protocol, request.f, Some(value))
         }
     }
 
@@ -93,11 +90,6 @@ impl ProgramRequest {
             Protocol::V1 => Self::control(protocol, "look", None),
             Protocol::V2 => Self::control(protocol, "status", None),
         }
-    }
-
-    /// Returns the request that initializes the cluster.
-    pub(super) fn setup(protocol: Protocol) -> Self {
-        Self::control(protocol, "setup", None)
     }
 
     /// Returns a request that has no key and is not recorded in the history.
@@ -144,7 +136,10 @@ mod tests {
             for (request, fields) in [
                 (operation, r#""cas","key":3,"value":[null,18]"#),
                 (ProgramRequest::status(protocol), &format!("\"{status}\"")),
-                (ProgramRequest::setup(protocol), "\"setup\""),
+                (
+                    ProgramRequest::control(protocol, "setup", None),
+                    "\"setup\"",
+                ),
             ] {
                 let expected = format!("{{\"id\":7,\"f\":{fields},\"{timeout}\":1000}}\n");
                 assert_eq!(request.encode(7, Duration::from_secs(1)), expected);

@@ -89,13 +89,11 @@ impl ProgramResponse {
     /// # Errors
     /// If it is not the name, the IP address or the `ip:port` of a node in `cluster`.
     pub(super) fn responder(&self, cluster: &[Ipv4Addr]) -> Result<Option<IpAddr>, String> {
-        let node = self
-            .node
-            .as_ref()
-            .map(|node| find_node(cluster, "node", node));
-        Ok(node
-            .transpose()?
-            .map(|node| cluster[usize::from(node.0) - 1].into()))
+        let Some(name) = &self.node else {
+            return Ok(None);
+        };
+        let node = find_node(cluster, "node", name)?;
+        Ok(Some(cluster[usize::from(node.0) - 1].into()))
     }
 
     /// Replaces each intact large value with the integer that it represents, and truncates all

@@ -5,6 +5,7 @@ use super::launch::Launch;
 use super::pool::PooledClient;
 use super::request::ProgramRequest;
 use crate::printable;
+use crate::store::tail;
 use crate::target::Outcome;
 use crate::target::parts::{Task, TaskError};
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -14,7 +15,7 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommand;
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -221,12 +222,7 @@ fn execute(
         killpg(Pid::from_raw(pid), Signal::SIGKILL)?;
         child.wait()?;
     }
-    Ok((status, [tail(stdout)?, tail(stderr)?]))
-}
-
-fn tail(mut file: File) -> io::Result<String> {
-    let (length, mut bytes) = (file.metadata()?.len(), Vec::new());
-    file.seek(SeekFrom::Start(length.saturating_sub(OUTPUT_BYTES_MAX)))?;
-    file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    let text =
+        |file| io::Result::Ok(String::from_utf8_lossy(&tail(file, OUTPUT_BYTES_MAX)?.0).into());
+    Ok((status, [text(stdout)?, text(stderr)?]))
 }
