@@ -5,10 +5,10 @@ use super::cycle::cycle;
 use super::figure::{at, millis};
 use super::logs::logs;
 use super::messages::messages;
-use super::operation::{completion_text, invocation_text, key_text};
-use super::operation_diagram::{AnomalyRole, DiagramOperation, diagram};
+use super::operation::{completion_text, end, invocation_text, key_text};
+use super::operation_diagram::{DiagramOperation, diagram};
 use super::story::Entry;
-use super::table::{TableRow, figure, table};
+use super::table::{TableRow, cells, figure, table};
 use super::{Report, events_of};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
@@ -58,23 +58,15 @@ fn anomaly_box(
     explained: &ExplainedAnomaly<'_>,
     events: &[Entry],
 ) -> Markup {
-    let ExplainedAnomaly {
-        validity,
-        text,
-        witnesses,
-        ..
-    } = explained;
-    let (run, observer) = (&report.run, explained.observer);
-    let mut shown = context(witnesses, &report.run.clients.operations);
-    shown.extend(witnesses.iter().map(|operation| DiagramOperation {
-        operation,
-        role: if Some(*operation) == observer {
-            AnomalyRole::Impossible
-        } else {
-            AnomalyRole::Witness
-        },
+    let (validity, text, witnesses) = (explained.validity, &explained.text, &explained.witnesses);
+    let run = &report.run;
+    let around = context(witnesses, &run.clients.operations).into_iter();
+    let mut shown = Vec::from_iter(around.map(|operation| (operation, "around")));
+    shown.extend(witnesses.iter().map(|&operation| match explained.observer {
+        Some(observer) if observer == operation => (operation, "impossible"),
+        _ => (operation, "witness"),
     }));
-    shown.sort_by_key(|one| (one.operation.invoked(), one.operation.invocation.index));
+    shown.sort_by_key(|(it, _)| (it.invoked(), it.invocation.index));
     let is_lead = number == 1 && report.summary.lead().is_some();
     let nodes = run.nodes.iter().map(|node| node.name.as_str()).collect();
     let ends = explained
@@ -112,32 +104,17 @@ fn anomaly_box(
 }
 
 /// Returns the last other operations on the same key before the last of `witnesses` completed.
-fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<DiagramOperation<'a>> {
-    let Some(last) = witnesses
-        .last()
-        .filter(|last| last.invocation.key.is_some())
-    else {
+fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<&'a Operation> {
+    let Some(last) = witnesses.last().filter(|it| it.invocation.key.is_some()) else {
         return Vec::new();
-    };
-    let end = last.completed().unwrap_or(last.invoked());
-    let is_witness = |operation: &Operation| {
-        let index = operation.invocation.index;
-        witnesses
-            .iter()
-            .any(|witness| witness.invocation.index == index)
     };
     let near = operations.iter().rev().filter(|operation| {
         operation.invocation.key == last.invocation.key
-            && operation.invoked() <= end
+            && operation.invoked() <= end(last)
             && operation.status() != OperationStatus::Fail
-            && !is_witness(operation)
+            && !witnesses.contains(operation)
     });
-    let near = near.take(AROUND_MAX);
-    near.map(|operation| DiagramOperation {
-        operation,
-        role: AnomalyRole::Around,
-    })
-    .collect()
+    near.take(AROUND_MAX).collect()
 }
 
 /// Renders the buttons that zoom the timeline to an anomaly and mark it, and search for its key.
@@ -147,7 +124,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     let Some(last) = explained.text.sequence.last() else {
         return html! {};
     };
-    let interval = |it: &&Operation| [it.invoked(), it.completed().unwrap_or(it.invoked())];
+    let interval = |it: &&Operation| [it.invoked(), end(it)];
     let steps = explained.steps.iter();
     let mut marks = Vec::from_iter(steps.clone().map(interval));
     if marks.is_empty() {
@@ -185,34 +162,25 @@ fn as_table(operations: &[DiagramOperation<'_>]) -> Markup {
         "node",
         "term",
     ];
-    let rows = operations
-        .iter()
-        .map(|DiagramOperation { operation, role }| TableRow {
-            class: role.word(),
-            cells: vec![
-                figure(line(operation)),
-                html! { (operation.process()) },
-                html! { (invocation_text(operation)) },
-                html! { (completion_text(operation)) },
-                figure(operation.invoked().to_string()),
-                figure(
-                    operation
-                        .completed()
-                        .map_or("–".into(), |to| to.to_string()),
-                ),
-                html! { (operation.node().unwrap_or("–")) },
-                figure(operation.term().map_or("–".into(), |term| term.to_string())),
-            ],
-        });
+    let rows = operations.iter().map(|&(operation, class)| {
+        let completed = operation.completed();
+        let row = cells![
+            // The line number of the invocation in `history.jsonl`.
+            figure(operation.invocation.index + 1),
+            operation.process(),
+            invocation_text(operation),
+            completion_text(operation),
+            figure(operation.invoked().to_string()),
+            figure(completed.map_or("–".into(), |to| to.to_string())),
+            operation.node().unwrap_or("–"),
+            figure(operation.term().map_or("–".into(), |term| term.to_string())),
+        ];
+        TableRow { class, ..row }
+    });
     html! {
         details {
             summary { (counted(operations.len(), "operation")) " as a table" }
             (table(&heads, rows))
         }
     }
-}
-
-/// Returns the line number of the invocation in `history.jsonl`.
-fn line(operation: &Operation) -> u64 {
-    operation.invocation.index + 1
 }

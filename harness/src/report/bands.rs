@@ -15,6 +15,16 @@ pub(super) fn interval_style((from, to): TimeInterval) -> String {
     format!("--a:{};--b:{}", millis(from), millis(to))
 }
 
+/// Puts an interval on the first level that is free at its start, and returns that level. `ends`
+/// has the end of the last interval on each level.
+pub(super) fn stack(ends: &mut Vec<Time>, (from, to): TimeInterval) -> usize {
+    let free = ends.iter().position(|end| *end <= from);
+    let level = free.unwrap_or(ends.len());
+    ends.resize(ends.len().max(level + 1), to);
+    ends[level] = to;
+    level
+}
+
 /// Renders one row per fault class, tall enough for its overlapping faults. The page's script
 /// stacks them again to make room for their labels.
 pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
@@ -24,10 +34,7 @@ pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
     let mut classes: BTreeMap<String, (Vec<Time>, Vec<Markup>)> = BTreeMap::new();
     for (window, fault) in windows {
         let (ends, bands) = classes.entry(fault.what.class().to_string()).or_default();
-        let level = ends.iter().position(|end| *end <= window.0);
-        let level = level.unwrap_or(ends.len());
-        ends.resize(ends.len().max(level + 1), window.1);
-        ends[level] = window.1;
+        let level = stack(ends, window);
         bands.push(html! {
             div class={ "band " (fault.what.class()) " " (fault.status.word()) }
                 style={ (interval_style(window)) ";--level:" (level) }

@@ -101,11 +101,8 @@ fn tally(exits: &[Exit]) -> String {
     exits.sort_by_key(|exit| Reverse(exit.severity()));
     let each = exits.chunk_by(Exit::eq);
     let each = each.map(|same| format!("{} {}", grouped(same.len()), word(same[0])));
-    if exits.is_empty() {
-        "none yet".to_owned()
-    } else {
-        each.collect::<Vec<_>>().join(", ")
-    }
+    let all = each.reduce(|all, next| format!("{all}, {next}"));
+    all.unwrap_or_else(|| "none yet".to_owned())
 }
 
 /// Returns the heading of a group: `consistency: nonlinearizable (partition)`.

@@ -3,10 +3,11 @@
 //! The history is read twice: first for process lifetimes and totals, then to draw the operations.
 
 use super::anomaly::examples;
+use super::bands::stack;
 use super::figure::millis;
 use super::lane::Lane;
 use super::plot::Series;
-use super::record::{RecordedOperations, Selection};
+use super::record::Selection;
 use super::sentence::anomalies;
 use crate::checks::restore_values;
 use crate::facts::Outcomes;
@@ -56,11 +57,6 @@ pub(crate) struct HistoryView {
 }
 
 impl HistoryView {
-    /// Returns the operations that the page embeds, by lane.
-    pub(super) fn recorded(&self) -> impl Iterator<Item = &RecordedOperations> {
-        self.lanes.iter().map(|lane| &lane.lines)
-    }
-
     /// Builds the view of a run that lasted at least until `until`. Each call of `history` must
     /// return all events from the start.
     ///
@@ -223,23 +219,12 @@ impl HistoryStatistics {
     /// Assigns lanes so that the lifetimes in a lane do not overlap. Returns the lane of each
     /// process and the number of lanes.
     fn lanes(&self) -> (BTreeMap<Process, usize>, usize) {
-        let lifetimes = self.lifetimes.iter();
-        let mut starts: Vec<(Time, Process)> = lifetimes
-            .map(|(process, (start, _))| (*start, *process))
-            .collect();
-        starts.sort_unstable();
-        let mut busy_until: Vec<Time> = Vec::new();
-        let mut lane_of = BTreeMap::new();
-        for (start, process) in starts {
-            let free = busy_until.iter().position(|until| *until <= start);
-            let lane = free.unwrap_or(busy_until.len());
-            if lane == busy_until.len() {
-                busy_until.push(start);
-            }
-            busy_until[lane] = self.lifetimes[&process].1;
-            lane_of.insert(process, lane);
-        }
-        (lane_of, busy_until.len())
+        let mut lifetimes = Vec::from_iter(&self.lifetimes);
+        lifetimes.sort_by_key(|(_, (start, _))| *start);
+        let mut ends = Vec::new();
+        let assign = |(process, lifetime): (&Process, &_)| (*process, stack(&mut ends, *lifetime));
+        let lane_of = lifetimes.into_iter().map(assign).collect();
+        (lane_of, ends.len())
     }
 }
 

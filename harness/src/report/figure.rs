@@ -1,6 +1,7 @@
-//! Formats times, durations and axis steps.
+//! Formats times, durations, lists and axis steps.
 
 use ordeal_checker::history::Time;
+use std::borrow::Borrow;
 
 /// Converts `number` for plotting. The result is exact up to 2^53, or 104 days in nanoseconds.
 pub(super) fn float(number: u64) -> f64 {
@@ -12,34 +13,38 @@ pub(super) fn millis(time: Time) -> f64 {
     (float(time.0) / 10_000.0).round() / 100.0
 }
 
+/// Formats `ms` milliseconds as a number of seconds: `12.345`.
+pub(super) fn seconds(ms: u64) -> String {
+    format!("{}.{:03}", ms / 1000, ms % 1000)
+}
+
 /// Formats a point in time: `12.345 s`.
 pub(super) fn at(time: Time) -> String {
-    let ms = time.0 / 1_000_000;
-    format!("{}.{:03} s", ms / 1000, ms % 1000)
+    seconds(time.0 / 1_000_000) + " s"
 }
 
 /// Formats a duration of `nanos` nanoseconds: `850 µs`, `4.2 ms`, `1.30 s`.
 pub(super) fn length(nanos: u64) -> String {
-    match nanos {
-        0..1_000_000 => format!("{} µs", nanos / 1_000),
-        100_000_000..1_000_000_000 => format!("{} ms", nanos / 1_000_000),
-        1_000_000..100_000_000 => {
-            let tenths = nanos / 100_000;
-            if nanos.is_multiple_of(1_000_000) {
-                return format!("{} ms", tenths / 10);
-            }
-            format!("{}.{} ms", tenths / 10, tenths % 10)
-        }
-        _ => {
-            let hundredths = nanos / 10_000_000;
-            format!("{}.{:02} s", hundredths / 100, hundredths % 100)
-        }
+    let (ms, tenths) = (nanos / 1_000_000, nanos / 100_000 % 10);
+    match ms {
+        0 => format!("{} µs", nanos / 1_000),
+        1..100 if !nanos.is_multiple_of(1_000_000) => format!("{ms}.{tenths} ms"),
+        1..1000 => format!("{ms} ms"),
+        _ => format!("{}.{:02} s", ms / 1000, ms % 1000 / 10),
     }
 }
 
 /// Formats a duration of `ms` milliseconds like [`length`].
 pub(super) fn length_ms(ms: u64) -> String {
     length(ms.saturating_mul(1_000_000))
+}
+
+/// Joins `items`: `n2, n3 and n4`.
+pub(super) fn listed(items: &[impl Borrow<str>]) -> String {
+    match items.split_last() {
+        Some((last, others @ [_, ..])) => format!("{} and {}", others.join(", "), last.borrow()),
+        _ => items.concat(),
+    }
 }
 
 /// Rounds `least`, which must be positive, up to 1, 2 or 5 times a power of ten.

@@ -7,9 +7,8 @@ use super::anomaly_box::anomalies_section;
 use super::outcomes::outcomes_section;
 use super::sentence::{outcomes, title};
 use super::summary::{Summary, status};
-use super::table::{
-    TableRow, facts_section, faults_section, figure, nodes_section, steps_section, table,
-};
+use super::table::{TableRow, cells, figure, table};
+use super::table::{facts_section, faults_section, nodes_section, steps_section};
 use super::timeline::timeline_section;
 use super::{Report, RunView};
 use crate::facts::CrashPointCoverage;
@@ -117,12 +116,8 @@ fn verdict_section(report: &Report<'_>) -> Markup {
 fn results(summary: &Summary) -> Markup {
     let rows = summary.rows.iter().map(|row| {
         let [name, property, operations, _] = row.cells();
-        TableRow::from(vec![
-            html! { (name) },
-            html! { (property) },
-            figure(operations),
-            html! { (badge(row.validity)) @if let Some(detail) = &row.detail { ": " (detail) } },
-        ])
+        let result = html! { (badge(row.validity)) @if let Some(it) = &row.detail { ": " (it) } };
+        cells![name, property, figure(operations), result]
     });
     html! {
         div.results {
@@ -150,11 +145,8 @@ fn crash_points_section(run: &RunView<'_>) -> Markup {
     let rows = seen.points.iter().map(|one| {
         let faults = run.faults.iter().filter(|it| one.faults.contains(&it.id));
         let faults = Vec::from_iter(faults.map(FaultView::label));
-        TableRow::from(vec![
-            html! { code { (one.point) } },
-            figure(grouped(one.passes)),
-            html! { (faults.join(", ")) },
-        ])
+        let point = html! { code { (one.point) } };
+        cells![point, figure(grouped(one.passes)), faults.join(", ")]
     });
     html! {
         section #crash-points {
@@ -184,15 +176,15 @@ fn checks_section(verdict: &Verdict) -> Markup {
 }
 
 fn check_row(axis: &str, finding: &Finding) -> TableRow {
-    TableRow::from(vec![
-        html! { (axis) },
+    cells![
+        axis,
         html! { (finding.check) @if let Some(name) = &finding.workload { " (" (name) ")" } },
         badge(finding.validity),
         html! {
             (finding.details)
             @if !finding.statistics.is_empty() { p.note { (statistics(finding)) } }
         },
-    ])
+    ]
 }
 
 /// Formats the statistics of `finding`: `keys 3 · states 1,204`.

@@ -3,6 +3,7 @@
 //! An invalid axis is a JUnit failure and an unknown axis is a JUnit error, so that neither passes
 //! and the two can be distinguished.
 
+use super::figure::seconds;
 use super::sentence::anomalies;
 use super::summary::AnomalyText;
 use super::{Report, text};
@@ -15,13 +16,7 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     let verdict = report.run.verdict;
     let checking = seconds(verdict.timing.checking_ms);
     let totals = counts(verdict.all_axes().map(|(_, axis)| axis.validity));
-    let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = writeln!(out, "<testsuites {totals}>");
-    let _ = writeln!(
-        out,
-        "  <testsuite name=\"ordeal\" {totals} time=\"{checking}\">"
-    );
-    out.push_str("    <properties>\n");
+    let mut out = String::from("    <properties>\n");
     let seed = verdict.seed.to_string();
     let defects_on = verdict.defects.join(" ");
     for (name, value) in [
@@ -45,12 +40,21 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
         let (kind, details) = (axis.validity.to_string(), details(report, name));
         out += &testcase(&case, axis.validity, [&kind, &axis.summary, &details]);
     }
-    let output = escaped(&text(report));
-    let _ = write!(
+    let _ = writeln!(
         out,
-        "    <system-out>{output}</system-out>\n  </testsuite>\n</testsuites>\n"
+        "    <system-out>{}</system-out>",
+        escaped(&text(report))
     );
-    out
+    let suite = format!("name=\"ordeal\" {totals} time=\"{checking}\"");
+    document(&totals, &suite, &out)
+}
+
+/// Wraps `body` in a document with one suite. `totals` and `suite` are the elements' attributes.
+pub(super) fn document(totals: &str, suite: &str, body: &str) -> String {
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {totals}>\n  \
+         <testsuite {suite}>\n{body}  </testsuite>\n</testsuites>\n"
+    )
 }
 
 /// Lists every anomaly of `axis`, followed by the command that repeats the run.
@@ -85,24 +89,10 @@ pub(super) fn counts(cases: impl Iterator<Item = Validity>) -> String {
     format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"")
 }
 
-pub(super) fn seconds(ms: u64) -> String {
-    format!("{}.{:03}", ms / 1000, ms % 1000)
-}
-
 /// Escapes `text` for XML, including the characters that XML 1.0 cannot represent.
 pub(super) fn escaped(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in printable::block(text).chars() {
-        match c {
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '&' => out.push_str("&amp;"),
-            '"' => out.push_str("&quot;"),
-            '\u{fffe}' | '\u{ffff}' => out.push('\u{fffd}'),
-            _ => out.push(c),
-        }
-    }
-    out
+    let text = printable::block(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+    maud::html! { (text) }.into_string()
 }
 
 /// Renders a test case with `attributes`. Unless it is valid, `texts` supplies the type, the

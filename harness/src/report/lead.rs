@@ -4,7 +4,7 @@
 
 use super::diagnosis::{Diagnosis, diagnose, written};
 use super::figure::at;
-use super::operation::{brief, completion_text, invocation_text, result_text};
+use super::operation::{brief, completion_text, end, invocation_text, result_text};
 use super::term::{phenomenon, term};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
@@ -19,6 +19,16 @@ pub(super) struct Claim<'a> {
     pub(super) observer: &'a Operation,
     /// The operation that `observer` contradicts, if there is a single one.
     pub(super) contradicted: Option<&'a Operation>,
+}
+
+impl<'a> Claim<'a> {
+    fn new(name: &str, text: &str, observer: &'a Operation, other: Option<&'a Operation>) -> Self {
+        Claim {
+            sentence: format!("{name}: {text}."),
+            observer,
+            contradicted: other,
+        }
+    }
 }
 
 /// What the `node` of an operation is known to be.
@@ -58,13 +68,8 @@ pub(super) fn claim<'a>(
             let diagnosed = |one: &&'a Operation| {
                 Some(diagnosed(one, diagnose(one, witnesses, history)?, voice))
             };
-            if let Some(claim) = witnesses.iter().find_map(diagnosed) {
-                return Some(claim);
-            }
-            format!(
-                ", which no order of the operations on {} explains",
-                key(observer)
-            )
+            let diagnosed = witnesses.iter().find_map(diagnosed);
+            return diagnosed.or_else(|| Some(unexplained(observer, voice)));
         }
         ("lost_write" | "lost_lock" | "lost_release" | "forgotten_id" | "stale_read", _) => {
             return missing_write(&name, witnesses, kind != "stale_read", voice);
@@ -87,11 +92,8 @@ pub(super) fn claim<'a>(
         (_, None) if observer.invocation.f == "txn" => return None,
         (_, None) => String::new(),
     };
-    Some(Claim {
-        sentence: format!("{name}: {statement}{clause}."),
-        observer,
-        contradicted: None,
-    })
+    let text = format!("{statement}{clause}");
+    Some(Claim::new(&name, &text, observer, None))
 }
 
 /// Returns the statement of an anomaly that the model of a custom workload found. The anomalies of
@@ -102,81 +104,52 @@ pub(super) fn custom_claim<'a>(
     voice: Voice,
 ) -> Option<Claim<'a>> {
     let is_searched = anomaly.kind == "nonlinearizable" && anomaly.details["blocked"].is_array();
-    let observer = *witnesses.first().filter(|_| is_searched)?;
-    let (name, statement) = (term("", &anomaly.kind), response(observer, voice));
-    let object = key(observer);
-    Some(Claim {
-        sentence: format!(
-            "{name}: {statement}, which no order of the operations on {object} explains."
-        ),
-        observer,
-        contradicted: None,
-    })
+    let observer = witnesses.first().filter(|_| is_searched)?;
+    Some(unexplained(observer, voice))
+}
+
+fn unexplained(observer: &Operation, voice: Voice) -> Claim<'_> {
+    let (statement, object) = (response(observer, voice), key(observer));
+    let text = format!("{statement}, which no order of the operations on {object} explains");
+    Claim::new(&term("", "nonlinearizable"), &text, observer, None)
 }
 
 fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice) -> Claim<'a> {
-    let statement = response(observer, voice);
-    let (sentence, contradicted) = match diagnosis {
+    let claim = |name: &str, clause: &str, contradicted| {
+        let text = format!("{}, {clause}", response(observer, voice));
+        Claim::new(name, &text, observer, contradicted)
+    };
+    match diagnosis {
         Diagnosis::Stale(newer) => {
-            let is_read = observer.invocation.f == "read";
-            let name = if is_read {
-                "Stale read"
-            } else {
-                "Stale compare-and-set"
+            let name = match observer.invocation.f.as_str() {
+                "read" => "Stale read",
+                _ => "Stale compare-and-set",
             };
-            let earlier = match written(newer).filter(|value| !value.is_null()) {
-                Some(value) => {
-                    let is_cas = newer.invocation.f == "cas";
-                    let write = if is_cas {
-                        "a compare-and-set to"
-                    } else {
-                        "write"
-                    };
-                    format!(
-                        "{write} {} was acknowledged at {}",
-                        brief(value),
-                        time(newer)
-                    )
-                }
+            let write = match newer.invocation.f.as_str() {
+                "cas" => "a compare-and-set to",
+                _ => "write",
+            };
+            let earlier = match written(newer).filter(|it| !it.is_null()).map(brief) {
+                Some(value) => format!("{write} {value} was acknowledged at {}", time(newer)),
                 None => response(newer, voice),
             };
-            (
-                format!("{name}: {statement}, after {earlier}."),
-                Some(newer),
-            )
+            claim(name, &format!("after {earlier}"), Some(newer))
         }
-        Diagnosis::Unwritten => {
-            let text = format!("Read of an unwritten value: {statement}, which no client wrote.");
-            (text, None)
-        }
+        Diagnosis::Unwritten => claim("Read of an unwritten value", "which no client wrote", None),
         Diagnosis::FailedWrite(write) => {
-            let failure = format!("the write of that value failed at {}", time(write));
-            (
-                format!("Read of a failed write: {statement}, but {failure}."),
-                Some(write),
-            )
+            let clause = format!("but the write of that value failed at {}", time(write));
+            claim("Read of a failed write", &clause, Some(write))
         }
         Diagnosis::FutureWrite(write) => {
-            let invoked = format!("the write of that value began at {}", at(write.invoked()));
-            (
-                format!("Future read: {statement}, before {invoked}."),
-                Some(write),
-            )
+            let invoked = at(write.invoked());
+            let clause = format!("before the write of that value began at {invoked}");
+            claim("Future read", &clause, Some(write))
         }
         Diagnosis::HeldTwice(first) => {
             let (holder, since) = (brief(&first.invocation.value), time(first));
-            let held = format!("{holder} had held it since {since}");
-            (
-                format!("Lock held twice: {statement}, while {held}."),
-                Some(first),
-            )
+            let clause = format!("while {holder} had held it since {since}");
+            claim("Lock held twice", &clause, Some(first))
         }
-    };
-
-    Claim {
-        sentence,
-        observer,
-        contradicted,
     }
 }
 
@@ -197,32 +170,19 @@ fn missing_write<'a>(
     let is_aggregate = result.is_array() || result.is_object() || write.invocation.f == "add";
     let read = format!("the read sent to {node} at {}", at(observer.invoked()));
     let omission = format!("{read} does not include it");
+    let (written, time) = (response(write, voice), time(write));
     let text = match (is_aggregate, is_acknowledged) {
         _ if write.invocation.f == "remove" => {
-            format!(
-                "{}, but {read} still includes the element",
-                response(write, voice)
-            )
+            format!("{written}, but {read} still includes the element")
         }
         (true, false) if result.is_array() => format!("{operation} had been read, but {omission}"),
         (true, true) if !is_loss => {
-            format!(
-                "{read} does not include {operation}, which was acknowledged at {}",
-                time(write)
-            )
+            format!("{read} does not include {operation}, which was acknowledged at {time}")
         }
-        (true, _) => format!("{}, but {omission}", response(write, voice)),
-        (false, _) => format!(
-            "{}, but {}",
-            response(write, voice),
-            response(observer, voice)
-        ),
+        (true, _) => format!("{written}, but {omission}"),
+        (false, _) => format!("{written}, but {}", response(observer, voice)),
     };
-    Some(Claim {
-        sentence: format!("{name}: {text}."),
-        observer,
-        contradicted: Some(write),
-    })
+    Some(Claim::new(name, &text, observer, Some(write)))
 }
 
 /// Describes the response to `operation`: `n3 returned 3032 for key 2 at 6.020 s`, or
@@ -230,13 +190,11 @@ fn missing_write<'a>(
 fn response(operation: &Operation, voice: Voice) -> String {
     let (node, time) = (node(operation), time(operation));
     let (invocation, request) = (&operation.invocation, invocation_text(operation));
-    if operation.success().is_none() {
+    let Some(success) = operation.success() else {
         let outcome = completion_text(operation);
         return format!("{request} (sent to {node}) ended at {time} ({outcome})");
-    }
-    let is_rejected = operation
-        .success()
-        .is_some_and(|event| event.value == false);
+    };
+    let is_rejected = success.value == false;
     if voice == Voice::Addressee {
         let sent = format!("(sent to {node})");
         return match (invocation.f.as_str(), result_text(operation)) {
@@ -278,9 +236,8 @@ fn key(operation: &Operation) -> String {
     }
 }
 
-/// Formats the completion time of `operation`, or its invocation time if it never completed.
 fn time(operation: &Operation) -> String {
-    at(operation.completed().unwrap_or(operation.invoked()))
+    at(end(operation))
 }
 
 #[cfg(test)]

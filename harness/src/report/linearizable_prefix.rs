@@ -10,8 +10,8 @@
 //! A verdict stores the conflicting operations but not the prefix, so this module repeats the
 //! search on the operations of the affected key.
 
-use super::operation::{attributed, key_text, timing, with_result};
-use super::table::{TableRow, figure, table};
+use super::operation::{attributed, key_text, timing, with_result, with_term};
+use super::table::{TableRow, cells, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Anomaly;
@@ -119,15 +119,15 @@ impl<'a> LinearizablePrefix<'a> {
     }
 
     fn step(&self, rank: usize, step: &OrderStep) -> TableRow {
-        let state = match (&step.state, step.is_needed) {
-            (Some(state), _) => html! { strong { (state) } },
-            (None, _) => html! { span.note { "unchanged" } },
+        let state = match &step.state {
+            Some(state) => html! { strong { (state) } },
+            None => html! { span.note { "unchanged" } },
         };
         let rank = html! {
             (rank)
             @if !step.is_needed { span.note title=(ANY_TIME) { " *" } }
         };
-        self.row("", rank, &step.telling, state)
+        self.row(&rank, &step.telling, &state)
     }
 
     fn stuck(&self, stuck: &BlockedOperation) -> TableRow {
@@ -139,41 +139,21 @@ impl<'a> LinearizablePrefix<'a> {
             },
         };
         let class = if stuck.can_follow { "" } else { "impossible" };
-        self.row(class, html! { "✗" }, &stuck.telling, why)
+        let row = self.row(&html! { "✗" }, &stuck.telling, &why);
+        TableRow { class, ..row }
     }
 
-    fn row(
-        &self,
-        class: &'static str,
-        rank: Markup,
-        summary: &OperationSummary,
-        last: Markup,
-    ) -> TableRow {
+    fn row(&self, rank: &Markup, summary: &OperationSummary, last: &Markup) -> TableRow {
         let one = self.operation(summary);
-        let cells = vec![
-            rank,
-            html! { strong { (with_result(one)) } },
-            html! { (one.process()) },
-            html! { (responder(one)) },
-            figure(timing(one)),
-            last,
-        ];
-        TableRow { class, cells }
+        let text = html! { strong { (with_result(one)) } };
+        let node = with_term(one.node().unwrap_or("–"), one.term());
+        cells![rank, text, one.process(), node, figure(timing(one)), last]
     }
 }
 
 /// The tooltip for a step whose position the history does not determine.
 const ANY_TIME: &str = "The history does not determine whether or when this operation took \
     effect. It is shown at the position that explains the most results.";
-
-/// Formats the node and term of `operation`: `n1, term 3`.
-fn responder(operation: &Operation) -> String {
-    let node = operation.node().unwrap_or("–");
-    match operation.term() {
-        Some(term) => format!("{node}, term {term}"),
-        None => node.to_owned(),
-    }
-}
 
 /// Converts `operations` to a register history in which each operation's id is its index.
 fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>> {

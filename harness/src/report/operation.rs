@@ -1,6 +1,7 @@
 //! Formats operations for display.
 
 use super::figure::{at, length};
+use ordeal_checker::history::Time;
 use ordeal_workloads::Key;
 use ordeal_workloads::pairing::{Operation, OperationStatus};
 use ordeal_workloads::request::describe_invocation;
@@ -76,6 +77,16 @@ pub(super) fn attributed(operation: &Operation) -> String {
 pub(super) fn with_result(operation: &Operation) -> String {
     let (invocation, completion) = (invocation_text(operation), completion_text(operation));
     format!("{invocation} → {completion}")
+}
+
+/// Formats a node or a role with its term, if it has one: `n1, term 3`.
+pub(super) fn with_term(name: &str, term: Option<u64>) -> String {
+    term.map_or_else(|| name.to_owned(), |term| format!("{name}, term {term}"))
+}
+
+/// Returns the completion time of `operation`, or its invocation time if it never completed.
+pub(super) fn end(operation: &Operation) -> Time {
+    operation.completed().unwrap_or(operation.invoked())
 }
 
 /// Formats the invocation time and the latency: `4.000 s + 10 ms`.

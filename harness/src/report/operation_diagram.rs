@@ -20,34 +20,9 @@ const DIAGRAM_OPERATIONS_MAX: usize = 16;
 /// The maximum number of faults in a diagram.
 const FAULTS_MAX: usize = 3;
 
-/// An operation and its role in the anomaly.
-#[derive(Clone, Copy)]
-pub(super) struct DiagramOperation<'a> {
-    pub(super) operation: &'a Operation,
-    pub(super) role: AnomalyRole,
-}
-
-/// The role of an operation in an anomaly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AnomalyRole {
-    /// The operation whose result shows the anomaly.
-    Impossible,
-    /// One of the other conflicting operations.
-    Witness,
-    /// An unrelated operation on the same key, shown for context.
-    Around,
-}
-
-impl AnomalyRole {
-    /// Returns the CSS class of the role.
-    pub(super) fn word(self) -> &'static str {
-        match self {
-            AnomalyRole::Impossible => "impossible",
-            AnomalyRole::Witness => "witness",
-            AnomalyRole::Around => "around",
-        }
-    }
-}
+/// An operation, and the CSS class of its role in the anomaly: `impossible` if its result shows the
+/// anomaly, `witness` if it conflicts with that one, and `around` if it is only context.
+pub(super) type DiagramOperation<'a> = (&'a Operation, &'static str);
 
 /// A compressed time axis that maps times to percentages of the diagram's width.
 struct CompressedAxis {
@@ -57,16 +32,11 @@ struct CompressedAxis {
 impl CompressedAxis {
     /// Creates an axis on which all `times` are visibly distinct.
     fn of(times: impl IntoIterator<Item = Time>) -> Self {
-        let mut positions: BTreeMap<Time, f64> =
-            times.into_iter().map(|time| (time, 0.0)).collect();
-        let mut last: Option<Time> = None;
-        let mut position = 0.0;
+        let mut positions = BTreeMap::from_iter(times.into_iter().map(|time| (time, 0.0)));
+        let (mut last, mut position) = (None::<Time>, 0.0);
         for (time, at) in &mut positions {
-            if let Some(last) = last {
-                position += width(time.0 - last.0);
-            }
-            *at = position;
-            last = Some(*time);
+            position += last.map_or(0.0, |last| width(time.0 - last.0));
+            (*at, last) = (position, Some(*time));
         }
         // Leave margins for faults that start before the first time or end after the last.
         let total = if position > 0.0 { position } else { 1.0 };
@@ -103,16 +73,16 @@ pub(super) fn diagram(
     cause: Option<&FaultView>,
 ) -> Markup {
     let shown = &operations[..operations.len().min(DIAGRAM_OPERATIONS_MAX)];
-    let times = shown.iter().flat_map(|DiagramOperation { operation, .. }| {
-        [Some(operation.invoked()), operation.completed()]
-    });
+    let times = shown
+        .iter()
+        .flat_map(|(it, _)| [Some(it.invoked()), it.completed()]);
     let ends = cause.into_iter().flat_map(|it| [it.installed, it.healed]);
     let moments = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {
             div.drawing {
                 (faults(run, &moments, cause))
-                @for member in shown { (operation_lane(&moments, member)) }
+                @for member in shown { (operation_lane(&moments, *member)) }
                 div.lane.moments {
                     div.name {}
                     div.track {
@@ -196,17 +166,11 @@ fn lane(
 ///
 /// An indeterminate operation can take effect at any time after its invocation, even after the
 /// client timed out, so its bar has no end.
-fn operation_lane(
-    moments: &CompressedAxis,
-    DiagramOperation { operation, role }: &DiagramOperation<'_>,
-) -> Markup {
-    let from = operation.invoked();
+fn operation_lane(moments: &CompressedAxis, (operation, role): DiagramOperation<'_>) -> Markup {
     let is_indeterminate = operation.status() == OperationStatus::Info;
-    let to = operation
-        .completed()
-        .filter(|_| !is_indeterminate)
-        .unwrap_or(Time(u64::MAX));
-    let (left, right) = (moments.position(from), moments.position(to));
+    let to = operation.completed().filter(|_| !is_indeterminate);
+    let left = moments.position(operation.invoked());
+    let right = moments.position(to.unwrap_or(Time(u64::MAX)));
     let node = operation.node().map(|node| format!(" at {node}"));
     let name = format!("{}{}", operation.process(), node.unwrap_or_default());
     let term = operation.term().map(|term| format!(" · term {term}"));
@@ -214,12 +178,8 @@ fn operation_lane(
         with_result(operation),
         timing(operation) + &term.unwrap_or_default(),
     ];
-    lane(
-        role.word(),
-        &name,
-        (operation.status().as_str(), left, right),
-        labels,
-    )
+    let bar = (operation.status().as_str(), left, right);
+    lane(role, &name, bar, labels)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::clients::HistoryView;
 use super::figure::length;
-use super::table::{TableRow, figure, table};
+use super::table::{TableRow, cells, figure, table};
 use crate::facts::{FrequentError, OutcomeCount, Outcomes};
 use maud::{Markup, html};
 use ordeal_checker::history::EventKind;
@@ -40,33 +40,23 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
 
 /// Renders the tables of outcomes and errors.
 pub(super) fn outcomes_section(clients: &HistoryView) -> Markup {
-    let Outcomes {
-        by_operation,
-        errors,
-    } = &clients.outcomes;
+    let (by_operation, errors) = (&clients.outcomes.by_operation, &clients.outcomes.errors);
     let rows = clients.latencies.iter().filter_map(|(f, latencies)| {
         let OutcomeCount { ok, fail, info } = *by_operation.get(f)?;
-        let cells = [ok, fail, info]
-            .into_iter()
-            .zip(latencies)
-            .map(|(count, it)| {
-                html! {
-                    (figure(grouped(count)))
-                    @if let Some((median, p99)) = it.percentile(50).zip(it.percentile(99)) {
-                        " " span.note { "in " (length(median)) ", " (length(p99)) }
-                    }
+        let cell = |count: u64, index: usize| {
+            let it = &latencies[index];
+            html! {
+                (figure(grouped(count)))
+                @if let Some((median, p99)) = it.percentile(50).zip(it.percentile(99)) {
+                    " " span.note { "in " (length(median)) ", " (length(p99)) }
                 }
-            });
-        Some(TableRow::from(Vec::from_iter(
-            [html! { (f) }].into_iter().chain(cells),
-        )))
+            }
+        };
+        Some(cells![f, cell(ok, 0), cell(fail, 1), cell(info, 2)])
     });
-    let error_rows = errors.iter().map(|error| {
-        let texts = [&error.f, outcome(error), &error.code, &error.message];
-        let cells = [figure(grouped(error.count))].into_iter();
-        TableRow::from(Vec::from_iter(
-            cells.chain(texts.map(|text| html! { (text) })),
-        ))
+    let error_rows = errors.iter().map(|it| {
+        let count = figure(grouped(it.count));
+        cells![count, it.f, outcome(it), it.code, it.message]
     });
     html! {
         @if clients.count > 0 {

@@ -48,11 +48,8 @@ impl Series {
         };
         let index = index(millis(completed), self.step).min(self.counts.len() - 1);
         self.counts[index][operation.status() as usize] += 1;
-        if operation.status() == OperationStatus::Ok {
-            let latency = operation.latency();
-            latency
-                .into_iter()
-                .for_each(|ns| self.histograms[index].add(ns));
+        if let (OperationStatus::Ok, Some(latency)) = (operation.status(), operation.latency()) {
+            self.histograms[index].add(latency);
         }
     }
 

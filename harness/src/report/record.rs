@@ -197,7 +197,8 @@ mod tests {
     use std::io::Read as _;
 
     fn decode(clients: &HistoryView) -> Value {
-        let page = record(clients.recorded(), &clients.series).into_string();
+        let lanes = clients.lanes.iter().map(|lane| &lane.lines);
+        let page = record(lanes, &clients.series).into_string();
         let json = &page[page.find('{').unwrap()..page.rfind("</script>").unwrap()];
         let record: Value = serde_json::from_str(json).unwrap();
         let bytes = STANDARD.decode(record["operations"].as_str().unwrap());

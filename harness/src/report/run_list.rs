@@ -9,7 +9,7 @@ pub(crate) use listing::{Listing, listing_page};
 
 use super::Summary;
 use super::html::document;
-use super::table::{TableRow, figure, table};
+use super::table::{TableRow, cells, figure, table};
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use maud::{Markup, PreEscaped, html};
 use ordeal_checker::render::{counted, grouped};
@@ -63,18 +63,14 @@ impl ListedRun {
     /// Returns the verdict's headline, and the summary of its first axis that is not valid.
     fn summary(&self) -> (String, &str) {
         let Some(verdict) = &self.verdict else {
-            return (
-                "no verdict: the run is in progress or was killed".to_owned(),
-                "",
-            );
+            let headline = "no verdict: the run is in progress or was killed";
+            return (headline.to_owned(), "");
         };
+        let failed = self
+            .worst_axis()
+            .filter(|it| it.validity != Validity::Valid);
         let headline = Summary::of_run(verdict, Vec::new()).headline;
-        (
-            headline,
-            self.worst_axis()
-                .filter(|axis| axis.validity != Validity::Valid)
-                .map_or("", |axis| &axis.summary),
-        )
+        (headline, failed.map_or("", |axis| &axis.summary))
     }
 
     /// Returns the first of the axes with the worst result.
@@ -100,7 +96,6 @@ pub(crate) struct Filter {
 
 impl Filter {
     fn matches(&self, run: &ListedRun) -> bool {
-        let is = |wanted: &str, found: &str| wanted.is_empty() || wanted == found;
         let has = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
         let in_facts = run
             .facts
@@ -109,25 +104,17 @@ impl Filter {
         let in_summary =
             || has(&run.summary().0) || run.worst_axis().is_some_and(|axis| has(&axis.summary));
         let has_text = self.text.is_empty() || has(&run.id) || in_facts || in_summary();
-        let Some(verdict) = &run.verdict else {
-            let others = [
-                &self.target,
-                &self.workload,
-                &self.nemesis,
-                &self.defect,
-                &self.seed,
-            ];
-            return is(&self.verdict, "none")
-                && others.iter().all(|one| one.is_empty())
-                && has_text;
+        let is = |wanted: &str, matches: fn(&Verdict, &str) -> bool| {
+            wanted.is_empty() || run.verdict.as_ref().is_some_and(|it| matches(it, wanted))
         };
-        let has_defect = verdict.defects.contains(&self.defect);
-        is(&self.verdict, run.word())
-            && is(&self.target, &verdict.target)
-            && is(&self.workload, &verdict.workload)
-            && is(&self.nemesis, &verdict.nemesis)
-            && is(&self.seed, &verdict.seed.to_string())
-            && (self.defect.is_empty() || has_defect)
+        (self.verdict.is_empty() || self.verdict == run.word())
+            && is(&self.target, |it, wanted| it.target == wanted)
+            && is(&self.workload, |it, wanted| it.workload == wanted)
+            && is(&self.nemesis, |it, wanted| it.nemesis == wanted)
+            && is(&self.seed, |it, wanted| it.seed.to_string() == wanted)
+            && is(&self.defect, |it, wanted| {
+                it.defects.iter().any(|defect| defect == wanted)
+            })
             && has_text
     }
 }
@@ -234,7 +221,7 @@ fn list(runs: &[&ListedRun]) -> Markup {
         let compare = format!("compare {}", run.name());
         let archive = format!("/archive/{}", encode_path(&run.id));
         let defects = verdict.iter().flat_map(|verdict| &verdict.defects);
-        TableRow::from(vec![
+        cells![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
             html! {
                 (title(run)) br;
@@ -244,12 +231,12 @@ fn list(runs: &[&ListedRun]) -> Markup {
             html! { span.answer.(run.validity()) { (run.word()) } },
             html! { (cell(|verdict| verdict.target.clone()))
             @for defect in defects { br; code { (defect) } } },
-            html! { (cell(|verdict| verdict.workload.clone())) },
-            html! { (cell(|verdict| verdict.nemesis.clone())) },
+            cell(|verdict| verdict.workload.clone()),
+            cell(|verdict| verdict.nemesis.clone()),
             figure(cell(|verdict| verdict.seed.to_string())),
             figure(cell(|verdict| grouped(verdict.operations.ok))),
             html! { (headline) @if !detail.is_empty() { p.note { (detail) } } },
-        ])
+        ]
     });
     table(&heads, lines)
 }

@@ -201,15 +201,12 @@ impl Sample {
             verdict: Verdict {
                 run: "20260101T000000Z-raft-register-7".into(),
                 seed: 7,
-
                 nemesis: "mixed".into(),
                 defects: Vec::new(),
-
                 consistency: axis(consistency("register", "linearizability", operations)),
                 durability: axis(durability),
                 progress: axis(valid("recovery", "all 3 nodes recovered within 800 ms")),
                 trace: None,
-
                 coverage: axis(coverage),
                 responders_known: Some(true),
                 timing: Timing {
@@ -336,11 +333,10 @@ fn observations(ms: u64) -> Vec<Observation> {
 
 fn nodes() -> Vec<NodeView> {
     let node = |number: u64| NodeView {
-        role: None,
         name: format!("n{number}"),
         restarts: u64::from(number == 1),
-        exits: Vec::new(),
         log_tail: format!("n{number}: listening\nn{number}: term 1"),
+        ..NodeView::default()
     };
     (1..=5).map(node).collect()
 }

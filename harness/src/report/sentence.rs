@@ -1,5 +1,6 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
+use super::figure::listed;
 use crate::maelstrom::AVAILABILITY;
 use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, TEST_COMMANDS, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
@@ -101,10 +102,7 @@ fn violations(consistency: &AxisVerdict, durability: Option<&AxisVerdict>) -> Op
     if durability.is_some_and(|axis| axis.validity == Validity::Invalid) {
         violated.push("durability");
     }
-    Some(match violated.split_last()? {
-        (only, []) => format!("the history violates {only}"),
-        (last, others) => format!("the history violates {} and {last}", others.join(", ")),
-    })
+    (!violated.is_empty()).then(|| format!("the history violates {}", listed(&violated)))
 }
 
 /// Explains why a run without violations is not valid.

@@ -1,8 +1,8 @@
 //! Lists a run's events on one clock: faults, elections, operations and the output of the nodes.
 
 use super::RunView;
-use super::figure::at;
-use super::operation::with_result;
+use super::figure::{at, listed};
+use super::operation::{end, with_result};
 use crate::facts::{Cause, Link};
 use crate::fault_view::{FaultStatus, FaultView};
 use crate::node_names::NodeNames;
@@ -59,8 +59,7 @@ impl Entry {
             operation.process(),
             printable::excerpt(&with_result(operation), OPERATION_CHARS_MAX)
         );
-        let time = operation.completed().unwrap_or(operation.invoked());
-        Entry::new(time, Source::Anomaly, text)
+        Entry::new(end(operation), Source::Anomaly, text)
     }
 
     /// Returns the node that printed this line, if one did.
@@ -202,12 +201,4 @@ pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView
     };
     let time = at(fault.installed.unwrap_or(fault.planned));
     format!("Likely cause: {} at {time}{evidence}.", fault.label())
-}
-
-/// Joins `items`: `n2, n3 and n4`.
-fn listed(items: &[String]) -> String {
-    match items.split_last() {
-        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
-        _ => items.concat(),
-    }
 }

@@ -118,49 +118,7 @@ impl Summary {
     /// Summarizes the `verdict` of a run. `texts` describe its first anomalies.
     pub(super) fn of_run(verdict: &Verdict, texts: Vec<AnomalyText>) -> Self {
         let (consistency, durability) = (&verdict.consistency, &verdict.durability);
-        let mut notes = Vec::new();
-        if !verdict.defects.is_empty() {
-            let names = verdict.defects.join(", ");
-            notes.push((
-                "defects",
-                format!("{names} (seeded, so a violation is expected)"),
-            ));
-        }
-        notes.extend(
-            verdict
-                .episode
-                .as_ref()
-                .map(|EpisodeRef { number, theme }| {
-                    (
-                        "episode",
-                        format!(
-                            "{number} ({theme}); episode.toml in the run directory repeats it alone"
-                        ),
-                    )
-                }),
-        );
-        notes.extend(verdict.interrupted.clone().map(|why| ("early stop", why)));
-        let mut findings = consistency
-            .findings
-            .iter()
-            .chain(&verdict.progress.findings);
-        let hint = findings.find(|found| is_hint(found));
-        notes.extend(hint.map(|hint| ("hint", hint.details.to_string())));
-        let has_failed = consistency.validity.max(durability.validity) == Validity::Invalid;
-        let documented = verdict.guarantees.documented_loss.clone();
-        notes.extend(
-            documented
-                .filter(|_| has_failed)
-                .map(|text| ("documented", text)),
-        );
-        notes.extend(verdict.convergence.map(|it| ("converged", it.to_string())));
-        let mut causes = verdict.groups.iter().filter_map(|group| group.cause);
-        let has_lost = |cause: Cause| verdict.lost_files.iter().any(|it| it.fault == cause.fault);
-        if verdict.sync_ignored && causes.any(has_lost) {
-            let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so \
-                           confirm this with `ordeal replay --disk ext4`";
-            notes.push(("disks", warning.to_owned()));
-        }
+        let mut notes = notes(verdict);
         notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
         let mut lines = Vec::new();
         let has_history = consistency.findings.iter().any(|it| it.check != NO_HISTORY);
@@ -204,10 +162,7 @@ impl Summary {
             notes: Vec::new(),
             subject,
             rows: rows(name, consistency, durability),
-            lines: durability
-                .map(|axis| durability_line(axis, consistency))
-                .into_iter()
-                .collect(),
+            lines: Vec::from_iter(durability.map(|axis| durability_line(axis, consistency))),
             anomalies: texts.collect(),
             anomaly_count: ranked.len(),
         }
@@ -261,6 +216,35 @@ impl Row {
             },
         ]
     }
+}
+
+/// Returns the labeled remarks that qualify the result of a run.
+fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
+    let (consistency, names) = (&verdict.consistency, verdict.defects.join(", "));
+    let defects = format!("{names} (seeded, so a violation is expected)");
+    let episode = |EpisodeRef { number, theme }: &EpisodeRef| {
+        format!("{number} ({theme}); episode.toml in the run directory repeats it alone")
+    };
+    let findings = [consistency, &verdict.progress].map(|axis| &axis.findings);
+    let hint = findings.into_iter().flatten().find(|found| is_hint(found));
+    let has_failed = consistency.validity.max(verdict.durability.validity) == Validity::Invalid;
+    let documented = verdict.guarantees.documented_loss.clone();
+    let mut causes = verdict.groups.iter().filter_map(|group| group.cause);
+    let has_lost = |cause: Cause| verdict.lost_files.iter().any(|it| it.fault == cause.fault);
+    let is_doubtful = verdict.sync_ignored && causes.any(has_lost);
+    let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
+                   this with `ordeal replay --disk ext4`";
+    let notes = [
+        ("defects", (!verdict.defects.is_empty()).then_some(defects)),
+        ("episode", verdict.episode.as_ref().map(episode)),
+        ("early stop", verdict.interrupted.clone()),
+        ("hint", hint.map(|hint| hint.details.to_string())),
+        ("documented", documented.filter(|_| has_failed)),
+        ("converged", verdict.convergence.map(|it| it.to_string())),
+        ("disks", is_doubtful.then(|| warning.to_owned())),
+    ];
+    let present = |(label, text): (_, Option<String>)| Some((label, text?));
+    notes.into_iter().filter_map(present).collect()
 }
 
 /// Returns true for a finding that only suggests the cause of another violation.

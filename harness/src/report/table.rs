@@ -1,6 +1,7 @@
 //! The HTML tables of scenario steps, faults, nodes and run parameters.
 
 use super::figure::{at, length, length_ms};
+use super::operation::with_term;
 use super::{NodeView, RunView};
 use crate::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, Render, html};
@@ -15,11 +16,14 @@ pub(super) struct TableRow {
     pub(super) cells: Vec<Markup>,
 }
 
-impl From<Vec<Markup>> for TableRow {
-    fn from(cells: Vec<Markup>) -> Self {
-        TableRow { class: "", cells }
-    }
+/// Creates a `TableRow` without a class. A cell may be markup, or any value that can be displayed.
+macro_rules! cells {
+    ($($cell:expr),+ $(,)?) => {
+        TableRow { class: "", cells: vec![$(maud::html! { ($cell) }),+] }
+    };
 }
+
+pub(super) use cells;
 
 /// Renders a table with the column headings `heads`. On a narrow screen each row becomes a card in
 /// which every cell is labeled with its heading.
@@ -50,19 +54,15 @@ pub(super) fn figure(text: impl Render) -> Markup {
 /// Renders the outcome of each scenario step, or nothing if the run had no scenario.
 pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
     let finished = steps.iter().filter(|event| event.what != StepStatus::Begun);
+    let rows = finished.map(|it| {
+        let time = figure(at(Time(it.time_ns)));
+        cells![time, figure(it.step), it.text, outcome(it.what), it.message]
+    });
     html! {
         @if !steps.is_empty() {
             section #scenario {
                 h2 { "Scenario" }
-                (table(&["time", "step", "action", "outcome", "details"], finished.map(|event| {
-                    TableRow::from(vec![
-                        figure(at(Time(event.time_ns))),
-                        figure(event.step),
-                        html! { (event.text) },
-                        outcome(event.what),
-                        html! { (event.message) },
-                    ])
-                })))
+                (table(&["time", "step", "action", "outcome", "details"], rows))
             }
         }
     }
@@ -111,15 +111,15 @@ fn fault_row(fault: &FaultView) -> TableRow {
         FaultStatus::Confirmed => "valid",
         _ => "unknown",
     };
-    TableRow::from(vec![
+    cells![
         figure(fault.id),
         figure(at(fault.planned)),
         html! { span class={ "swatch " (fault.what.class()) } {} (fault.label()) },
         figure(fault.installed.map_or("–".into(), at)),
         figure(lasted),
         html! { span class={ "answer " (class) } { (fault.status.word()) } },
-        html! { (fault.evidence) },
-    ])
+        fault.evidence,
+    ]
 }
 
 /// Renders each node's restarts, unplanned exits, last role and log tail.
@@ -148,20 +148,12 @@ pub(super) fn nodes_section(run: &RunView<'_>) -> Markup {
 
 fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
     let last = run.observations.iter().rfind(|seen| seen.node == node.name);
-    TableRow::from(vec![
-        html! { (node.label()) },
-        figure(grouped(node.restarts)),
-        html! {
-            @if node.exits.is_empty() { "none" }
-            @for exit in &node.exits { p.death[!exit.is_excused] { (at(exit.time)) ": " (exit) } }
-        },
-        html! {
-            @if let Some(seen) = last {
-                (seen.role)
-                @if let Some(term) = seen.term { ", term " (term) }
-            } @else { "–" }
-        },
-    ])
+    let status = last.map_or("–".into(), |seen| with_term(&seen.role, seen.term));
+    let exits = html! {
+        @if node.exits.is_empty() { "none" }
+        @for exit in &node.exits { p.death[!exit.is_excused] { (at(exit.time)) ": " (exit) } }
+    };
+    cells![node.label(), figure(grouped(node.restarts)), exits, status]
 }
 
 /// Renders the parameters, timings and environment of the run, and its plan.
@@ -203,7 +195,6 @@ pub(super) fn facts_section(run: &RunView<'_>) -> Markup {
 
 #[cfg(test)]
 mod tests {
-
     use ordeal_nemesis::FaultClass;
 
     #[test]

@@ -21,10 +21,10 @@ use super::clients::HistoryView;
 use super::clock::clock_row;
 use super::figure::{at, millis, nice};
 use super::lane::client_rows;
+use super::operation::with_term;
 use super::plot::plot_rows;
 use super::record::record;
 use super::row::row;
-use crate::fault_view::TimeInterval;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::OperationStatus;
@@ -59,7 +59,7 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
                     }
                 }
                 div #found hidden {}
-                (record(clients.recorded(), &clients.series))
+                (record(clients.lanes.iter().map(|lane| &lane.lines), &clients.series))
             }
         }
     }
@@ -117,14 +117,11 @@ fn search(run: &RunView<'_>) -> Markup {
             }
         }
     };
+    let same = |name: &str| (name.to_owned(), name.to_owned());
     let lanes = lanes.map(|(index, lane)| (index.to_string(), lane.label()));
-    let types = run.clients.latencies.keys().map(|f| (f.clone(), f.clone()));
-    let nodes = run
-        .nodes
-        .iter()
-        .map(|node| (node.name.clone(), node.name.clone()));
-    let statuses =
-        OperationStatus::ALL.map(|status| (status.as_str().to_owned(), status.as_str().to_owned()));
+    let types = run.clients.latencies.keys().map(|f| same(f));
+    let nodes = run.nodes.iter().map(|node| same(&node.name));
+    let statuses = OperationStatus::ALL.map(|status| same(status.as_str()));
     html! {
         form #search hidden {
             label { "find " input type="search" name="text" placeholder="write 17003" size="14"; }
@@ -176,21 +173,13 @@ fn axis_row(span: f64) -> Markup {
 /// Renders the phases. Each lasts from its first operation to the first one of the next phase.
 fn phase_row(clients: &HistoryView) -> Markup {
     let phases = &clients.phases;
-    let ends = phases
-        .iter()
-        .skip(1)
-        .map(|(_, start)| *start)
-        .chain([clients.end]);
-    row(
-        "phases",
-        "phase",
-        BAND,
-        &html! {
-            @for ((phase, start), end) in phases.iter().zip(ends) {
-                div.phase style=(interval_style((*start, end))) title=(phase) { (phase) }
-            }
-        },
-    )
+    let ends = phases.iter().skip(1).map(|it| it.1).chain([clients.end]);
+    let track = html! {
+        @for ((phase, start), end) in phases.iter().zip(ends) {
+            div.phase style=(interval_style((*start, end))) title=(phase) { (phase) }
+        }
+    };
+    row("phases", "phase", BAND, &track)
 }
 
 /// Renders a link to each anomaly at its last operation before the final reads.
@@ -218,10 +207,13 @@ fn anomaly_row(anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
 fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
     html! {
         @for node in run.nodes {
+            @let seen = Vec::from_iter(run.observations.iter().filter(|it| it.node == node.name));
+            // Each role lasts until the node reports the next one.
+            @let ends = seen.iter().skip(1).map(|next| next.time).chain([end]);
             (row("node", &node.label(), 26, &html! {
-                @for (window, role, term) in role_intervals(run, &node.name, end) {
-                    @let label = role_label(role, term);
-                    div class={ "role " (class_of_role(role)) } style=(interval_style(window))
+                @for (it, until) in seen.iter().zip(ends) {
+                    @let (label, window) = (with_term(&it.role, it.term), (it.time, until));
+                    div class={ "role " (class_of_role(&it.role)) } style=(interval_style(window))
                         title={ (node.name) ": " (label) "\n" (at(window.0)) " – " (at(window.1)) }
                         { (label) }
                 }
@@ -240,13 +232,6 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
     }
 }
 
-fn role_label(role: &str, term: Option<u64>) -> String {
-    match (role, term) {
-        (role, Some(term)) => format!("{role}, term {term}"),
-        (role, None) => role.to_owned(),
-    }
-}
-
 fn class_of_role(role: &str) -> &'static str {
     match role {
         "leader" => "leads",
@@ -254,22 +239,4 @@ fn class_of_role(role: &str) -> &'static str {
         "candidate" | "pre_candidate" => "stands",
         _ => "follows",
     }
-}
-
-/// Returns each role and term that `node` reported, with the interval until its next change.
-fn role_intervals<'a>(
-    run: &RunView<'a>,
-    node: &str,
-    end: Time,
-) -> Vec<(TimeInterval, &'a str, Option<u64>)> {
-    let seen: Vec<_> = run
-        .observations
-        .iter()
-        .filter(|seen| seen.node == node)
-        .collect();
-    let until = |index: usize| seen.get(index + 1).map_or(end, |next| next.time);
-    let indexed = seen.iter().enumerate();
-    indexed
-        .map(|(index, seen)| ((seen.time, until(index)), seen.role.as_str(), seen.term))
-        .collect()
 }

@@ -2,9 +2,9 @@
 //! or one without a verdict, is an error. So is one more case that stands for all missing runs.
 
 use super::{CampaignView, report_of, word};
-use crate::report::junit::{counts, escaped, seconds, testcase};
+use crate::report::figure::seconds;
+use crate::report::junit::{counts, document, escaped, testcase};
 use ordeal_checker::verdict::Validity;
-use std::fmt::Write as _;
 
 /// Renders the campaign as JUnit XML.
 pub(crate) fn junit(view: &CampaignView<'_>) -> String {
@@ -14,11 +14,7 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
     let time: u64 = runs.iter().map(|run| run.took_ms).sum();
     let totals = format!("{counts} time=\"{}\"", seconds(time));
     let name = escaped(view.name);
-    let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = write!(
-        out,
-        "<testsuites {totals}>\n  <testsuite name=\"ordeal {name}\" {totals}>\n"
-    );
+    let mut out = String::new();
     for run in runs {
         let (case, time) = (escaped(&run.case), seconds(run.took_ms));
         let case = format!("classname=\"ordeal.{name}\" name=\"{case}\" time=\"{time}\"");
@@ -33,6 +29,5 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
             ["missing", view.left.unwrap_or_default(), ""],
         );
     }
-    out.push_str("  </testsuite>\n</testsuites>\n");
-    out
+    document(&totals, &format!("name=\"ordeal {name}\" {totals}"), &out)
 }

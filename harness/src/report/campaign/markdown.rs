@@ -50,13 +50,12 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     for (setting, themes) in view.settings() {
         let _ = writeln!(out, "| {} | {} |", escaped(&setting), escaped(&themes));
     }
-    for (index, (name, share)) in view.events().into_iter().enumerate() {
-        let head = if index == 0 {
-            "\n| event | reached in |\n|---|---|\n"
-        } else {
-            ""
-        };
-        let _ = writeln!(out, "{head}| {} | {share} |", escaped(name));
+    let events = view.events();
+    if !events.is_empty() {
+        out.push_str("\n| event | reached in |\n|---|---|\n");
+    }
+    for (name, share) in events {
+        let _ = writeln!(out, "| {} | {share} |", escaped(name));
     }
     out
 }

@@ -4,7 +4,7 @@ use super::{CampaignView, heading, report_of, tally, word};
 use crate::campaign::{CaseOutcome, Combination, Group};
 use crate::report::figure::length_ms;
 use crate::report::html::document;
-use crate::report::table::{TableRow, figure, table};
+use crate::report::table::{TableRow, cells, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::render::{counted, grouped};
 
@@ -15,12 +15,10 @@ const RUNS_OPEN_MAX: usize = 50;
 pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let summary = view.summary;
     let (word, sentence) = view.headline();
-    let row = |(name, share)| TableRow::from(vec![html! { (name) }, figure(share)]);
-    let events: Vec<TableRow> = view.events().into_iter().map(row).collect();
-    let row = |(setting, themes): (String, String)| {
-        TableRow::from(vec![html! { (setting) }, html! { (themes) }])
-    };
-    let settings: Vec<TableRow> = view.settings().into_iter().map(row).collect();
+    let events = view.events().into_iter();
+    let events = Vec::from_iter(events.map(|(name, share)| cells![name, figure(share)]));
+    let settings = view.settings().into_iter();
+    let settings = settings.map(|(setting, themes)| cells![setting, themes]);
     let body = html! {
         header class=(summary.exit().validity()) {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }
@@ -78,21 +76,14 @@ fn group_section(group: &Group) -> Markup {
 
 fn rows_table(rows: &[Combination]) -> Markup {
     let heads = ["target", "workload", "nemesis", "runs"];
-    let lines = rows.iter().map(|row| {
-        TableRow::from(vec![
-            html! { (row.target) },
-            html! { (row.workload) },
-            html! { (row.nemesis) },
-            html! { (tally(&row.exits)) },
-        ])
-    });
-    table(&heads, lines)
+    let line = |row: &Combination| cells![row.target, row.workload, row.nemesis, tally(&row.exits)];
+    table(&heads, rows.iter().map(line))
 }
 
 fn runs_table(runs: &[CaseOutcome]) -> Markup {
     let heads = ["run", "verdict", "main phase", "operations", "finding"];
     let lines = runs.iter().map(|run| {
-        TableRow::from(vec![
+        cells![
             html! { @match report_of(run) {
                 // The prefix keeps the path from being parsed as a URL with a scheme.
                 Some(report) => a href={ "./" (report) } { (run.case) },
@@ -101,8 +92,8 @@ fn runs_table(runs: &[CaseOutcome]) -> Markup {
             html! { span.answer.(run.ended().validity()) { (word(run.ended())) } },
             figure(length_ms(run.took_ms)),
             figure(grouped(run.operations)),
-            html! { (run.summary) },
-        ])
+            run.summary,
+        ]
     });
     table(&heads, lines)
 }

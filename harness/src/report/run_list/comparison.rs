@@ -1,7 +1,7 @@
 //! Compares the verdicts, plans and environments of two runs.
 
 use super::{ListedRun, encode_path, title, wrap_page};
-use crate::report::table::{TableRow, table};
+use crate::report::table::{TableRow, cells, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,26 +47,18 @@ type ComparedValues = BTreeMap<String, String>;
 /// the other rows are omitted.
 fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], only_differing: bool) -> Markup {
     let names: BTreeSet<&String> = entries.iter().flat_map(BTreeMap::keys).collect();
-    let values = names
-        .into_iter()
-        .map(|name| (name, entries.each_ref().map(|entries| entries.get(name))));
-    let shown = values.filter(|(_, [one, other])| !only_differing || one != other);
-    let shown: Vec<_> = shown.collect();
-    let lines = shown.iter().map(|(name, values)| TableRow {
-        class: if values[0] == values[1] {
-            ""
-        } else {
-            "differs"
-        },
-        cells: vec![
-            html! { (name) },
-            html! { (values[0].map_or("–", String::as_str)) },
-            html! { (values[1].map_or("–", String::as_str)) },
-        ],
+    let lines = names.into_iter().filter_map(|name| {
+        let [one, other] = entries
+            .each_ref()
+            .map(|it| it.get(name).map(String::as_str));
+        let class = if one == other { "" } else { "differs" };
+        let row = cells![name, one.unwrap_or("–"), other.unwrap_or("–")];
+        (!only_differing || one != other).then_some(TableRow { class, ..row })
     });
+    let lines = Vec::from_iter(lines);
     html! {
         @if !only_differing { p { (title(runs[0])) " and " (title(runs[1])) } }
-        @if shown.is_empty() { p { "None." } }
+        @if lines.is_empty() { p { "None." } }
         @else { (table(&["", runs[0].name(), runs[1].name()], lines)) }
     }
 }
@@ -109,13 +101,9 @@ fn flatten(name: &str, value: &Value, entries: &mut ComparedValues) {
         }
         Value::Array(items) if items.iter().any(Value::is_table) => {
             for (index, item) in (1..).zip(items) {
-                let fault = item.get("fault").and_then(Value::as_str);
-                match fault {
-                    Some(fault) => {
-                        entries.insert(below(&format!("{index:02}")), fault.to_owned());
-                    }
-                    None => flatten(&below(&format!("{index:02}")), item, entries),
-                }
+                let shown = item.get("fault").filter(|fault| fault.is_str());
+                let key = below(&format!("{index:02}"));
+                flatten(&key, shown.unwrap_or(item), entries);
             }
         }
         Value::String(text) => drop(entries.insert(name.to_owned(), text.clone())),

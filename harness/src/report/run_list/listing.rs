@@ -1,7 +1,7 @@
 //! The page that lists one directory of a run.
 
 use super::{encode_path, wrap_page};
-use crate::report::table::{TableRow, figure, table};
+use crate::report::table::{TableRow, cells, figure, table};
 use crate::store::size;
 use maud::html;
 use std::collections::BTreeMap;
@@ -25,10 +25,8 @@ pub(crate) fn listing_page(listing: &Listing) -> String {
     };
     let rows = listing.entries.iter().map(|(name, bytes)| {
         let target = link(&[&parts[..], &[name]].concat());
-        TableRow::from(vec![
-            html! { a href=(target) { (name) @if bytes.is_none() { "/" } } },
-            figure(bytes.map(size).unwrap_or_default()),
-        ])
+        let name = html! { a href=(target) { (name) @if bytes.is_none() { "/" } } };
+        cells![name, figure(bytes.map(size).unwrap_or_default())]
     });
     let body = html! {
         header {

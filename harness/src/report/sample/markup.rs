@@ -8,16 +8,10 @@ pub(in crate::report) fn assert_well_formed(markup: &str) {
     let mut rest = markup;
     while let Some(at) = rest.find('<') {
         rest = &rest[at + 1..];
-        let end = rest
-            .find('>')
-            .unwrap_or_else(|| panic!("unterminated tag: {rest:.40}"));
-        let tag = &rest[..end];
-        rest = &rest[end + 1..];
-        let name = tag
-            .trim_start_matches('/')
-            .split([' ', '\n', '/'])
-            .next()
-            .unwrap();
+        let (tag, after) = rest.split_once('>').expect("the tag is terminated");
+        rest = after;
+        let mut words = tag.trim_start_matches('/').split([' ', '\n', '/']);
+        let name = words.next().unwrap();
         assert_no_attribute_twice(tag);
         if tag.starts_with(['!', '?']) || tag.ends_with('/') || VOID.contains(&name) {
             continue;
@@ -32,10 +26,8 @@ pub(in crate::report) fn assert_well_formed(markup: &str) {
         );
         open.push(name);
         if ["script", "style"].contains(&name) {
-            let close = rest
-                .find(&format!("</{name}>"))
-                .expect("the element is closed");
-            rest = &rest[close..];
+            let close = rest.find(&format!("</{name}>"));
+            rest = &rest[close.expect("the element is closed")..];
         }
     }
     assert!(open.is_empty(), "never closed: {open:?}");
@@ -43,13 +35,9 @@ pub(in crate::report) fn assert_well_formed(markup: &str) {
 
 /// Asserts that `tag` has no duplicate attribute, which a browser would silently drop.
 fn assert_no_attribute_twice(tag: &str) {
-    let outside: Vec<&str> = tag.split('"').step_by(2).collect();
-    let mut names: Vec<&str> = outside
-        .iter()
-        .filter_map(|part| part.strip_suffix('='))
-        .collect();
-    let count = names.len();
-    names.sort_unstable();
-    names.dedup();
-    assert_eq!(names.len(), count, "duplicate attribute in <{tag}>");
+    let outside = tag.split('"').step_by(2);
+    let mut names = std::collections::BTreeSet::new();
+    for name in outside.filter_map(|part| part.strip_suffix('=')) {
+        assert!(names.insert(name), "duplicate attribute in <{tag}>");
+    }
 }

@@ -13,25 +13,27 @@ use std::cmp::Reverse;
 /// Returns the line for a coverage finding. The faults and the episodes are always shown,
 /// and other findings only if they are not valid.
 pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
-    let (label, text) = match (finding.check.as_str(), finding.validity) {
-        ("faults", _) => ("faults", faults_text(finding)),
-        (EVENTS, _) => ("events", finding.details.to_string()),
-        (CRASH_POINTS, _) => ("points", finding.details.to_string()),
-        (TEST_COMMANDS, _) => ("commands", finding.details.to_string()),
-        (CLOSING, _) => (CLOSING, finding.details.to_string()),
-        (MESSAGES, _) => (MESSAGES, finding.details.to_string()),
-        (STABILITY, _) => (STABILITY, finding.details.to_string()),
-        (EPISODES, _) => (EPISODES, finding.details.to_string()),
+    let label = match (finding.check.as_str(), finding.validity) {
+        ("faults", _) => "faults",
+        (EVENTS, _) => "events",
+        (CRASH_POINTS, _) => "points",
+        (TEST_COMMANDS, _) => "commands",
+        (CLOSING, _) => CLOSING,
+        (MESSAGES, _) => MESSAGES,
+        (STABILITY, _) => STABILITY,
+        (EPISODES, _) => EPISODES,
         // Earlier releases stored this finding.
-        ("rate", _) => ("rate", finding.details.to_string()),
+        ("rate", _) => "rate",
         (_, Validity::Valid) => return None,
-        _ => ("coverage", finding.details.to_string()),
+        _ => "coverage",
     };
-    let validity = finding.validity;
     Some(StatusLine {
         label,
-        validity,
-        text,
+        validity: finding.validity,
+        text: match label {
+            "faults" => faults_text(finding),
+            _ => finding.details.to_string(),
+        },
     })
 }
 
@@ -45,19 +47,15 @@ struct ClassCounts {
 
 /// Formats the fault counts: `32 of 37 confirmed: 8 partitions, 7 power losses, 4 disk`.
 fn faults_text(finding: &Finding) -> String {
-    let classes = finding.statistics.iter();
-    let mut classes: Vec<(&str, ClassCounts)> = classes
-        .filter_map(|(class, counts)| {
-            Some((class.as_str(), ClassCounts::deserialize(counts).ok()?))
-        })
-        .collect();
-    let sum = |count: fn(&ClassCounts) -> u32| -> u64 {
-        classes
-            .iter()
-            .map(|(_, counts)| u64::from(count(counts)))
-            .sum()
+    let parse = |(class, counts)| {
+        Some((
+            String::as_str(class),
+            ClassCounts::deserialize(counts).ok()?,
+        ))
     };
-    let (confirmed, planned) = (sum(|class| class.confirmed), sum(|class| class.planned));
+    let mut classes = Vec::from_iter(finding.statistics.iter().filter_map(parse));
+    let confirmed: u64 = classes.iter().map(|it| u64::from(it.1.confirmed)).sum();
+    let planned: u64 = classes.iter().map(|it| u64::from(it.1.planned)).sum();
     let total = format!("{} of {} confirmed", grouped(confirmed), grouped(planned));
     if finding.validity != Validity::Valid {
         return format!("{total}: {}", finding.details);

@@ -29,166 +29,123 @@ fn keys(value: &Value, found: &mut BTreeSet<String>) {
     }
 }
 
-fn disk_events(killed: Killed) -> [FaultUpdate; 3] {
-    let lost = PowerLost {
+fn disk_proofs(killed: &Killed) -> Vec<Confirmation> {
+    let nodes = vec![PowerLost {
         killed: killed.clone(),
         lost: Lost::default(),
-    };
-    let met = DiskHits {
+    }];
+    let mut proofs = vec![Confirmation::PowerLost { nodes }];
+    let nodes = vec![DiskHits {
         node: Node(1),
         requests: 1,
         successor: killed.successor.clone(),
-    };
-    let damaged = DamagedNode {
-        killed,
+    }];
+    proofs.push(Confirmation::DiskMet { nodes });
+    let nodes = vec![DamagedNode {
+        killed: killed.clone(),
         damaged: Damaged::default(),
         refused: true,
-    };
-    [
-        Confirmation::PowerLost { nodes: vec![lost] },
-        Confirmation::DiskMet { nodes: vec![met] },
-        Confirmation::Damaged {
-            nodes: vec![damaged],
-        },
-    ]
-    .map(fault_event)
+    }];
+    proofs.push(Confirmation::Damaged { nodes });
+    proofs
 }
 
-fn process_events(successor: Option<Successor>) -> [FaultUpdate; 5] {
-    let (node, pid) = (Node(1), 1);
-    let stopped = Stopped {
+fn process_proofs(killed: &Killed) -> Vec<Confirmation> {
+    let (node, pid, successor) = (killed.node, killed.pid, &killed.successor);
+    let processes = vec![killed.clone()];
+    let mut proofs = vec![Confirmation::Killed { processes }];
+    let processes = vec![Paused {
+        node,
+        pid,
+        processes: 1,
+        threads: 1,
+        stopped_after_us: 1,
+    }];
+    proofs.push(Confirmation::Paused { processes });
+    let processes = vec![Stopped {
         node,
         pid,
         status: String::new(),
         in_order: true,
         gone_after_us: 1,
         successor: successor.clone(),
-    };
-    let looped = CrashLooped {
+    }];
+    proofs.push(Confirmation::Stopped { processes });
+    let nodes = vec![CrashLooped {
         node,
         pids: vec![1, 2],
         successor: successor.clone(),
-    };
-    let start = StartKilled {
+    }];
+    proofs.push(Confirmation::CrashLooped { nodes });
+    let processes = vec![StartKilled {
         node,
         pid,
         killed_after_us: 1,
         was_up: false,
         successor: successor.clone(),
-    };
-    let slowed = Slowed {
+    }];
+    proofs.push(Confirmation::StartKilled { processes });
+    let processes = vec![Slowed {
         node,
         pid,
         stops: 1,
         stopped_us: 1,
         lasted_us: 1,
         cpu_us: 1,
-    };
-    let starved = Starved {
+    }];
+    proofs.push(Confirmation::Slowed { processes });
+    let processes = vec![Starved {
         node,
         pid,
         limit: 1,
         had: 1,
         most: 1,
         ended: Some(String::new()),
-        successor,
-    };
-    let proofs = [
-        Confirmation::Stopped {
-            processes: vec![stopped],
-        },
-        Confirmation::CrashLooped {
-            nodes: vec![looped],
-        },
-        Confirmation::StartKilled {
-            processes: vec![start],
-        },
-        Confirmation::Slowed {
-            processes: vec![slowed],
-        },
-        Confirmation::Starved {
-            processes: vec![starved],
-        },
-    ];
-    proofs.map(fault_event)
+        successor: successor.clone(),
+    }];
+    proofs.push(Confirmation::Starved { processes });
+    proofs
 }
 
-fn fault_event(proof: Confirmation) -> FaultUpdate {
-    FaultUpdate {
+#[test]
+fn reference_documents_every_stored_key() {
+    let killed = Killed {
+        node: Node(1),
+        pid: 1,
+        gone_after_us: 1,
+        successor: Some(Successor {
+            pid: 1,
+            serving_after_ms: 1,
+        }),
+    };
+    let fault = FaultUpdate {
         time_ns: 1,
         fault: 1,
         class: FaultKind::Kill,
         what: FaultPhase::Healed,
         nodes: vec![Node(1)],
         edges: vec![Edge::new(Node(1), Node(2))],
-        proof: Some(proof),
+        proof: Some(Confirmation::Cut(Dropped::default())),
         message: String::new(),
-    }
-}
-
-fn step_event() -> StepEvent {
-    StepEvent {
+    };
+    let step = StepEvent {
         time_ns: 1,
         step: 1,
         what: StepStatus::Met,
         text: String::new(),
         message: String::new(),
-    }
-}
-
-#[test]
-fn reference_documents_every_stored_key() {
-    let (node, pid) = (Node(1), 1);
-    let successor = Some(Successor {
-        pid,
-        serving_after_ms: 1,
-    });
-    let killed = Killed {
-        node,
-        pid,
-        gone_after_us: 1,
-        successor,
     };
-    let paused = Paused {
-        node,
-        pid,
-        processes: 1,
-        threads: 1,
-        stopped_after_us: 1,
-    };
-    let mut sample = Sample::violated();
-    sample.verdict.not_exercised = Some(NotExercised::default());
+    let mut run = Sample::violated();
+    run.verdict.not_exercised = Some(NotExercised::default());
     let mut event = completion(0, 1, EventKind::Info, 1);
     (event.key, event.term, event.log_index) = (Some(json!(1)), Some(1), Some(1));
     event.phase = Some("final".into());
-    let lines = json!([
-        event,
-        sample.verdict,
-        sample.observations,
-        disk_events(killed.clone()),
-        process_events(killed.successor.clone()),
-        fault_event(Confirmation::Killed {
-            processes: vec![killed]
-        }),
-        fault_event(Confirmation::Paused {
-            processes: vec![paused]
-        }),
-        fault_event(Confirmation::Cut(Dropped::default())),
-        step_event(),
-    ]);
+    let proofs = [disk_proofs(&killed), process_proofs(&killed)];
+    let lines = json!([event, run.verdict, run.observations, fault, proofs, step]);
     let mut found = BTreeSet::new();
     keys(&lines, &mut found);
-    assert!(
-        found.contains("serving_after_ms") && found.contains("log_index"),
-        "{found:?}"
-    );
-    let format = include_str!("../../../../docs/reference/run-directory.md");
-    let missing: Vec<&String> = found
-        .iter()
-        .filter(|key| !format.contains(&format!("`{key}`")))
-        .collect();
-    assert!(
-        missing.is_empty(),
-        "docs/reference/run-directory.md does not document {missing:?}"
-    );
+    assert!(found.contains("serving_after_ms") && found.contains("log_index"));
+    let reference = include_str!("../../../../docs/reference/run-directory.md");
+    found.retain(|key| !reference.contains(&format!("`{key}`")));
+    assert!(found.is_empty(), "run-directory.md lacks {found:?}");
 }
