@@ -53,10 +53,7 @@ impl Aim {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (files, region) = match text.split_whitespace().collect::<Vec<_>>()[..] {
             [files] => (files, None),
-            [files, name] => {
-                let mut regions = Region::ALL.into_iter();
-                (files, Some(regions.find(|region| region.name() == name)?))
-            }
+            [files, name] => (files, Some(Region::from_name(name)?)),
             _ => return None,
         };
         is_pattern(files).then(|| Self {

@@ -404,22 +404,12 @@ mod tests {
         const S: i64 = 1_000_000_000;
         let offset = SkewParameters::of(Skew::Offset { ns: -11 }, 5 * S);
         assert_eq!((offset.ahead_ns(5 * S), offset.ahead_ns(9 * S)), (-11, -11));
-        let fast = SkewParameters::of(
-            Skew::Rate {
-                millionths: 1_100_000,
-            },
-            5 * S,
-        );
+        let rate = |millionths, base_ns| SkewParameters::of(Skew::Rate { millionths }, base_ns);
+        let fast = rate(1_100_000, 5 * S);
         assert_eq!(fast.ahead_ns(5 * S), 0);
         let ahead = fast.ahead_ns(15 * S);
         assert!((ahead - S).abs() < 10, "{ahead}");
-        let slow = SkewParameters::of(
-            Skew::Rate {
-                millionths: 500_000,
-            },
-            0,
-        );
-        assert_eq!(slow.ahead_ns(10 * S), -5 * S);
+        assert_eq!(rate(500_000, 0).ahead_ns(10 * S), -5 * S);
         let strobe = Skew::Strobe {
             ns: 7,
             period_ns: 10,

@@ -167,15 +167,7 @@ mod tests {
 
     #[test]
     fn pattern_matches_the_last_components() {
-        let matches = |pattern: &str, path| {
-            let pattern = pattern.to_owned();
-            let point = write(path);
-            CrashPoint {
-                pattern,
-                ..point.clone()
-            }
-            .matches(&point, path)
-        };
+        let matches = matches_path;
         assert!(matches("snap/*.tmp", "member/snap/a.tmp"));
         assert!(matches("*a*b*", "xaybz") && matches("*", "a/b"));
         assert!(!matches("snap/*.tmp", "snap/old/a.tmp"));

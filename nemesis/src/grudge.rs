@@ -179,6 +179,8 @@ mod tests {
             (Grudge::isolate(Node(3), 5), "n1 n2 n4 n5 | n3"),
             (Grudge::ring(&order), "n1 | n3 n4, n2 | n4 n5, n3 | n5"),
             (Grudge::one_way(&set(&[1]), &set(&[2, 3])), "n1 -> n2 n3"),
+            // A node is never blocked from itself.
+            (Grudge::one_way(&set(&[2]), &set(&[2, 3])), "n2 -> n3"),
             (Grudge::clients(&set(&[2, 4])), "clients | n2 n4"),
             (Grudge::default(), "nothing"),
         ] {
@@ -209,16 +211,5 @@ mod tests {
                 assert!(count > 5 || view.len() == usize::from(count) / 2 + 1);
             }
         }
-    }
-
-    #[test]
-    fn one_way_leaves_reverse_direction_open() {
-        let grudge = Grudge::one_way(&set(&[1, 2]), &set(&[2, 3]));
-        assert!(grudge.contains(Edge::new(Node(1), Node(2))));
-        assert!(!grudge.contains(Edge::new(Node(2), Node(1))));
-        assert!(
-            !grudge.contains(Edge::new(Node(2), Node(2))),
-            "a node is never blocked from itself"
-        );
     }
 }

@@ -159,9 +159,7 @@ impl FromStr for Shaping {
         for term in text.split(',') {
             let term = term.trim();
             let (word, value) = term.split_once(char::is_whitespace).unwrap_or((term, ""));
-            let effect = PacketEffect::ALL
-                .into_iter()
-                .find(|effect| effect.name() == word)
+            let effect = PacketEffect::from_name(word)
                 .ok_or_else(|| ShapingTextError::Effect(word.to_owned()))?;
             if shaping.effects().any(|given| given == effect) {
                 return Err(ShapingTextError::Twice(effect));

@@ -150,3 +150,12 @@ pub(crate) fn remove_shared_memory(id: i32) {
     // SAFETY: IPC_RMID ignores the pointer.
     unsafe { libc::shmctl(id, libc::IPC_RMID, std::ptr::null_mut()) };
 }
+
+/// Finds `program` on the `PATH`, or in the directories of administrative commands, which an
+/// unprivileged user's `PATH` often omits.
+pub(crate) fn find_program(program: &str) -> Option<std::path::PathBuf> {
+    let mut path = std::env::var_os("PATH").unwrap_or_default();
+    path.push(":/usr/local/sbin:/usr/sbin:/sbin");
+    let mut candidates = std::env::split_paths(&path).map(|directory| directory.join(program));
+    candidates.find(|candidate| candidate.is_file())
+}

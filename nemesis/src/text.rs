@@ -54,6 +54,11 @@ macro_rules! named_enum {
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)+ }
             }
+
+            #[allow(dead_code, reason = "not every enum is parsed")]
+            pub(crate) fn from_name(name: &str) -> Option<Self> {
+                Self::ALL.into_iter().find(|it| it.name() == name)
+            }
         }
 
         impl ::std::fmt::Display for $type {

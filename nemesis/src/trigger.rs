@@ -78,9 +78,8 @@ impl Trigger {
                 nth,
             }),
             [phase @ ("before" | "after"), operation, pattern] if is_pattern(pattern) => {
-                let mut operations = DiskOperation::ALL.into_iter();
                 let point = CrashPoint {
-                    operation: operations.find(|known| known.name() == operation)?,
+                    operation: DiskOperation::from_name(operation)?,
                     pattern: pattern.to_owned(),
                     is_after: phase == "after",
                 };

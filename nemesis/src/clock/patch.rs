@@ -132,10 +132,9 @@ fn patch(
     code: &SkewCode,
     parameters: &SkewParameters,
 ) -> Result<VdsoPatch, String> {
-    let vdso = Vdso::new(bytes).map_err(|error| error.to_string())?;
-    let functions = vdso.functions().map_err(|error| error.to_string())?;
-    let code_at = vdso.free_space(code.bytes.len());
-    let code_at = code_at.map_err(|error| error.to_string())?;
+    let parse = |vdso: Vdso<'_>| Ok((vdso.functions()?, vdso.free_space(code.bytes.len())?));
+    let parsed = Vdso::new(bytes).and_then(parse);
+    let (functions, code_at) = parsed.map_err(|error| error.to_string())?;
     let mut blob = code.bytes.to_vec();
     let mut put =
         |offset: usize, bytes: &[u8]| blob[offset..offset + bytes.len()].copy_from_slice(bytes);

@@ -59,9 +59,6 @@ impl FromStr for DiskBackendPreference {
     type Err = DiskNameError;
 
     fn from_str(text: &str) -> Result<Self, DiskNameError> {
-        let found = Self::ALL
-            .into_iter()
-            .find(|preference| preference.name() == text);
-        found.ok_or_else(|| DiskNameError(text.to_owned()))
+        Self::from_name(text).ok_or_else(|| DiskNameError(text.to_owned()))
     }
 }

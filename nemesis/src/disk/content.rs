@@ -90,12 +90,7 @@ impl Content {
         if range.start >= end {
             return;
         }
-        let touched: Vec<u64> = self
-            .pages
-            .range(first..last)
-            .map(|(page, _)| *page)
-            .collect();
-        for page in touched {
+        for page in Vec::from_iter(self.pages.range(first..last).map(|(page, _)| *page)) {
             let begin = page * PAGE as u64;
             let from = range.start.saturating_sub(begin).min(PAGE as u64);
             let to = (end - begin).min(PAGE as u64);

@@ -113,7 +113,7 @@ impl DiskState {
 
     /// Returns true if the fault `which` is active, and if so counts the current request as
     /// affected by it.
-    fn record_hit(&mut self, which: DiskFaultKind) -> bool {
+    pub(super) fn record_hit(&mut self, which: DiskFaultKind) -> bool {
         !self.record_hits(|active| active.kind == which).is_empty()
     }
 
@@ -129,12 +129,6 @@ impl DiskState {
             // The position varies between reads, but is deterministic for a sequence of reads.
             self.flips.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
         }))
-    }
-
-    /// Returns true if a lying-write fault is active, so that the current write must succeed but
-    /// never become durable. Counts the write as affected by that fault.
-    pub(super) fn lies_about_writes(&mut self) -> bool {
-        self.record_hit(DiskFaultKind::LyingWrite)
     }
 
     /// Applies the active faults to a write of `bytes` bytes that extends its file by `grows`
@@ -210,11 +204,7 @@ impl DiskState {
                 DiskFaultKind::FsyncError => verdict.fails = true,
                 DiskFaultKind::LyingFsync => verdict.fakes_success = true,
                 DiskFaultKind::SlowFsync(delay) => verdict.delay += delay,
-                // These faults do not affect fsync.
-                DiskFaultKind::ReadError | DiskFaultKind::WriteError | DiskFaultKind::Full => {}
-                DiskFaultKind::FullAfter(_)
-                | DiskFaultKind::LyingWrite
-                | DiskFaultKind::ReadFlip => {}
+                _ => {}
             }
         }
         verdict

@@ -137,13 +137,6 @@ impl FuseDisks {
     fn disk(&self, node: Node) -> Result<&Disk, DiskError> {
         self.disks.get(&node).ok_or(DiskError::NoDisk(node))
     }
-
-    fn disk_with_fault(&self, id: DiskFaultId) -> Result<&Disk, DiskError> {
-        let mut disks = self.disks.values();
-        disks
-            .find(|disk| disk.state().hits(id).is_some())
-            .ok_or(DiskError::NoSuchAilment(id))
-    }
 }
 
 impl Disks for FuseDisks {
@@ -202,26 +195,23 @@ impl Disks for FuseDisks {
     }
 
     fn met(&self, id: DiskFaultId) -> Result<u64, DiskError> {
-        let hits = self.disk_with_fault(id)?.state().hits(id);
+        let hits = self.disks.values().find_map(|disk| disk.state().hits(id));
         hits.ok_or(DiskError::NoSuchAilment(id))
     }
 
     fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
-        let disk = self.disk_with_fault(id)?;
-        let hits = disk.state().remove(id);
+        let mut disks = self.disks.values();
+        let found = disks.find_map(|disk| Some((disk, disk.state().remove(id)?)));
+        let (disk, hits) = found.ok_or(DiskError::NoSuchAilment(id))?;
         // Corrupted reads must not remain in the page cache.
         let invalidated = disk.invalidate_cache();
         disk.delayed_replies.flush();
-        invalidated?;
-        hits.ok_or(DiskError::NoSuchAilment(id))
+        invalidated.map(|()| hits)
     }
 
     fn ailments(&self) -> Vec<DiskFaultId> {
-        let mut all = Vec::new();
-        for disk in self.disks.values() {
-            all.extend(disk.state().faults());
-        }
-        all
+        let ids = |disk: &Disk| Vec::from_iter(disk.state().faults());
+        self.disks.values().flat_map(ids).collect()
     }
 
     fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError> {

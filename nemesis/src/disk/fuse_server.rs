@@ -30,6 +30,7 @@ pub(super) use self::points::MountPoints;
 use self::points::Passage;
 use self::reply::{CACHE_FOREVER, file_attr, file_type, fuse_errno, now, reply_empty};
 use super::{
+    DiskFaultKind,
     change::FileChange,
     crash_points::is_killed,
     delayed_reply::DelayedReplies,
@@ -254,7 +255,7 @@ impl FuseServer {
         let fits = state.write(count, grows)?;
         let bytes =
             &bytes[..usize::try_from(fits).expect("the result is at most the write's length")];
-        if state.lies_about_writes() {
+        if state.record_hit(DiskFaultKind::LyingWrite) {
             state.volume.file_mut(number)?.write_volatile(at, bytes);
         } else {
             let bytes = bytes.to_vec();

@@ -95,11 +95,8 @@ impl FileSystem {
             ),
             Self::Xfs => ("-q -f -K", "install xfsprogs"),
         };
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let directories = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
-        let mut programs = directories.map(|directory| directory.join(format!("mkfs.{self}")));
         let reason = format!("mkfs.{self} is not installed");
-        let program = programs.find(|program| program.is_file());
+        let program = sys::find_program(&format!("mkfs.{self}"));
         let mut command = Command::new(program.ok_or(DiskError::Unavailable { reason, advice })?);
         command.args(args.split(' '));
         Ok(command)

@@ -5,9 +5,12 @@ use std::{
     io::ErrorKind,
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
+    time::UNIX_EPOCH,
 };
 
-use fuser::{BackgroundSession, Config, Filesystem, INodeNo, Session, SessionACL};
+use fuser::{
+    BackgroundSession, Config, FileAttr, FileType, Filesystem, INodeNo, Session, SessionACL,
+};
 use nix::{
     mount::{MntFlags, MsFlags, mount, umount2},
     unistd::{getegid, geteuid},
@@ -23,6 +26,27 @@ pub(super) fn open_fuse() -> Result<OwnedFd, DiskError> {
         let advice = advice(&source);
         DiskError::Fuse { source, advice }
     })
+}
+
+/// Returns the attributes of a file that belongs to this process's user and has no times.
+pub(super) fn regular_file(ino: INodeNo, size: u64, perm: u16) -> FileAttr {
+    FileAttr {
+        ino,
+        size,
+        blocks: 0,
+        atime: UNIX_EPOCH,
+        mtime: UNIX_EPOCH,
+        ctime: UNIX_EPOCH,
+        crtime: UNIX_EPOCH,
+        kind: FileType::RegularFile,
+        perm,
+        nlink: 1,
+        uid: geteuid().as_raw(),
+        gid: getegid().as_raw(),
+        rdev: 0,
+        blksize: 4096,
+        flags: 0,
+    }
 }
 
 /// A mounted file system. Dropping it unmounts it.

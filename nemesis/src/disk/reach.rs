@@ -36,14 +36,8 @@ impl Volume {
                 needed.extend(directory.durable.values());
             }
         }
-        let garbage: Vec<u64> = self
-            .unlinked
-            .iter()
-            .copied()
-            .filter(|number| unused(number) && !needed.contains(number))
-            .collect();
-        for number in garbage {
-            self.unlinked.remove(&number);
+        let is_garbage = |number: &u64| unused(number) && !needed.contains(number);
+        for number in Vec::from_iter(self.unlinked.extract_if(.., is_garbage)) {
             self.inodes.remove(&number);
         }
     }

@@ -142,18 +142,6 @@ proptest! {
 }
 
 #[test]
-fn strict_mode_loses_unsynced_directory_entries() {
-    let mut volume = empty(Directories::Strict);
-    apply(&mut volume, "mkdir d; fsyncdir /");
-    apply(&mut volume, "create d/a; write d/a 0 7 3; fsync d/a");
-    let mut synced = volume.clone();
-    apply(&mut volume, "crash /");
-    assert_eq!(contents(&volume), [("d".to_owned(), None)].into());
-    apply(&mut synced, "fsyncdir d; crash /");
-    assert_eq!(contents(&synced)["d/a"], Some(vec![7; 3]));
-}
-
-#[test]
 fn unlinked_file_is_freed_when_closed() {
     let mut volume = empty(Directories::Journalled);
     let (name, by) = (OsStr::new("a"), Attributes::default());

@@ -172,11 +172,8 @@ impl Disks for SeccompDisks {
     }
 
     fn ailments(&self) -> Vec<DiskFaultId> {
-        let all = self.disks.values().flat_map(|disk| {
-            let ids: Vec<DiskFaultId> = lock(&disk.faults).keys().copied().collect();
-            ids
-        });
-        all.collect()
+        let ids = |disk: &Arc<FilteredDisk>| Vec::from_iter(lock(&disk.faults).keys().copied());
+        self.disks.values().flat_map(ids).collect()
     }
 
     fn damage(&self, _: Node, damage: Damage, _: u64) -> Result<Damaged, DiskError> {

@@ -11,16 +11,18 @@
 use std::{
     path::Path,
     sync::atomic::{AtomicU64, Ordering},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime},
 };
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, LockOwner,
-    OpenFlags, ReplyAttr, ReplyData, ReplyOpen, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, INodeNo, LockOwner, OpenFlags,
+    ReplyAttr, ReplyData, ReplyOpen, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
-use nix::unistd::{getegid, geteuid};
 
-use super::{DiskError, mount::Mount};
+use super::{
+    DiskError,
+    mount::{Mount, regular_file},
+};
 
 /// The source of a write: the number of the `open` call, and the id of the writing thread.
 pub type Writer = (u64, u32);
@@ -59,22 +61,9 @@ struct Server {
 impl Filesystem for Server {
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let attributes = FileAttr {
-            ino,
-            size: 0,
-            blocks: 0,
-            atime: UNIX_EPOCH,
-            mtime: UNIX_EPOCH,
-            ctime: UNIX_EPOCH,
-            crtime: UNIX_EPOCH,
-            kind: FileType::RegularFile,
-            perm: 0o666,
-            nlink: 1,
-            uid: geteuid().as_raw(),
-            gid: getegid().as_raw(),
-            rdev: 0,
             // This is the size of glibc's buffer, whose contents are lost if a program is killed.
             blksize: 1,
-            flags: 0,
+            ..regular_file(ino, 0, 0o666)
         };
         reply.attr(&Duration::ZERO, &attributes);
     }

@@ -7,29 +7,21 @@ use crate::network::{Backend, BackendPreference, Choice};
 /// and is empty if the plan has no network faults.
 pub(super) fn decide(preference: BackendPreference, kernel: &[Row]) -> Choice {
     let missing = kernel.iter().find(|row| !row.is_available());
+    let effect;
+    // The run header prints the reason. `ordeal doctor` prints the details and the remedy.
     let (backend, why) = match (preference, missing) {
-        (BackendPreference::Switch, _) => (Backend::Switch, "as requested".to_owned()),
-        (BackendPreference::Iptables, _) => (Backend::Iptables, "as requested".to_owned()),
-        (BackendPreference::Auto, Some(row)) => {
-            // The run header prints this. `ordeal doctor` prints the details and the remedy.
-            let why = if row.effects.is_empty() {
-                "iptables is unavailable".to_owned()
-            } else if row.mechanism == NETEM {
-                "netem is unavailable".to_owned()
-            } else {
-                format!("iptables cannot inject {}", row.subject())
-            };
-            (Backend::Switch, why)
-        }
-        (BackendPreference::Auto, None) if kernel.is_empty() => {
-            let why = "no network faults are planned".to_owned();
-            (Backend::Switch, why)
-        }
-        (BackendPreference::Auto, None) => {
-            let why = "supports all planned faults".to_owned();
-            (Backend::Iptables, why)
+        (BackendPreference::Switch, _) => (Backend::Switch, "as requested"),
+        (BackendPreference::Iptables, _) => (Backend::Iptables, "as requested"),
+        _ if kernel.is_empty() => (Backend::Switch, "no network faults are planned"),
+        (_, None) => (Backend::Iptables, "supports all planned faults"),
+        (_, Some(row)) if row.effects.is_empty() => (Backend::Switch, "iptables is unavailable"),
+        (_, Some(row)) if row.mechanism == NETEM => (Backend::Switch, "netem is unavailable"),
+        (_, Some(row)) => {
+            effect = format!("iptables cannot inject {}", row.subject());
+            (Backend::Switch, effect.as_str())
         }
     };
+    let why = why.to_owned();
     Choice { backend, why }
 }
 

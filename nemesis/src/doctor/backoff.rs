@@ -35,8 +35,7 @@ fn attempt(sandbox: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
     let switch = Switch::create(sandbox, 2, &SwitchOptions::default())?;
     let read = || fs::read_to_string("/proc/sys/net/ipv4/tcp_rto_max_ms");
 
-    let no_thread =
-        |error| ProbeError::Failed(format!("cannot start a thread in n1's namespace: {error}"));
+    let no_thread = ProbeError::of("cannot start a thread in n1's namespace");
     let bound = switch.namespace(N1).run(read).map_err(no_thread)?.ok();
     let resumed = resumed(&switch, budget)?.as_millis();
     Ok(match bound.filter(|_| switch.bounds_tcp_backoff()) {
@@ -60,9 +59,7 @@ fn resumed(switch: &Switch, budget: &ProbeBudget) -> Result<Duration, ProbeError
     let sent = old.send();
     std::thread::sleep(PARTITION_DURATION);
     let healed = switch.heal(cut)?;
-    let send_failed =
-        |error| ProbeError::Failed(format!("cannot send during the partition: {error}"));
-    sent.map_err(send_failed)?;
+    sent.map_err(ProbeError::of("cannot send during the partition"))?;
     if healed.total() == 0 {
         return Err(budget.timed_out("the partition did not drop a packet"));
     }

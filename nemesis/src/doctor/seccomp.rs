@@ -50,31 +50,23 @@ pub fn choose_disks(
         return (choice(DiskBackend::Seccomp, "as requested"), rows.collect());
     }
     let mut rows = examine(sandbox, &classes);
-    let missing = rows.iter().find(|row| !row.is_available());
-    let why = match (preference, missing) {
-        (DiskBackendPreference::Fuse, _) => {
-            return (choice(DiskBackend::Fuse, "as requested"), rows);
-        }
-        (_, None) => {
-            let why = "supports all planned faults";
-            return (choice(DiskBackend::Fuse, why), rows);
-        }
-        (_, Some(_)) => "FUSE is unavailable",
-    };
+    if preference == DiskBackendPreference::Fuse {
+        return (choice(DiskBackend::Fuse, "as requested"), rows);
+    }
+    if rows.iter().all(Row::is_available) {
+        let why = "supports all planned faults";
+        return (choice(DiskBackend::Fuse, why), rows);
+    }
     if classes == BTreeSet::from([FaultClass::Disk]) && !needs_fuse {
         let row = examine_seccomp(sandbox);
         if row.is_available() {
+            let why = "FUSE is unavailable";
             return (choice(DiskBackend::Seccomp, why), vec![row]);
         }
         rows.push(row);
     }
-    (
-        choice(
-            DiskBackend::Fuse,
-            "no other backend supports the planned faults",
-        ),
-        rows,
-    )
+    let why = "no other backend supports the planned faults";
+    (choice(DiskBackend::Fuse, why), rows)
 }
 
 fn probe_class(sandbox: &Sandbox, class: FaultClass, needs_fuse: bool) -> Row {

@@ -64,10 +64,6 @@ impl FaultParameters for Chase {
         })
     }
 
-    fn targets(&self) -> Option<&Targets> {
-        None
-    }
-
     fn needs_leader(&self) -> bool {
         true
     }

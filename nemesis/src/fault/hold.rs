@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{
-    Scope, Targets,
+    Scope,
     injection::{Abort, FaultResult, Injection},
     notation::{NotationError, number},
     packets::scope,
@@ -57,10 +57,6 @@ impl FaultParameters for Hold {
             scope: scope(edges, FORM)?,
             connections: number(count.trim(), "", 1..=1000).ok_or(NotationError::Form(FORM))?,
         })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        None
     }
 
     fn named(&self) -> BTreeSet<Node> {

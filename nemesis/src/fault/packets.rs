@@ -129,19 +129,12 @@ impl FaultParameters for Packets {
         })
     }
 
-    fn targets(&self) -> Option<&Targets> {
-        None
-    }
-
     fn named(&self) -> BTreeSet<Node> {
         self.scope.named()
     }
 
     fn needs_leader(&self) -> bool {
-        match &self.scope {
-            Scope::Around(targets) => targets.need_leader(),
-            Scope::Between { .. } => false,
-        }
+        matches!(&self.scope, Scope::Around(targets) if targets.need_leader())
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {

@@ -19,7 +19,9 @@ pub(crate) trait FaultParameters: fmt::Display {
 
     /// Returns the nodes that the fault targets, or `None` if it has no node list, as for network
     /// faults.
-    fn targets(&self) -> Option<&Targets>;
+    fn targets(&self) -> Option<&Targets> {
+        None
+    }
 
     /// Returns the nodes that the notation names explicitly.
     fn named(&self) -> BTreeSet<Node> {

@@ -20,7 +20,6 @@ use std::{collections::BTreeSet, fmt};
 use super::{
     notation::{NotationError, disjoint, name_set, names, one_node, sides},
     parameters::{FaultParameters, InvalidFault, validate_edges},
-    target::Targets,
 };
 use crate::{
     grudge::{Grudge, product},
@@ -149,10 +148,6 @@ impl FaultParameters for Shape {
             ("clients", _) => Self::ClientCut(name_set(rest, "clients n1 n2")?),
             _ => Self::Edges(edges(rest)?),
         })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        None
     }
 
     fn named(&self) -> BTreeSet<Node> {

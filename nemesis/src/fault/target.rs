@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use rand::{SeedableRng, rngs::ChaCha8Rng};
+use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
 use super::notation::{NotationError, name_set};
 use crate::{
@@ -77,24 +77,9 @@ impl Targets {
     /// Returns the targeted nodes in a cluster of `count` nodes, using `seed` for random roles. The
     /// result is empty if a required leader is unknown or if no node matches the role.
     pub fn resolve(&self, count: u16, leader: Option<Node>, seed: u64) -> BTreeSet<Node> {
-        let all = || Node::first(count);
-        match self {
-            Self::Nodes(nodes) => nodes.clone(),
-            Self::Leader => leader.into_iter().collect(),
-            Self::Followers => match leader {
-                Some(leader) => all().filter(|node| *node != leader).collect(),
-                None => BTreeSet::new(),
-            },
-            Self::All => all().collect(),
-            Self::One | Self::Minority | Self::Majority => {
-                let nodes = Node::shuffled(count, &mut ChaCha8Rng::seed_from_u64(seed));
-                nodes.into_iter().take(self.max_nodes(count)).collect()
-            }
-        }
+        self.among(&Vec::from_iter(Node::first(count)), leader, seed)
     }
-}
 
-impl Targets {
     /// Resolves the targets among `members` instead of a whole cluster.
     pub(crate) fn among(
         &self,
@@ -104,16 +89,16 @@ impl Targets {
     ) -> BTreeSet<Node> {
         let count = u16::try_from(members.len()).expect("the cluster size fits in a u16");
         match self {
-            Self::Nodes(_) | Self::Leader => self.resolve(count, leader, seed),
+            Self::Nodes(nodes) => nodes.clone(),
+            Self::Leader => leader.into_iter().collect(),
             Self::Followers => {
                 let is_follower = |node: &Node| leader.is_some_and(|leader| leader != *node);
                 members.iter().copied().filter(is_follower).collect()
             }
-            _ => {
-                let places = self.resolve(count, None, seed).into_iter();
-                places
-                    .map(|place| members[usize::from(place.0) - 1])
-                    .collect()
+            Self::One | Self::Minority | Self::Majority | Self::All => {
+                let mut nodes = members.to_vec();
+                nodes.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
+                nodes.into_iter().take(self.max_nodes(count)).collect()
             }
         }
     }

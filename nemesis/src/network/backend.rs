@@ -101,9 +101,6 @@ impl FromStr for BackendPreference {
     type Err = NetworkNameError;
 
     fn from_str(text: &str) -> Result<Self, NetworkNameError> {
-        let found = Self::ALL
-            .into_iter()
-            .find(|preference| preference.name() == text);
-        found.ok_or_else(|| NetworkNameError(text.to_owned()))
+        Self::from_name(text).ok_or_else(|| NetworkNameError(text.to_owned()))
     }
 }

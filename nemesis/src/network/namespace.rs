@@ -235,13 +235,8 @@ impl Namespace {
             }
             work()
         })?;
-        match result.recv() {
-            Ok(Ok(())) => Ok(thread),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(io::Error::other(
-                "the thread exited before entering the namespace",
-            )),
-        }
+        let exited = |_| io::Error::other("the thread exited before entering the namespace");
+        result.recv().map_err(exited)?.map(|()| thread)
     }
 
     /// Configures `command` to start inside the namespace, with all signals unblocked and at their

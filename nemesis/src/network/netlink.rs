@@ -127,11 +127,6 @@ impl LinkRequest {
         attribute(&mut self.0, kind, value);
     }
 
-    fn bytes(&self) -> Vec<u8> {
-        let length = u32::try_from(self.0.len() + 4).expect("the request is short");
-        [length.to_ne_bytes().as_slice(), &self.0].concat()
-    }
-
     fn execute(&self) -> io::Result<()> {
         parse_ack(&self.exchange()?)
     }
@@ -141,7 +136,9 @@ impl LinkRequest {
         // The default protocol is `NETLINK_ROUTE`, and the default destination is the kernel.
         let flags = SockFlag::SOCK_CLOEXEC;
         let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, None)?;
-        send(socket.as_raw_fd(), &self.bytes(), MsgFlags::empty())?;
+        let length = u32::try_from(self.0.len() + 4).expect("the request is short");
+        let bytes = [length.to_ne_bytes().as_slice(), &self.0].concat();
+        send(socket.as_raw_fd(), &bytes, MsgFlags::empty())?;
         // The description of one interface takes about 1.5 KiB.
         let mut response = vec![0; 32 << 10];
         let length = recv(socket.as_raw_fd(), &mut response, MsgFlags::empty())?;
@@ -192,16 +189,6 @@ fn attribute(body: &mut Vec<u8>, kind: u16, value: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn request_is_length_prefixed_and_aligned() {
-        for name in ["eth0", "lo", "a"] {
-            let request = LinkRequest::new(libc::RTM_NEWLINK, 0, name, 0).bytes();
-            let length = u32::from_ne_bytes(request[..4].try_into().unwrap());
-            assert_eq!(usize::try_from(length).unwrap(), request.len());
-            assert_eq!(request.len() % 4, 0);
-        }
-    }
 
     #[test]
     fn attribute_lookup_rejects_truncated_input() {

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     node::{Endpoint, Node},
+    sync::in_parallel,
     sys,
 };
 
@@ -155,19 +156,13 @@ fn create_hub(ends: &[(Endpoint, Namespace)], mtu: u16) -> Result<Namespace, Net
 
 /// Configures and brings up every `eth0`, in parallel.
 fn configure(ends: &[(Endpoint, Namespace)], mtu: u16, arp: bool) -> Result<(), NetworkError> {
-    let starting: Vec<_> = ends
-        .iter()
-        .map(|(end, namespace)| {
-            let end = *end;
-            let raise = move || configure_one(end, mtu, arp);
-            (end, namespace.spawn("raise eth0", raise))
-        })
-        .collect();
-    for (end, thread) in starting {
-        let thread = thread.map_err(|source| failed(end, ("start a thread", source)))?;
-        thread.join().expect("configuring does not panic")?;
-    }
-    Ok(())
+    let done = in_parallel(&(0..ends.len()).collect(), |index| {
+        let (end, namespace) = &ends[index];
+        let entered = namespace.enter();
+        entered.map_err(|source| failed(*end, ("enter the namespace", source)))?;
+        configure_one(*end, mtu, arp)
+    });
+    done.into_values().collect()
 }
 
 fn configure_one(of: Endpoint, mtu: u16, arp: bool) -> Result<(), NetworkError> {

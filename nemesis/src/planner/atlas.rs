@@ -217,13 +217,11 @@ impl FaultPlan {
 }
 
 /// Returns an upper bound on the number of nodes that the fsync error `failing` and the power loss
-/// `other` both hit, or 0 if `other` is not a power loss.
-fn max_powered_off(failing: &FaultSpec, other: &FaultSpec, count: u16) -> usize {
-    let FaultAction::PowerLoss(loss) = &other.action else {
-        return 0;
-    };
-    let both = &failing.possible_targets(count) & &other.possible_targets(count);
-    loss.targets.max_nodes(count).min(both.len())
+/// `loss` both hit.
+fn max_powered_off(failing: &FaultSpec, loss: &FaultSpec, count: u16) -> usize {
+    let both = &failing.possible_targets(count) & &loss.possible_targets(count);
+    let most = loss.targets().map_or(0, |it| it.max_nodes(count));
+    most.min(both.len())
 }
 
 #[cfg(test)]

@@ -233,8 +233,7 @@ impl FromStr for Nemesis {
     type Err = NemesisNameError;
 
     fn from_str(text: &str) -> Result<Self, NemesisNameError> {
-        let found = Self::ALL.into_iter().find(|nemesis| nemesis.name() == text);
-        found.ok_or_else(|| NemesisNameError(text.to_owned()))
+        Self::from_name(text).ok_or_else(|| NemesisNameError(text.to_owned()))
     }
 }
 

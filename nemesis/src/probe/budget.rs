@@ -46,6 +46,11 @@ pub(crate) enum ProbeError {
 }
 
 impl ProbeError {
+    /// Returns a closure for `map_err` that reports an unexpected error after `failure`.
+    pub(crate) fn of<E: std::fmt::Display>(failure: &str) -> impl FnOnce(E) -> Self {
+        move |error| Self::Failed(format!("{failure}: {error}"))
+    }
+
     /// Prefixes the message with `step`, the part of the probe that failed.
     pub(crate) fn in_step(self, step: &str) -> Self {
         match self {

@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
-use super::{N1, ProbeBudget, ProbeError};
+use super::{N1, ProbeBudget, ProbeError, probe_failure};
 use crate::{
     network::Network,
     node::{Edge, Endpoint},
@@ -37,9 +37,9 @@ impl<'a> ProbeSockets<'a> {
                 budget,
             })
         };
-        open().map_err(|error: std::io::Error| {
-            ProbeError::Failed(format!("cannot open the probe sockets: {error}"))
-        })
+        open().map_err(ProbeError::of::<std::io::Error>(
+            "cannot open the probe sockets",
+        ))
     }
 
     pub(crate) fn edge(&self) -> Edge {
@@ -47,9 +47,8 @@ impl<'a> ProbeSockets<'a> {
     }
 
     pub(crate) fn send(&self, payload: &[u8]) -> Result<(), ProbeError> {
-        let sent = self.clients.send(payload);
-        sent.map(drop)
-            .map_err(|error| ProbeError::Failed(format!("cannot send a datagram: {error}")))
+        let sent = self.clients.send(payload).map(drop);
+        sent.map_err(ProbeError::of("cannot send a datagram"))
     }
 
     /// Waits for the next datagram at n1 and returns its payload.
@@ -68,8 +67,7 @@ impl<'a> ProbeSockets<'a> {
         self.send(payload)?;
         for _ in 0..times {
             if self.receive()? != payload {
-                let why = "the datagram received differs from the one sent".to_owned();
-                return Err(ProbeError::Failed(why));
+                return probe_failure("the datagram received differs from the one sent");
             }
         }
         Ok(())
@@ -85,7 +83,5 @@ pub(crate) fn listen(network: &dyn Network) -> Result<(TcpListener, SocketAddr),
         Ok((listener, at))
     };
     let bound = network.namespace(N1).run(bind).flatten();
-    bound.map_err(|error: std::io::Error| {
-        ProbeError::Failed(format!("failed to listen on n1: {error}"))
-    })
+    bound.map_err(ProbeError::of::<std::io::Error>("failed to listen on n1"))
 }

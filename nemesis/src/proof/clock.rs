@@ -28,23 +28,14 @@ pub struct SkewedClock {
 
 impl fmt::Display for SkewedClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = |ns: i64| Duration::from_nanos(ns.unsigned_abs()).as_secs_f64();
-        let write_offset = |f: &mut fmt::Formatter<'_>, ns: i64| {
-            if ns < 0 {
-                write!(f, "{:.3} s behind", seconds(ns))
-            } else {
-                write!(f, "{:.3} s ahead", seconds(ns))
-            }
+        let offset = |ns: i64| {
+            let seconds = Duration::from_nanos(ns.unsigned_abs()).as_secs_f64();
+            format!("{seconds:.3} s {}", if ns < 0 { "behind" } else { "ahead" })
         };
-        write!(f, "{} pid {} clock ", self.node, self.pid)?;
-        write_offset(f, self.ahead_ns)?;
-        if let Some(ns) = self.told_ns {
-            f.write_str(", node reported ")?;
-            write_offset(f, ns)?;
-        }
-        if let Some(ns) = self.end_ns {
-            f.write_str(", finally ")?;
-            write_offset(f, ns)?;
+        let (node, pid) = (self.node, self.pid);
+        write!(f, "{node} pid {pid} clock {}", offset(self.ahead_ns))?;
+        for (label, ns) in [("node reported", self.told_ns), ("finally", self.end_ns)] {
+            ns.map_or(Ok(()), |ns| write!(f, ", {label} {}", offset(ns)))?;
         }
         Ok(())
     }

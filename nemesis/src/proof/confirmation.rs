@@ -229,17 +229,11 @@ fn replaced(ended: &[impl StoppedProcess]) -> Vec<Node> {
 /// Returns each node once per restart. Every kill but the last was followed by a restart, and the
 /// last one too if a replacement serves.
 fn loop_restarts(nodes: &[CrashLooped]) -> Vec<Node> {
-    let times = |process: &CrashLooped| {
-        let last_is_missing = process.successor.is_none();
-        process
-            .pids
-            .len()
-            .saturating_sub(usize::from(last_is_missing))
+    let restarts = |process: &CrashLooped| {
+        let last_is_missing = usize::from(process.successor.is_none());
+        std::iter::repeat_n(process.node, process.pids.len()).skip(last_is_missing)
     };
-    let each = nodes
-        .iter()
-        .flat_map(|process| std::iter::repeat_n(process.node, times(process)));
-    each.collect()
+    nodes.iter().flat_map(restarts).collect()
 }
 
 impl fmt::Display for Confirmation {

@@ -186,6 +186,7 @@ impl Condition {
             }
         };
         let ok = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
+        let successes = format!("{} operations succeeded", ok(nodes));
         let leader = now.leader();
         let leadership = leader.map_or("there is no leader".to_owned(), |node| {
             format!("{node} is the leader")
@@ -214,14 +215,8 @@ impl Condition {
                 Some(node) => (false, format!("{node} has served no client")),
                 None => (true, format!("true for {}", spaced(nodes))),
             },
-            Self::Ok(min, _) => (
-                ok(nodes) >= *min,
-                format!("{} operations succeeded", ok(nodes)),
-            ),
-            Self::NoOk(_) => (
-                ok(nodes) == 0,
-                format!("{} operations succeeded", ok(nodes)),
-            ),
+            Self::Ok(min, _) => (ok(nodes) >= *min, successes),
+            Self::NoOk(_) => (ok(nodes) == 0, successes),
             Self::CaughtUp(_) => caught_up(now, then, nodes),
             Self::Installed(_) => each("has not installed a snapshot", &|state| {
                 state.installed.is_some_and(|snapshots| snapshots > 0)
@@ -304,10 +299,7 @@ fn parse_quantity(text: &str) -> Option<Condition> {
     if let Some(time) = duration::parse(text) {
         return Some(Condition::Passed(time));
     }
-    let (head, nodes) = match text.split_once(" at ") {
-        Some((head, nodes)) => (head, nodes),
-        None => (text, ALL),
-    };
+    let (head, nodes) = text.split_once(" at ").unwrap_or((text, ALL));
     let nodes = nodes.parse().ok()?;
     match head.split_whitespace().collect::<Vec<_>>().as_slice() {
         ["no", "ok"] => Some(Condition::NoOk(nodes)),

@@ -84,10 +84,7 @@ impl<'a> BoundNames<'a> {
     }
 
     pub(crate) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
-        match condition.nodes() {
-            Some(nodes) => self.known(nodes),
-            None => Ok(()),
-        }
+        condition.nodes().map_or(Ok(()), |nodes| self.known(nodes))
     }
 
     pub(crate) fn fault(&self, template: &Template) -> Result<FaultSpec, String> {

@@ -7,9 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 
-use self::progress::{
-    StepProgress, StepRun, command_progress, heal_progress, injection_progress, unbound_progress,
-};
+use self::progress::{StepProgress, StepRun, heal_progress, injection_progress, unbound_progress};
 use super::{
     condition::Condition,
     duration::millis,
@@ -243,13 +241,12 @@ impl<'a> Interpreter<'a> {
                 self.bound.insert(name.clone(), nodes);
                 StepProgress::Met(message)
             }
-            Step::Inject { .. } if run.is_command => command_progress(run, observed),
-            Step::Inject { .. } if run.acted => injection_progress(run, observed),
+            Step::Inject { .. } if run.acted => injection_progress(run, observed, run.is_command),
             Step::Inject { fault, name, lasts } => {
                 let text = fault.fill(&mut self.bindings(observed))?;
                 self.inject(&text, name.as_deref(), *lasts, run)
             }
-            Step::Admin(_) if run.acted => command_progress(run, observed),
+            Step::Admin(_) if run.acted => injection_progress(run, observed, true),
             Step::Admin(command) => {
                 let text = command.fill(&mut self.bindings(observed))?;
                 self.inject(&text, None, None, run)

@@ -10,8 +10,6 @@ pub(crate) fn set_realtime_priority() -> io::Result<()> {
     parameters.sched_priority = 1;
     // SAFETY: pid 0 means the calling thread, and the pointer refers to a live local that is only
     // read.
-    match unsafe { libc::sched_setscheduler(0, libc::SCHED_FIFO, &raw const parameters) } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
-    }
+    let result = unsafe { libc::sched_setscheduler(0, libc::SCHED_FIFO, &raw const parameters) };
+    Ok(nix::errno::Errno::result(result).map(drop)?)
 }

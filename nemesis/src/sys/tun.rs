@@ -131,11 +131,8 @@ fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(
     // an ifreq, which is a writable local. For SIOCETHTOOL, it points in turn to an ethtool_value
     // in the caller's frame, as that request requires.
     let result = unsafe { libc::ioctl(device.as_raw_fd(), code, &raw mut request) };
-    if result < 0 {
-        Err((call, io::Error::last_os_error()))
-    } else {
-        Ok(())
-    }
+    let result = nix::errno::Errno::result(result);
+    result.map(drop).map_err(|errno| (call, errno.into()))
 }
 
 /// Returns a `sockaddr_in` for `address` and port 0, as a generic `sockaddr`.

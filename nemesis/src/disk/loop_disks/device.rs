@@ -15,13 +15,12 @@ use std::{
     },
     path::PathBuf,
     sync::{Arc, Mutex},
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
 use fuser::{
-    Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, INodeNo, LockOwner,
-    OpenFlags, ReplyAttr, ReplyData, ReplyEmpty, ReplyOpen, ReplyWrite, Request, Session,
-    SessionACL, WriteFlags,
+    Config, Errno, FileHandle, Filesystem, FopenFlags, INodeNo, LockOwner, OpenFlags, ReplyAttr,
+    ReplyData, ReplyEmpty, ReplyOpen, ReplyWrite, Request, Session, SessionACL, WriteFlags,
 };
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsconfig_set_string, fsmount,
@@ -30,7 +29,8 @@ use rustix::mount::{
 
 use crate::{
     disk::{
-        DiskFaultId, DiskFaultKind, content::parts, disk_state::ActiveDiskFault, page_store::PAGE,
+        DiskFaultId, DiskFaultKind, content::parts, disk_state::ActiveDiskFault,
+        mount::regular_file, page_store::PAGE,
     },
     sync::lock,
     sys,
@@ -151,23 +151,7 @@ struct Server {
 
 impl Filesystem for Server {
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let attributes = FileAttr {
-            ino,
-            size: self.size,
-            blocks: 0,
-            atime: UNIX_EPOCH,
-            mtime: UNIX_EPOCH,
-            ctime: UNIX_EPOCH,
-            crtime: UNIX_EPOCH,
-            kind: FileType::RegularFile,
-            perm: 0o600,
-            nlink: 1,
-            uid: 0,
-            gid: 0,
-            rdev: 0,
-            blksize: 4096,
-            flags: 0,
-        };
+        let attributes = regular_file(ino, self.size, 0o600);
         reply.attr(&Duration::from_secs(1 << 30), &attributes);
     }
 

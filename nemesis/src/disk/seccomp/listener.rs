@@ -80,16 +80,15 @@ fn handle(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
         (None, true) => SyscallReply::FakeSuccess,
         (None, false) => SyscallReply::Continue,
     };
+    // Count the hit before the caller can act on the reply, and undo it if the caller has exited.
+    add_hits(filtered, &verdict.causes, 1);
     if reply == SyscallReply::Continue && verdict.delay > Duration::ZERO {
-        add_hits(filtered, &verdict.causes, 1);
         return Some(DelayedSyscall {
             call: call.id,
             due: Instant::now() + verdict.delay,
             causes: verdict.causes,
         });
     }
-    // Count the hit before the caller can act on the reply, and undo it if the caller has exited.
-    add_hits(filtered, &verdict.causes, 1);
     if !sys::reply_to_syscall(listener, call.id, reply) {
         add_hits(filtered, &verdict.causes, -1);
     }

@@ -166,23 +166,11 @@ pub(super) fn number(call: &Syscall, address: u64) -> Option<u64> {
 
 /// Reads the NUL-terminated string at `address` in the caller's memory.
 fn c_string(call: &Syscall, address: u64) -> Option<Vec<u8>> {
-    const PAGE: u64 = 4096;
-    let memory = memory(call)?;
-    let mut c_string = Vec::new();
-    while c_string.len() < PATH_MAX {
-        let at = address.checked_add(c_string.len() as u64)?;
-        // Read one page at a time, because the next one may be unmapped.
-        let mut piece = vec![0; usize::try_from(PAGE - at % PAGE).ok()?];
-        memory.read_exact_at(&mut piece, at).ok()?;
-        match piece.iter().position(|byte| *byte == 0) {
-            Some(end) => {
-                c_string.extend(&piece[..end]);
-                return Some(c_string);
-            }
-            None => c_string.extend(piece),
-        }
-    }
-    None
+    let mut bytes = [0; PATH_MAX];
+    // The read is short if it reaches an unmapped page.
+    let length = memory(call)?.read_at(&mut bytes, address).ok()?;
+    let end = bytes[..length].iter().position(|byte| *byte == 0)?;
+    Some(bytes[..end].to_vec())
 }
 
 fn memory(call: &Syscall) -> Option<File> {

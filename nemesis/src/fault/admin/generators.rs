@@ -93,11 +93,8 @@ fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
     all.take(SPARES).collect()
 }
 
-fn change(change: MemberChange, recipient: CommandTarget) -> FaultAction {
-    FaultAction::Member(MemberFault {
-        change,
-        asked: recipient,
-    })
+fn change(change: MemberChange, asked: CommandTarget) -> FaultAction {
+    FaultAction::Member(MemberFault { change, asked })
 }
 
 /// Returns a fault that replaces the `old` members with the first spare node.
@@ -106,12 +103,9 @@ fn replace(draw: &Draw<'_>, old: Targets) -> FaultAction {
     change(MemberChange::Replace { old, new }, CommandTarget::Leader)
 }
 
-fn transfer(recipient: CommandTarget) -> FaultAction {
+fn transfer(asked: CommandTarget) -> FaultAction {
     let to = Follower::Any;
-    FaultAction::Admin(AdminFault::Transfer {
-        to,
-        asked: recipient,
-    })
+    FaultAction::Admin(AdminFault::Transfer { to, asked })
 }
 
 /// Picks a random nonempty subset of the available nodes, or the leader if none is available. A

@@ -62,13 +62,7 @@ impl Injection<'_> {
         let action = format!("transfer leadership from {leader} to {new_leader}");
         self.injecting(vec![leader, new_leader], Vec::new(), &action);
         let command = AdminCommand::Transfer(new_leader);
-        self.force_new_term(
-            admin,
-            leader,
-            (leader, status.term),
-            &command,
-            Some(new_leader),
-        )
+        self.force_new_term(admin, (leader, status.term), &command, leader)
     }
 
     /// Returns the voters in `status`, or the original members if the target does not report any.
@@ -83,13 +77,9 @@ impl Injection<'_> {
     fn step_down(&mut self) -> FaultResult {
         let admin = self.admin()?;
         let (leader, status) = self.await_leader(admin)?;
-        self.injecting(
-            vec![leader],
-            Vec::new(),
-            &format!("make {leader} step down"),
-        );
+        self.injecting_at(&[leader].into(), &format!("make {leader} step down"));
         let before = (leader, status.term);
-        self.force_new_term(admin, leader, before, &AdminCommand::StepDown, None)
+        self.force_new_term(admin, before, &AdminCommand::StepDown, leader)
     }
 
     fn campaign(&mut self, follower: Follower) -> FaultResult {
@@ -102,17 +92,11 @@ impl Injection<'_> {
         let action = format!("start an election on {candidate}");
         self.injecting(vec![candidate], Vec::new(), &action);
         let before = (leader, status.term);
-        self.force_new_term(
-            admin,
-            candidate,
-            before,
-            &AdminCommand::Campaign,
-            Some(candidate),
-        )
+        self.force_new_term(admin, before, &AdminCommand::Campaign, candidate)
     }
 
     /// Sends `recipient` a command that should start a higher term, and waits for a leader of that
-    /// term. `before` is the current leader and term, and `new_leader` the intended leader, if any.
+    /// term. `before` is the current leader and term.
     ///
     /// A node that is made to campaign may lose the election, so it is enough that it entered a
     /// higher term in response to the command. The command is repeated until that happens or time
@@ -120,11 +104,15 @@ impl Injection<'_> {
     fn force_new_term(
         &mut self,
         admin: &dyn Admin,
-        recipient: Node,
         mut before: (Node, u64),
         command: &AdminCommand,
-        new_leader: Option<Node>,
+        recipient: Node,
     ) -> FaultResult {
+        let new_leader = match command {
+            AdminCommand::Transfer(to) => Some(*to),
+            AdminCommand::Campaign => Some(recipient),
+            _ => None,
+        };
         let mut reply = admin.order(recipient, command);
         // A node that has just restarted rejects commands while it replays its log.
         while reply.as_ref().is_err_and(AdminError::is_refusal) && !self.is_overdue() {
@@ -137,11 +125,8 @@ impl Injection<'_> {
         }
         self.mark_active();
         let entered_new_term = |reply: &Result<(), AdminError>, term: u64| {
-            let status = reply
-                .is_ok()
-                .then(|| admin.standing(recipient).ok())
-                .flatten();
-            *command == AdminCommand::Campaign && status.is_some_and(|status| status.term > term)
+            let has_advanced = || admin.standing(recipient).is_ok_and(|it| it.term > term);
+            *command == AdminCommand::Campaign && reply.is_ok() && has_advanced()
         };
         let mut has_campaigned = entered_new_term(&reply, before.1);
         let mut after = match &reply {
@@ -240,9 +225,7 @@ impl Injection<'_> {
         // The target does not report its log, so its acknowledgment is the only evidence.
         let nodes = nodes.iter().map(|node| (*node, String::new())).collect();
         let confirmation = Confirmation::Command { command, nodes };
-        self.installed(&confirmation);
-        self.await_healing();
-        Ok((FaultEffect::Installed(confirmation), true))
+        self.hold(FaultEffect::Installed(confirmation))
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 
 use super::ClockFault;
 use crate::{
-    clock::{Clocks, time_report::TimeReports},
+    clock::{Clocks, Reading, time_report::TimeReports},
     fault::Skew,
     fault::injection::{Abort, Failures, FaultResult, Injection},
     node::Node,
@@ -39,13 +39,7 @@ impl Injection<'_> {
             let set_ns = (before_ns, (self.driver.clock)());
             reports.insert(*node, (set_ns, TimeReports::default()));
             match set {
-                Ok(Some(reading)) => readings.push(SkewedClock {
-                    node: *node,
-                    pid: reading.pid,
-                    ahead_ns: reading.ahead_ns,
-                    told_ns: None,
-                    end_ns: None,
-                }),
+                Ok(Some(reading)) => readings.push(first_reading(*node, reading)),
                 // The node has no process. Its next process starts with the skewed clock.
                 Ok(None) => {}
                 Err(error) => failures.push(error),
@@ -107,16 +101,12 @@ impl Injection<'_> {
             let Ok(Some(reading)) = clocks.read(*node) else {
                 continue;
             };
-            match readings.iter_mut().find(|clock| clock.node == *node) {
-                Some(clock) => clock.end_ns = Some(reading.ahead_ns),
-                // The node had no process when the fault was injected.
-                None => readings.push(SkewedClock {
-                    node: *node,
-                    pid: reading.pid,
-                    ahead_ns: reading.ahead_ns,
-                    told_ns: None,
-                    end_ns: Some(reading.ahead_ns),
-                }),
+            // The node may have had no process when the fault was injected.
+            if readings.iter().all(|clock| clock.node != *node) {
+                readings.push(first_reading(*node, reading));
+            }
+            for clock in readings.iter_mut().filter(|clock| clock.node == *node) {
+                clock.end_ns = Some(reading.ahead_ns);
             }
         }
         for clock in readings {
@@ -139,15 +129,21 @@ fn is_unskewed(readings: &SkewedClock) -> bool {
     readings.ahead_ns == 0 && readings.end_ns.unwrap_or(0) == 0
 }
 
-fn with_report(readings: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
-    let node_reports = reports
-        .get(&readings.node)
-        .map(|(_, node_reports)| node_reports);
-    let told_ns = node_reports
-        .and_then(|node_reports| node_reports.contradictory_ns.or(node_reports.skewed_ns));
+fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock {
     SkewedClock {
-        told_ns,
-        ..readings.clone()
+        node,
+        pid,
+        ahead_ns,
+        told_ns: None,
+        end_ns: None,
+    }
+}
+
+fn with_report(clock: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
+    let (_, own) = &reports[&clock.node];
+    SkewedClock {
+        told_ns: own.contradictory_ns.or(own.skewed_ns),
+        ..clock.clone()
     }
 }
 
@@ -163,11 +159,8 @@ fn contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<St
 
 /// Returns an explanation if some nodes report their time but none reported a skewed one.
 fn unconfirmed(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
-    let mut node_reports = readings.iter().map(|clock| &reports[&clock.node].1);
-    let has_reports = node_reports
-        .clone()
-        .any(|node_reports| node_reports.has_reported);
-    if !has_reports || node_reports.any(|node_reports| node_reports.skewed_ns.is_some()) {
+    let own = || readings.iter().map(|clock| &reports[&clock.node].1);
+    if !own().any(|it| it.has_reported) || own().any(|it| it.skewed_ns.is_some()) {
         return None;
     }
     let proof = Confirmation::Clocks {

@@ -23,9 +23,7 @@ const HOUR_S: i64 = 3600;
 fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
     // An anonymous in-memory file cannot collide with any other file.
     let log = memfd_create(c"date", MFdFlags::MFD_CLOEXEC);
-    let log = log.map_err(|errno| {
-        ProbeError::Failed(format!("failed to create an in-memory log file: {errno}"))
-    })?;
+    let log = log.map_err(ProbeError::of("failed to create an in-memory log file"))?;
     let mut log = File::from(log);
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let mut command = command("date", &["+%s"]);

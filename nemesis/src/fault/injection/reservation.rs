@@ -111,9 +111,7 @@ impl NodeReservations {
         let reservations = lock(&self.0);
         let is_held = |node| {
             let reservation: Option<&Reservation> = reservations.get(node);
-            reservation.is_some_and(|reservation| {
-                reservation.released.is_none() && reservation.fault != except
-            })
+            reservation.is_some_and(|it| it.released.is_none() && it.fault != except)
         };
         !nodes.is_empty() && nodes.iter().all(is_held)
     }

@@ -100,10 +100,9 @@ impl Injection<'_> {
         if !running.is_empty() {
             self.record_stimulus(Stimulus::Restart(running.clone()));
         }
-        let restart = |node: &Node| processes.kill(*node).and_then(|_| processes.start(*node));
         for node in &running {
             // A node that fails to start here is started when the fault heals.
-            let _ = restart(node);
+            let _ = processes.kill(*node).and_then(|_| processes.start(*node));
         }
         running
     }

@@ -14,6 +14,7 @@ use crate::{
     fault::{PacketEffect, partition::probe::SWITCH},
     network::{Network, PacketSeed},
     probe::{Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, listen, probe_failure},
+    proof::Shaped,
     text::joined,
 };
 
@@ -128,10 +129,8 @@ fn await_hits(
     let network = sockets.network;
     let counted = || {
         let shaped = network.shapings().into_iter().map(|id| network.shaped(id));
-        let counts = shaped
-            .flatten()
-            .map(|shaped| shaped.total().effects.get(&effect).copied());
-        counts.flatten().sum::<u64>()
+        let hits = |it: Shaped| it.total().effects.remove(&effect);
+        shaped.flatten().filter_map(hits).sum::<u64>()
     };
     let failure = format!("the fault affected fewer than {packets} packets");
     sockets.budget.until(&failure, || counted() >= packets)
@@ -210,7 +209,7 @@ fn reset(sockets: &ProbeSockets) -> ProbeResult {
     let mut stream =
         stream.map_err(|error| sockets.budget.socket_error("failed to connect", &error))?;
     let set = stream.set_read_timeout(Some(sockets.budget.wait));
-    set.map_err(|error| ProbeError::Failed(format!("failed to set a read timeout: {error}")))?;
+    set.map_err(ProbeError::of("failed to set a read timeout"))?;
     let failure = "the connection was not reset";
     with_shaping(sockets, "reset 100%", || {
         let _ = stream.write_all(b"reset");

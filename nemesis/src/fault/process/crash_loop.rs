@@ -1,10 +1,7 @@
 //! The `crash-loop` fault. It is confirmed if at least two processes of a node were killed and a
 //! final one serves.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Instant,
-};
+use std::{collections::BTreeSet, time::Instant};
 
 use super::{notation, small, some, some_or_leader};
 use crate::{
@@ -50,20 +47,15 @@ impl Injection<'_> {
         self.injecting_at(nodes, &action);
         let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_active();
-        let first: BTreeMap<Node, u32> = killed
-            .iter()
-            .map(|process| (process.node, process.pid))
-            .collect();
-        let loops = in_parallel(&first.keys().copied().collect(), |node| {
-            let mut pids = vec![first[&node]];
-            let error = self
-                .kill_again(processes, node, fault.kills, &mut pids)
-                .err();
-            (pids, error)
+        let mut looped = Vec::new();
+        let first = killed.iter().map(|it| (it.node, it.pid)).collect();
+        let loops = in_parallel(&first, |(node, pid)| {
+            let mut pids = vec![pid];
+            let result = self.kill_again(processes, node, fault.kills, &mut pids);
+            (pids, result)
         });
-        let mut looped: Vec<CrashLooped> = Vec::new();
-        for (node, (pids, error)) in loops {
-            if let Some(error) = error {
+        for ((node, _), (pids, result)) in loops {
+            if let Err(error) = result {
                 failures.push_kill_error(&error);
             }
             looped.push(CrashLooped {

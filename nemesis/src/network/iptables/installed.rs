@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     queues::{Egress, EgressLink},
     removal::Removal,
-    rules::{self, CountedPackets, KernelMechanism, RuleCount, kernel_mechanism},
+    rules::{self, KernelMechanism, RuleCount, kernel_mechanism},
 };
 use crate::{
     network::{NetworkError, PacketFaultId, PartitionId},
@@ -149,7 +149,7 @@ impl InstalledFault {
     /// Sums `counts` into the number of packets that this partition dropped on each edge.
     pub(super) fn dropped(&self, counts: &[RuleCount]) -> Dropped {
         let mut packets: BTreeMap<Edge, u64> = self.edges.iter().map(|edge| (*edge, 0)).collect();
-        for count in counts.iter().filter(|it| it.kind == CountedPackets::Cut) {
+        for count in counts {
             *packets.entry(count.edge).or_default() += count.packets;
         }
         Dropped {
@@ -166,12 +166,9 @@ impl InstalledFault {
             let effects = self.shaping.iter().flat_map(Shaping::effects);
             edge_stats.effects = effects.map(|effect| (effect, 0)).collect();
             for count in counts.iter().filter(|count| count.edge == *edge) {
-                match count.kind {
-                    CountedPackets::Cut => {}
-                    CountedPackets::All => edge_stats.packets += count.packets,
-                    CountedPackets::Effect(effect) => {
-                        *edge_stats.effects.entry(effect).or_default() += count.packets;
-                    }
+                match count.effect {
+                    None => edge_stats.packets += count.packets,
+                    Some(effect) => *edge_stats.effects.entry(effect).or_default() += count.packets,
                 }
             }
         }

@@ -81,12 +81,7 @@ impl Removal {
     /// Restricts this removal to the rules and chains present in `saved`, the output of
     /// `iptables-save`. Used if another process has already deleted some of them.
     pub(super) fn remaining(&self, saved: &str) -> Self {
-        let has_chain = |chain: &str| {
-            let declared = saved.lines().filter_map(|line| line.strip_prefix(':'));
-            declared
-                .into_iter()
-                .any(|rest| rest.split(' ').next() == Some(chain))
-        };
+        let has_chain = |chain: &str| rules::declares(saved, chain);
         let has_rule = |rule: &str| {
             let rules = saved.lines().filter_map(|line| line.split_once("] -A "));
             rules.into_iter().any(|(_, saved)| saved == rule)
@@ -117,19 +112,15 @@ pub(super) fn is_complete(output: &str) -> bool {
 /// Returns the offsets of the three listings: before the removal, after it, and the end marker.
 fn listing_offsets(output: &str) -> Option<[usize; 3]> {
     let lines = output.match_indices(LIST).map(|(at, _)| at);
-    let mut listing_offsets = lines.filter(|at| *at == 0 || output[..*at].ends_with('\n'));
-    Some([
-        listing_offsets.next()?,
-        listing_offsets.next()?,
-        listing_offsets.next()?,
-    ])
+    let mut starts = lines.filter(|at| *at == 0 || output[..*at].ends_with('\n'));
+    Some([starts.next()?, starts.next()?, starts.next()?])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        network::iptables::rules::{CountedPackets, chain, uncut},
+        network::iptables::rules::{chain, uncut},
         node::{Edge, Node},
     };
 
@@ -164,7 +155,7 @@ mod tests {
         );
         let counted = RuleCount {
             edge: Edge::new(Node(1), Node(2)),
-            kind: CountedPackets::Cut,
+            effect: None,
             packets: 12,
         };
         let output = [POLICIES, FAULT_RULES, POLICIES, SCAFFOLD, POLICIES].concat();

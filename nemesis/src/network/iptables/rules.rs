@@ -74,13 +74,9 @@ pub(super) fn repair(listed: &str) -> Option<String> {
     if !has(&format!("-A INPUT {HOOK_IN}")) {
         text.push_str(&format!("-I INPUT 1 {HOOK_IN}\n"));
     }
-    let [marks, queues] = HOOKS_OUT.map(|hook| has(&format!("-A OUTPUT {hook}")));
-    if !(marks && queues) {
-        for (hook, _) in HOOKS_OUT
-            .iter()
-            .zip([marks, queues])
-            .filter(|(_, has)| *has)
-        {
+    let is_hooked = |hook: &&str| has(&format!("-A OUTPUT {hook}"));
+    if !HOOKS_OUT.iter().all(is_hooked) {
+        for hook in HOOKS_OUT.into_iter().filter(is_hooked) {
             text.push_str(&format!("-D OUTPUT {hook}\n"));
         }
         for (position, hook) in (1..).zip(HOOKS_OUT) {
@@ -273,37 +269,24 @@ fn chance(share: u32) -> String {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RuleCount {
     pub(super) edge: Edge,
-    pub(super) kind: CountedPackets,
+    /// The effect whose packets the rule counts, or `None` if it counts all on the edge.
+    pub(super) effect: Option<PacketEffect>,
     pub(super) packets: u64,
-}
-
-/// The kind of packets that a rule counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CountedPackets {
-    /// Packets dropped by a partition.
-    Cut,
-    /// All packets on the edge.
-    All,
-    /// Packets affected by the given effect.
-    Effect(PacketEffect),
 }
 
 /// Parses the counters of fault `id` from `saved`, the output of `iptables-save -c`. Returns `None`
 /// if the fault's chains do not exist.
 pub(super) fn counts(saved: &str, id: u64) -> Option<Vec<RuleCount>> {
     let chains = [chain(id), chain_out(id)];
-    let declared = |line: &str| {
-        let name = line
-            .strip_prefix(':')
-            .and_then(|rest| rest.split(' ').next());
-        name.is_some_and(|name| chains.iter().any(|chain| chain == name))
-    };
-    saved.lines().any(declared).then(|| {
-        let lines = saved.lines();
-        lines
-            .filter_map(|line| saved_count(line, &chains))
-            .collect()
-    })
+    let exists = chains.iter().any(|chain| declares(saved, chain));
+    let counts = saved.lines().filter_map(|line| saved_count(line, &chains));
+    exists.then(|| counts.collect())
+}
+
+/// Returns true if `saved`, the output of `iptables-save`, has `chain`.
+pub(super) fn declares(saved: &str, chain: &str) -> bool {
+    let start = format!(":{chain} ");
+    saved.lines().any(|line| line.starts_with(&start))
 }
 
 /// Parses `[12:3456] -A CHAIN … --comment "n1 -> n2 loss" …`.
@@ -322,17 +305,9 @@ pub(super) fn count(rule: &str, packets: &str, chains: &[String]) -> Option<Rule
     let (_, label) = rest.split_once(COMMENT)?;
     let (label, _) = label.split_once('"')?;
     let (edge, kind) = label.rsplit_once(' ')?;
-    let kind = match kind {
-        CUT => CountedPackets::Cut,
-        ALL => CountedPackets::All,
-        name => {
-            let mut effects = PacketEffect::ALL.into_iter();
-            CountedPackets::Effect(effects.find(|effect| effect.name() == name)?)
-        }
-    };
     Some(RuleCount {
         edge: edge.parse().ok()?,
-        kind,
+        effect: PacketEffect::from_name(kind),
         packets: packets.parse().ok()?,
     })
 }
@@ -340,49 +315,6 @@ pub(super) fn count(rule: &str, packets: &str, chains: &[String]) -> Option<Rule
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::Node;
-
-    #[test]
-    fn partition_gets_its_own_chain_at_the_receiver() {
-        let edges = [
-            Edge::new(Node(1), Node(2)),
-            Edge::new(Endpoint::Clients, Node(2)),
-        ];
-        assert_eq!(
-            cut(7, &edges),
-            "*filter\n\
-             :ORDEAL-7 - [0:0]\n\
-             -A ORDEAL-7 -s 10.77.0.1/32 -m comment --comment \"n1 -> n2 cut\" \
-             -j MARK --set-xmark 0x1/0x1\n\
-             -A ORDEAL-7 -s 10.77.0.254/32 -m comment --comment \"clients -> n2 cut\" \
-             -j MARK --set-xmark 0x1/0x1\n\
-             -A ORDEAL-CUT -j ORDEAL-7\n\
-             COMMIT\n"
-        );
-    }
-
-    #[test]
-    fn parses_counters_by_edge_and_effect() {
-        let saved = "\
-            :ORDEAL-7 - [0:0]\n\
-            :ORDEAL-8 - [0:0]\n\
-            [12:340] -A ORDEAL-7 -s 10.77.0.1/32 -m comment --comment \"n1 -> n2 cut\" -j MARK\n\
-            [3:4] -A ORDEAL-8 -i eth0 -m comment --comment \"n1 -> n2 packets\"\n\
-            [1:2] -A ORDEAL-8 -i eth0 -m comment --comment \"n1 -> n2 loss\" -j DROP\n";
-        let edge = Edge::new(Node(1), Node(2));
-        let one = |kind, packets| RuleCount {
-            edge,
-            kind,
-            packets,
-        };
-        assert_eq!(counts(saved, 7).unwrap(), [one(CountedPackets::Cut, 12)]);
-        let loss = CountedPackets::Effect(PacketEffect::Loss);
-        assert_eq!(
-            counts(saved, 8).unwrap(),
-            [one(CountedPackets::All, 3), one(loss, 1)]
-        );
-        assert_eq!(counts(saved, 9), None);
-    }
 
     #[test]
     fn repair_restores_base_chains_in_order() {

@@ -34,11 +34,8 @@ pub(super) fn run(
     let program = Path::new(command.get_program()).display().to_string();
     match ToolProcess::start(&mut command, input) {
         Ok(process) => process.output(is_complete).map_err(|error| {
-            let message = error.to_string();
-            NetworkError::Tool {
-                program,
-                said: message,
-            }
+            let said = error.to_string();
+            NetworkError::Tool { program, said }
         }),
         Err(source) => Err(NetworkError::NotStarted { program, source }),
     }

@@ -1,10 +1,11 @@
 //! Locates the iptables and tc commands, and runs them in a namespace with a batch on stdin.
 
-use std::{env, path::PathBuf, process::Command};
+use std::{path::PathBuf, process::Command};
 
 use super::{removal, run};
 use crate::{
     network::{Namespace, NetworkError},
+    sys,
     text::named_enum,
 };
 
@@ -108,21 +109,11 @@ impl Tools {
     }
 }
 
-/// Directories of administrative commands, which an unprivileged user's `PATH` often omits.
-const SBIN_DIRECTORIES: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
-
 fn find(program: &str, package: &'static str) -> Result<PathBuf, NetworkError> {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let more = SBIN_DIRECTORIES.iter().map(PathBuf::from);
-    let mut candidates = env::split_paths(&path)
-        .chain(more)
-        .map(|directory| directory.join(program));
-    candidates
-        .find(|candidate| candidate.is_file())
-        .ok_or_else(|| NetworkError::Missing {
-            program: program.to_owned(),
-            package,
-        })
+    sys::find_program(program).ok_or_else(|| NetworkError::Missing {
+        program: program.to_owned(),
+        package,
+    })
 }
 
 fn run(

@@ -133,22 +133,12 @@ impl ShapedLink {
         let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), true) else {
             return;
         };
-        let duplicate = disposition.duplicated.then(|| packet.bytes.clone());
-        packet.due = self.due(
-            sent,
-            transmitted,
-            disposition.delays[0],
-            disposition.held_back,
-        );
-        output.onward.push(packet);
-        if let Some(bytes) = duplicate {
+        if disposition.duplicated {
             self.count(PacketEffect::Duplicate);
-            let due = self.due(
-                sent,
-                transmitted,
-                disposition.delays[1],
-                disposition.held_back,
-            );
+        }
+        let copies = std::iter::repeat_n(packet.bytes, 1 + usize::from(disposition.duplicated));
+        for (bytes, part) in copies.zip(disposition.delays) {
+            let due = self.due(sent, transmitted, part, disposition.held_back);
             output.onward.push(PacketInFlight { due, bytes });
         }
     }
@@ -213,16 +203,10 @@ impl ShapedLink {
         if held_back {
             due += HELD_BACK;
         }
-        if self.counts.effects.contains_key(&PacketEffect::Reorder) {
+        if let Some(reordered) = self.counts.effects.get_mut(&PacketEffect::Reorder) {
             // Packets that have already been delivered cannot be overtaken.
             self.in_flight = self.in_flight.split_off(&(sent, 0));
-            let overtaken = self.in_flight.split_off(&(due, u64::MAX));
-            *self
-                .counts
-                .effects
-                .entry(PacketEffect::Reorder)
-                .or_default() +=
-                u64::try_from(overtaken.len()).expect("packets are counted in 64 bits");
+            *reordered += self.in_flight.split_off(&(due, u64::MAX)).len() as u64;
             self.in_flight.insert((due, self.counts.packets));
         }
         due

@@ -85,10 +85,14 @@ fn word(bytes: &[u8], at: usize) -> u16 {
     u16::from_be_bytes([bytes[at], low])
 }
 
+fn long_word(bytes: &[u8], at: usize) -> u32 {
+    u32::from(word(bytes, at)) << 16 | u32::from(word(bytes, at + 2))
+}
+
 /// Returns the TCP segment or UDP datagram in `packet`, which crosses `edge`.
 pub(super) fn segment(edge: Edge, packet: &[u8]) -> Option<Segment<'_>> {
     let segment = &packet[transport_at(packet)?..];
-    let number = |at| u32::from(word(segment, at)) << 16 | u32::from(word(segment, at + 2));
+    let number = |at| long_word(segment, at);
     let (tcp, header) = match (packet[9], segment.len()) {
         (TCP, 20..) => {
             let header = usize::from(segment[12] >> 4) * 4;
@@ -138,72 +142,38 @@ pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     if flags & RST != 0 {
         return None;
     }
-    let number = |at: usize| {
-        let bytes = segment[at..at + 4].try_into();
-        u32::from_be_bytes(bytes.expect("four bytes"))
-    };
-    let (sequence, acknowledged) = (number(4), number(8));
+    let (sequence, acknowledged) = (long_word(segment, 4), long_word(segment, 8));
     let offset = usize::from(segment[12] >> 4) * 4;
     let payload = u32::try_from(segment.len().saturating_sub(offset)).expect("a packet is short");
     let length = payload + u32::from(flags & SYN != 0) + u32::from(flags & FIN != 0);
-    let (forward, reverse) = (
-        TcpEndpoints::of(packet, segment),
-        TcpEndpoints::of(packet, segment).swapped(),
-    );
+    let forward = [&packet[12..20], &segment[..4]].concat();
+    let mut reverse = forward.clone();
+    reverse[..8].rotate_left(4);
+    reverse[8..].rotate_left(2);
     let back = match flags & ACK {
         // If the segment has no ACK, the reset is valid only if it acknowledges the segment.
-        0 => reverse.reset(0, sequence.wrapping_add(length), RST | ACK),
-        _ => reverse.reset(acknowledged, 0, RST),
+        0 => reset(&reverse, 0, sequence.wrapping_add(length), RST | ACK),
+        _ => reset(&reverse, acknowledged, 0, RST),
     };
-    let onward = forward.reset(sequence, acknowledged, RST | (flags & ACK));
+    let onward = reset(&forward, sequence, acknowledged, RST | (flags & ACK));
     Some(Resets { back, onward })
 }
 
-/// The source and destination addresses and ports of a TCP segment, in wire format.
-#[derive(Clone, Copy)]
-struct TcpEndpoints {
-    addresses: [[u8; 4]; 2],
-    ports: [[u8; 2]; 2],
-}
-
-impl TcpEndpoints {
-    fn of(packet: &[u8], segment: &[u8]) -> Self {
-        let address = |at: usize| [packet[at], packet[at + 1], packet[at + 2], packet[at + 3]];
-        let port = |at: usize| [segment[at], segment[at + 1]];
-        Self {
-            addresses: [address(12), address(16)],
-            ports: [port(0), port(2)],
-        }
-    }
-
-    fn swapped(self) -> Self {
-        let ([a, b], [p, q]) = (self.addresses, self.ports);
-        Self {
-            addresses: [b, a],
-            ports: [q, p],
-        }
-    }
-
-    /// Builds a 40-byte reset packet with valid IP and TCP checksums.
-    fn reset(self, sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
-        let [source, destination] = self.addresses;
-        // Version and header length, total length, don't fragment, TTL 64, TCP.
-        let mut packet = vec![0x45, 0, 0, 40, 0, 0, 0x40, 0, 64, TCP, 0, 0];
-        packet.extend(source);
-        packet.extend(destination);
-        let sum = checksum(&packet, 0);
-        packet[10..12].copy_from_slice(&sum.to_be_bytes());
-        packet.extend(self.ports.as_flattened());
-        packet.extend(sequence.to_be_bytes());
-        packet.extend(acknowledged.to_be_bytes());
-        packet.extend([0x50, flags, 0, 0, 0, 0, 0, 0]);
-        // The pseudo-header consists of both addresses, the protocol and the segment length.
-        let pseudo = [source, destination].concat();
-        let start = u32::from(!checksum(&pseudo, 0)) + u32::from(TCP) + 20;
-        let sum = checksum(&packet[20..], start);
-        packet[36..38].copy_from_slice(&sum.to_be_bytes());
-        packet
-    }
+/// Builds a 40-byte reset packet with valid IP and TCP checksums. `ends` has the source and
+/// destination addresses and then the ports, in wire format.
+fn reset(ends: &[u8], sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
+    // Version and header length, total length, don't fragment, TTL 64, TCP.
+    let mut packet = vec![0x45, 0, 0, 40, 0, 0, 0x40, 0, 64, TCP, 0, 0];
+    packet.extend(ends);
+    packet.extend(sequence.to_be_bytes());
+    packet.extend(acknowledged.to_be_bytes());
+    packet.extend([0x50, flags, 0, 0, 0, 0, 0, 0]);
+    let sum = checksum(&packet[..20], 0);
+    packet[10..12].copy_from_slice(&sum.to_be_bytes());
+    // The pseudo-header consists of both addresses, the protocol and the segment length.
+    let sum = checksum(&packet[12..], u32::from(TCP) + 20);
+    packet[36..38].copy_from_slice(&sum.to_be_bytes());
+    packet
 }
 
 /// Returns the Internet checksum (RFC 1071) of `bytes`, with `start` as the initial sum.
@@ -218,21 +188,14 @@ mod tests {
 
     /// Builds a packet with `payload` and a valid transport checksum.
     fn packet(protocol: u8, header: usize, payload: &[u8]) -> Vec<u8> {
-        let ends = TcpEndpoints {
-            addresses: [[10, 77, 0, 1], [10, 77, 0, 2]],
-            ports: [[1, 2], [3, 4]],
-        };
-        let mut packet = ends.reset(7, 9, ACK);
-        packet.truncate(20);
+        let mut packet = reset(&[10, 77, 0, 1, 10, 77, 0, 2, 1, 2, 3, 4], 7, 9, ACK);
+        packet.truncate(24);
         packet[9] = protocol;
-        let mut segment = vec![0; header];
-        segment[..4].copy_from_slice(&[1, 2, 3, 4]);
         if protocol == TCP {
-            segment[4..12].copy_from_slice(&[0, 0, 0, 7, 0, 0, 0, 9]);
-            (segment[12], segment[13]) = (0x50, ACK);
+            packet.extend([0, 0, 0, 7, 0, 0, 0, 9, 0x50, ACK]);
         }
-        segment.extend(payload);
-        packet.extend(segment);
+        packet.resize(20 + header, 0);
+        packet.extend(payload);
         let sum = transport_sum(&packet);
         let at = 20 + if protocol == TCP { 16 } else { 6 };
         packet[at..at + 2].copy_from_slice(&sum.to_be_bytes());

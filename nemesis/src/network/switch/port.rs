@@ -6,7 +6,7 @@ use std::{
     os::fd::{AsFd, BorrowedFd, OwnedFd},
 };
 
-use rustix::io::{Errno, read, readv, write, writev};
+use rustix::io::{Errno, readv, writev};
 
 use crate::{
     network::{
@@ -28,15 +28,9 @@ const BUFFER_BYTES: usize = 64 << 20;
 #[derive(Debug)]
 pub(super) struct Port {
     device: OwnedFd,
-    kind: PortKind,
-}
-
-#[derive(Debug)]
-enum PortKind {
-    /// A TUN device, which carries IP packets without a link-layer header.
-    Tun,
-    /// A packet socket on the hub's end of a veth, with the Ethernet header for outgoing frames.
-    Packet([u8; HEADER]),
+    /// The Ethernet header for outgoing frames on a packet socket. It is empty for a TUN device,
+    /// which carries bare IP packets.
+    header: Vec<u8>,
 }
 
 impl Port {
@@ -57,8 +51,8 @@ impl Port {
             .map_err(|error| failed(of, error))?;
         netlink::set_queue_length(INTERFACE, QUEUE_PACKETS)
             .map_err(|source| failed(of, ("set the queue length", source)))?;
-        let kind = PortKind::Tun;
-        Ok((Self { device, kind }, bounds_tcp_backoff))
+        let header = Vec::new();
+        Ok((Self { device, header }, bounds_tcp_backoff))
     }
 
     /// Opens a packet socket on the hub's end of the veth of endpoint `of`, and brings that end up.
@@ -70,45 +64,28 @@ impl Port {
         let device =
             sys::open_packet_socket(index, BUFFER_BYTES).map_err(|error| failed(of, error))?;
         netlink::raise(&hub_end).map_err(|source| failed(of, ("bring the veth up", source)))?;
-        let mut header = [0; HEADER];
-        header[..6].copy_from_slice(&mac(of));
-        // The source address belongs to no endpoint.
-        header[6..12].copy_from_slice(&[0x02, 0, 10, 77, 0xff, 0xff]);
-        header[12..].copy_from_slice(&[0x08, 0x00]);
-        let kind = PortKind::Packet(header);
-        Ok(Self { device, kind })
+        // The source address belongs to no endpoint, and the type is IPv4.
+        let header = [&mac(of)[..], &[0x02, 0, 10, 77, 0xff, 0xff], &[0x08, 0x00]].concat();
+        Ok(Self { device, header })
     }
 
     /// Returns the number of packets dropped since the last call because the receive buffer was
     /// full. Returns 0 for a TUN device, whose own queue holds 10,000 packets.
     pub(super) fn overrun(&self) -> u64 {
-        match self.kind {
-            PortKind::Tun => 0,
-            PortKind::Packet(_) => sys::overrun(&self.device).unwrap_or(0),
-        }
+        sys::overrun(&self.device).unwrap_or(0)
     }
 
     /// Reads one packet, or fails if none is available.
     pub(super) fn read(&self, packet: &mut [u8]) -> Result<usize, Errno> {
-        match self.kind {
-            PortKind::Tun => read(&self.device, packet),
-            PortKind::Packet(_) => {
-                let mut header = [0; HEADER];
-                let mut parts = [IoSliceMut::new(&mut header), IoSliceMut::new(packet)];
-                readv(&self.device, &mut parts).map(|length| length.saturating_sub(HEADER))
-            }
-        }
+        let header = &mut [0; HEADER][..self.header.len()];
+        let mut parts = [IoSliceMut::new(header), IoSliceMut::new(packet)];
+        readv(&self.device, &mut parts).map(|length| length.saturating_sub(self.header.len()))
     }
 
     /// Writes one packet, or fails if the device cannot accept it without blocking.
     pub(super) fn write(&self, packet: &[u8]) -> Result<(), Errno> {
-        match &self.kind {
-            PortKind::Tun => write(&self.device, packet).map(drop),
-            PortKind::Packet(header) => {
-                let parts = [IoSlice::new(header), IoSlice::new(packet)];
-                writev(&self.device, &parts).map(drop)
-            }
-        }
+        let parts = [IoSlice::new(&self.header), IoSlice::new(packet)];
+        writev(&self.device, &parts).map(drop)
     }
 }
 

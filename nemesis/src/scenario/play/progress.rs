@@ -143,42 +143,26 @@ pub(super) fn unbound_progress(
     }
 }
 
-pub(super) fn injection_progress(run: &StepRun, observed: &Observation) -> StepProgress {
-    let id = run.faults[0];
+/// Returns the progress of a step that has injected a fault. A command is done only once it is
+/// confirmed or has finished.
+pub(super) fn injection_progress(
+    run: &StepRun,
+    observed: &Observation,
+    is_command: bool,
+) -> StepProgress {
+    use StepProgress::{Met, Missed, Pending};
+    let (id, waited) = (run.faults[0], run.waited(observed));
     match observed.faults.get(&id) {
-        Some(FaultState::Installed) => StepProgress::Met(format!("fault {id} is active")),
-        Some(FaultState::Over { proven, words, .. }) => finished(*proven, words),
-        Some(FaultState::Begun) if run.waited(observed) >= CONFIRMATION_TIMEOUT_MS => {
-            StepProgress::Met(format!("fault {id} is not confirmed yet"))
+        Some(FaultState::Installed) if is_command => Met(format!("command {id} is confirmed")),
+        Some(FaultState::Installed) => Met(format!("fault {id} is active")),
+        Some(FaultState::Over { proven, words, .. }) if *proven => Met(words.clone()),
+        Some(FaultState::Over { words, .. }) => Missed(words.clone()),
+        Some(FaultState::Begun) if !is_command && waited >= CONFIRMATION_TIMEOUT_MS => {
+            Met(format!("fault {id} is not confirmed yet"))
         }
-        _ if run.waited(observed) >= ACTION_TIMEOUT_MS => {
-            StepProgress::Missed(format!("fault {id} was not injected"))
-        }
-        _ => StepProgress::Pending,
-    }
-}
-
-/// Returns the progress of an `admin` step, which is done once the command is confirmed or has
-/// finished.
-pub(super) fn command_progress(run: &StepRun, observed: &Observation) -> StepProgress {
-    let id = run.faults[0];
-    match observed.faults.get(&id) {
-        Some(FaultState::Installed) => StepProgress::Met(format!("command {id} is confirmed")),
-        Some(FaultState::Over { proven, words, .. }) => finished(*proven, words),
-        _ if run.waited(observed) >= ACTION_TIMEOUT_MS => {
-            StepProgress::Missed(format!("command {id} was not confirmed in time"))
-        }
-        _ => StepProgress::Pending,
-    }
-}
-
-/// Returns the result of a step whose fault has finished: met if the fault was confirmed, and
-/// missed otherwise.
-fn finished(is_confirmed: bool, message: &str) -> StepProgress {
-    if is_confirmed {
-        StepProgress::Met(message.to_owned())
-    } else {
-        StepProgress::Missed(message.to_owned())
+        _ if waited < ACTION_TIMEOUT_MS => Pending,
+        _ if is_command => Missed(format!("command {id} was not confirmed in time")),
+        _ => Missed(format!("fault {id} was not injected")),
     }
 }
 
