@@ -10,10 +10,6 @@ use std::{
     fs,
     io::Write,
     net::{SocketAddr, UdpSocket},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
     time::{Duration, Instant},
 };
 
@@ -278,13 +274,9 @@ fn receiver_lost(switch: &Switch) -> u64 {
     let counts = inside(switch, Node(1), read);
     let mut lines = counts.lines().filter(|line| line.starts_with("Udp:"));
     let (names, values) = (lines.next().unwrap(), lines.next().unwrap());
-    let column = names.split(' ').position(|name| name == "RcvbufErrors");
-    values
-        .split(' ')
-        .nth(column.unwrap())
-        .unwrap()
-        .parse()
-        .unwrap()
+    let mut columns = names.split(' ').zip(values.split(' '));
+    let (_, errors) = columns.find(|(name, _)| *name == "RcvbufErrors").unwrap();
+    errors.parse().unwrap()
 }
 
 fn loads(sandbox: &Sandbox) {
@@ -305,22 +297,15 @@ fn load(sandbox: &Sandbox, ports: Ports) {
     let at = SocketAddr::from((address(Node(1)), 9000));
     let receiver = inside(&switch, Node(1), move || UdpSocket::bind(at).unwrap());
     receiver
-        .set_read_timeout(Some(Duration::from_millis(200)))
+        .set_read_timeout(Some(Duration::from_secs(1)))
         .unwrap();
     // At this rate, the default receive buffer fills in 14 ms. Enlarge it, so that scheduling
     // delays of the receiver do not show up as losses.
     let _ = setsockopt(&receiver, RcvBufForce, &(16 << 20));
-    let done = Arc::new(AtomicBool::new(false));
-    let ended = Arc::clone(&done);
+    // The sender never pauses for as long as the read timeout.
     let receiving = std::thread::spawn(move || {
-        let (mut count, mut buffer) = (0, [0; 2048]);
-        loop {
-            match receiver.recv(&mut buffer) {
-                Ok(_) => count += 1,
-                Err(_) if ended.load(Relaxed) => return count,
-                Err(_) => {}
-            }
-        }
+        let receive = || receiver.recv(&mut [0; 2048]).ok();
+        std::iter::from_fn(receive).count()
     });
     let sender = UdpSocket::bind("0.0.0.0:0").unwrap();
     let (began, cpu) = (Instant::now(), switch_cpu());
@@ -332,8 +317,7 @@ fn load(sandbox: &Sandbox, ports: Ports) {
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
     }
     let (took, used) = (began.elapsed(), switch_cpu() - cpu);
-    done.store(true, Relaxed);
-    let received: u32 = receiving.join().unwrap();
+    let received = receiving.join().unwrap();
     println!(
         "\n{ports:?}: {} packets in {took:.2?}: {received} arrived, {} were lost by the switch and \
          {} by the receiver's full socket; the switch used {:.1} % of a core\n",
