@@ -27,6 +27,8 @@ use ordeal_nemesis::{
     proof::Killed,
 };
 
+use crate::common::{OPEN_ENDED_MS, TIMEOUT, eventually, matched, planned, schedule};
+
 // ---------------------------------------------------------------- running
 
 #[derive(Default)]
@@ -45,23 +47,6 @@ struct Fixture {
     /// A node that becomes the leader when the first fault is injected. A second fault that needs
     /// a leader therefore starts after the first, however their threads are scheduled.
     next_leader: Option<Node>,
-}
-
-/// The limit of every wait for something that must happen. It only ends a hang.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The planned duration of a fault that lasts until the test ends it.
-const OPEN_ENDED_MS: u64 = 60_000;
-
-fn eventually(description: &str, condition: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(
-            began.elapsed() < TIMEOUT,
-            "timed out waiting until {description}"
-        );
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 impl Fixture {
@@ -154,10 +139,7 @@ impl Fixture {
         run: impl FnOnce(&Injector<'_>, &Schedule) -> T,
     ) -> T {
         let began = Instant::now();
-        let faults = (1..).zip(faults).map(|(id, text)| planned(id, text));
-        let schedule = Schedule {
-            faults: faults.collect(),
-        };
+        let schedule = schedule(faults);
         let injector = Injector {
             nodes,
             spares: u16::from(backends.admin.is_some()),
@@ -223,19 +205,10 @@ impl Fixture {
     }
 }
 
-/// Parses a fault that is written as `AT+FOR FAULT`.
-pub(crate) fn planned(id: u32, text: &str) -> PlannedFault {
-    let (times, fault) = text.split_once(' ').unwrap();
-    let (at_ms, for_ms) = times.split_once('+').unwrap();
-    PlannedFault {
-        id,
-        at_ms: at_ms.parse().unwrap(),
-        for_ms: match for_ms {
-            "*" => OPEN_ENDED_MS,
-            ms => ms.parse().unwrap(),
-        },
-        fault: fault.parse().unwrap(),
-    }
+/// Returns the evidence of a fault that must be confirmed.
+#[track_caller]
+fn proof(record: &FaultRecord) -> &Proof {
+    matched!(&record.effect, Effect::Installed(proof) => proof)
 }
 
 #[track_caller]
@@ -283,9 +256,7 @@ fn dropped_packets_confirm_a_partition() {
     let fixture = Fixture::default();
     let records = fixture.run(&["0+* isolate leader"]);
 
-    let Effect::Installed(Proof::Cut(dropped)) = &records[0].effect else {
-        panic!("{records:?}")
-    };
+    let dropped = matched!(proof(&records[0]), Proof::Cut(dropped) => dropped);
     let blocked: Grudge = dropped.packets.keys().copied().collect();
     assert_eq!(blocked, Grudge::isolate(Node(2), 3));
     assert_eq!(fixture.steps_of(1), LIFECYCLE);
@@ -313,10 +284,7 @@ fn failed_heal_is_reported_and_retried() {
     assert!(!records[0].healed);
     // It is reported after the fault's duration, and again at the end of the run.
     let events = fixture.events.lock().unwrap();
-    let [.., first, last] = &events[..] else {
-        panic!("{events:?}")
-    };
-    let lines = [first, last].map(|event| {
+    let lines = events.last_chunk::<2>().unwrap().each_ref().map(|event| {
         assert_eq!(event.what, FaultPhase::Indeterminate);
         let error = fakes::broken("heal").to_string();
         event.message.replace(&error, "[backend error]")
@@ -401,9 +369,7 @@ fn old_and_new_pid(killed: &Killed) -> (u32, u32) {
 fn kill_records_old_and_new_pids() {
     let fixture = Fixture::default();
     let records = fixture.run(&["0+20 kill n1 n3"]);
-    let Effect::Installed(Proof::Killed { processes }) = &records[0].effect else {
-        panic!("{records:?}")
-    };
+    let processes = matched!(proof(&records[0]), Proof::Killed { processes } => processes);
     assert_eq!(
         Vec::from_iter(processes.iter().map(old_and_new_pid)),
         [(1, 100), (3, 101)]
@@ -420,9 +386,7 @@ fn kill_is_confirmed_if_the_restarted_node_crashes() {
     });
     fixture.observer.serving.store(false, Relaxed);
     let records = fixture.run(&["0+20 kill n1"]);
-    let Effect::Installed(Proof::Killed { processes }) = &records[0].effect else {
-        panic!("{records:?}")
-    };
+    let processes = matched!(proof(&records[0]), Proof::Killed { processes } => processes);
     assert_eq!(processes[0].successor, None);
     assert!(matches!(fixture.processes.state(Node(1)), State::Died(_)));
 }
@@ -458,11 +422,9 @@ fn node_killed_twice_recovers_with_latest_process() {
             [kill(2), first.join().unwrap()]
         })
     });
-    let pids = records.iter().map(|record| match &record.effect {
-        Effect::Installed(Proof::Killed { processes }) => old_and_new_pid(&processes[0]),
-        other => panic!("{other}"),
-    });
-    assert_eq!(pids.collect::<Vec<_>>(), [(100, 101), (1, 101)]);
+    let pids = |it| matched!(proof(it), Proof::Killed { processes } => &processes[0]);
+    let pids = records.each_ref().map(pids).map(old_and_new_pid);
+    assert_eq!(pids, [(100, 101), (1, 101)]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The tests that need no sandbox, and so run under libtest.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "../sandboxed/support/common.rs"]
+mod common;
 mod injector;
 mod planner;

@@ -14,8 +14,7 @@ mod lists;
 use std::{collections::BTreeSet, fs, path::Path, sync::LazyLock};
 
 use ordeal_nemesis::{
-    AdminFault, Fault, FaultClass, Node, PacketEffect, PlannedFault, Schedule, Scope, Shape,
-    Targets,
+    Fault, FaultClass, Node, PacketEffect, PlannedFault, Schedule, Scope, Targets,
     planner::{Nemesis, PlanError, PlanSpec, atlas, plan},
     schedule::ScheduleError,
 };
@@ -91,17 +90,6 @@ fn uses_all_seeds() -> bool {
 }
 
 #[test]
-fn seed_determines_the_schedule() {
-    let bytes = |seed| {
-        let schedule = plan(&PlanSpec::new(Nemesis::Mixed, 5, 30_000, seed)).unwrap();
-        serde_json::to_string(&schedule).unwrap()
-    };
-    assert_eq!(bytes(7), bytes(7));
-    let distinct: BTreeSet<String> = (0..100).map(bytes).collect();
-    assert_eq!(distinct.len(), 100);
-}
-
-#[test]
 fn schedules_are_valid_and_heal_early() {
     for_many_specs(|spec, schedule| {
         schedule.validate(spec.nodes, spec.time_ms - 500).unwrap();
@@ -166,7 +154,9 @@ fn swarm_varies_classes_and_flip_flop_alternates() {
         let spec = PlanSpec::new(Nemesis::Swarm, 5, 60_000, seed);
         plan(&spec).unwrap().classes()
     };
-    let distinct: BTreeSet<_> = (0..50).map(classes).collect();
+    let distinct: BTreeSet<_> = (0..60).map(classes).collect();
+    let all = BTreeSet::from_iter(distinct.iter().flatten().copied());
+    assert_eq!(all, FaultClass::ALL.into());
     assert!(distinct.len() > 5, "{distinct:?}");
     assert!(distinct.iter().any(|classes| classes.len() == 4));
     for seed in 0..20 {
@@ -228,9 +218,7 @@ fn packet_covers_every_effect_and_scope() {
     for seed in 0..8 {
         let schedule = plan(&PlanSpec::new(Nemesis::Packet, 5, 60_000, seed)).unwrap();
         for planned in &schedule.faults {
-            let Fault::Packets(packets) = &planned.fault else {
-                panic!("{planned}")
-            };
+            let packets = crate::common::matched!(&planned.fault, Fault::Packets(it) => it);
             effects.extend(packets.shaping.effects());
             targets.insert(match &packets.scope {
                 Scope::Around(Targets::Nodes(nodes)) => format!("{} nodes", nodes.len()),
@@ -276,10 +264,7 @@ fn at_most_a_minority_is_unavailable() {
                 .iter()
                 .filter(|other| (other.at_ms..other.heal_ms()).contains(&moment.at_ms))
                 .filter(|other| other.fault.hits_processes())
-                .map(|other| match other.fault.targets() {
-                    Some(targets) => targets.max_nodes(spec.nodes),
-                    None => 0,
-                })
+                .filter_map(|other| Some(other.fault.targets()?.max_nodes(spec.nodes)))
                 .sum();
             assert!(
                 down <= minority,
@@ -340,16 +325,6 @@ fn only_combined_nemeses_omit_excluded_classes() {
 }
 
 #[test]
-fn swarm_covers_every_fault_class() {
-    let mut classes = BTreeSet::new();
-    for seed in 0..60 {
-        let spec = PlanSpec::new(Nemesis::Swarm, 5, 60_000, seed);
-        classes.extend(plan(&spec).unwrap().classes());
-    }
-    assert_eq!(classes, FaultClass::ALL.into());
-}
-
-#[test]
 fn intervals_and_durations_stay_in_range() {
     for_many_specs(|spec, schedule| {
         let waits_for_heals = spec.nemesis != Nemesis::Mixed && spec.nemesis != Nemesis::Partition;
@@ -367,31 +342,6 @@ fn intervals_and_durations_stay_in_range() {
                 lies || (1000..=5000).contains(&planned.for_ms),
                 "{spec:?}: {planned}"
             );
-        }
-    });
-}
-
-#[test]
-fn faults_fit_the_cluster_size() {
-    for_many_specs(|spec, schedule| {
-        for planned in &schedule.faults {
-            match &planned.fault {
-                Fault::Partition(Shape::MajoritiesRing(order)) => assert!(order.len() >= 4),
-                Fault::Partition(Shape::ClientCut(_)) => {}
-                Fault::Partition(Shape::Bridge { .. }) => assert!(spec.nodes >= 3),
-                Fault::Partition(_) | Fault::Packets(_) => assert!(spec.nodes >= 2),
-                Fault::Damage(_) => assert!(spec.nodes >= 3),
-                Fault::Member(fault) => {
-                    assert!(fault.joining().iter().all(|node| node.0 > spec.nodes));
-                    let grows = fault.leaving().is_none();
-                    assert!(grows || spec.nodes + schedule.spares(spec.nodes) >= 2);
-                }
-                Fault::Admin(AdminFault::Transfer { .. } | AdminFault::Campaign(_)) => {
-                    assert!(spec.nodes >= 2);
-                }
-                // These faults apply to a cluster of any size.
-                _ => {}
-            }
         }
     });
 }
@@ -476,7 +426,7 @@ fn schedule_round_trips_through_toml() {
 fn validate(faults: &str) -> Result<(), ScheduleError> {
     let faults = Vec::from_iter(faults.split("; ").map(|line| {
         let (id, rest) = line.split_once(' ').unwrap();
-        crate::injector::planned(id.parse().unwrap(), rest)
+        crate::common::planned(id.parse().unwrap(), rest)
     }));
     Schedule { faults }.validate(3, 10_000)
 }

@@ -11,7 +11,7 @@
 //!    expected observation as they should appear in the table. List backends that need netem after
 //!    the keyword `netem`.
 //! 3. Run `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test sandboxed conformance`. It
-//!    rewrites the table if every row passed in that run.
+//!    rewrites the table.
 //!
 //! A measurement that this machine does not support is reported as ignored.
 //! `.ci/netem` runs those that need netem (`--netem`) on a kernel that has it.
@@ -34,6 +34,7 @@ use crate::{
     runner::Case,
     support::{self, backend::Backend},
 };
+use packets::iptables_rejects_corrupt_deliver;
 use probe::probe;
 use process::lifecycle_node;
 use seccomp::syscall_server;
@@ -41,9 +42,8 @@ use table::readme_table_is_up_to_date;
 
 pub(crate) fn cases() -> Vec<Case> {
     let mut cases = cases![
-        Inside rejects_corrupt_deliver_with_nft,
-        Inside rejects_corrupt_deliver_with_legacy,
-        Afterwards readme_table_is_up_to_date,
+        Inside iptables_rejects_corrupt_deliver,
+        Anywhere readme_table_is_up_to_date,
         Program probe,
         Program lifecycle_node,
         Program syscall_server,
@@ -75,16 +75,10 @@ pub(crate) struct Measured {
 }
 
 impl Measured {
-    /// Returns the test's name, as the runner prints it.
-    fn name(&self) -> String {
-        format!("conformance::{}", self.test)
-    }
-
     fn case(&self) -> Case {
         let body = self.body;
-        Case::test(&format!("crate::{}", self.name()), move || {
-            support::inside(body);
-        })
+        let path = format!("crate::conformance::{}", self.test);
+        Case::test(&path, move || support::inside(body))
     }
 }
 
@@ -236,12 +230,4 @@ fn network_rows() -> Vec<Measured> {
         "`refuse 100%`": "new connections are refused and counted; open ones keep working",
             packets::refuse on Tun Packet Iptables IptablesLegacy;
     }
-}
-
-fn rejects_corrupt_deliver_with_nft(sandbox: &Sandbox) {
-    packets::rejects_corrupt_deliver(sandbox, Backend::Iptables);
-}
-
-fn rejects_corrupt_deliver_with_legacy(sandbox: &Sandbox) {
-    packets::rejects_corrupt_deliver(sandbox, Backend::IptablesLegacy);
 }

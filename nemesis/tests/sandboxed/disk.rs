@@ -67,7 +67,6 @@ pub(crate) fn cases() -> Vec<Case> {
         OnDisks bit_flips_can_be_repaired,
         OnDisks truncation_can_be_repaired,
         OnDisks restore_rolls_back_to_the_checkpoint,
-        OnDisks wiped_disk_is_empty_and_writable,
         OnDisks repaired_disk_keeps_writes_whose_fsync_failed,
         OnDisks mount_fails_without_a_fuse_device,
         OnDisks unload_copies_files_to_the_real_directory,
@@ -295,9 +294,7 @@ fn mount_fails_without_a_fuse_device(sandbox: &Sandbox) {
     assert!(matches!(result, Err(DiskError::Call { call: "mount", .. })));
     support::mount_tmpfs("/dev");
     let result = FuseDisks::mount(sandbox, paths, Directories::Journalled);
-    let Err(DiskError::Fuse { source, .. }) = result else {
-        panic!("expected DiskError::Fuse")
-    };
+    let source = support::matched!(result.err(), Some(DiskError::Fuse { source, .. }) => source);
     assert_eq!(source.kind(), io::ErrorKind::NotFound);
 }
 

@@ -36,10 +36,7 @@ fn probes_every_class_and_cleans_up(sandbox: &Sandbox) {
             && row.is_optional()
     };
     let (backoff_rows, mut rows): (Vec<Row>, Vec<Row>) = rows.partition(is_backoff);
-    let [row] = &backoff_rows[..] else {
-        panic!("{backoff_rows:?}")
-    };
-    assert_reports_backoff(row);
+    assert_reports_backoff(support::matched!(&backoff_rows[..], [row] => row));
     // Ignore mechanisms that have an alternative.
     rows.retain(|row| !row.is_optional());
     let classes: Vec<FaultClass> = rows.iter().map(|row| row.fault).collect();
@@ -175,10 +172,8 @@ fn falls_back_to_packet_sockets_without_tun(sandbox: &Sandbox) {
         ..SwitchOptions::default()
     };
     let error = Switch::create(sandbox, 1, &options).unwrap_err();
-    assert!(
-        matches!(&error, NetworkError::Tun { source, .. } if source.kind() == ErrorKind::NotFound),
-        "{error}"
-    );
+    let source = support::matched!(error, NetworkError::Tun { source, .. } => source);
+    assert_eq!(source.kind(), ErrorKind::NotFound);
 }
 
 fn schedule(fault: &str) -> Schedule {

@@ -153,16 +153,9 @@ fn assert_lifecycle(record: &FaultRecord, events: &[FaultEvent]) {
     let own = events
         .iter()
         .filter(|event| event.fault == record.planned.id);
+    use FaultPhase::{Healed, Healing, Injecting, Installed};
     let (steps, times): (Vec<_>, Vec<_>) = own.map(|event| (event.what, event.time_ns)).unzip();
-    assert_eq!(
-        steps,
-        [
-            FaultPhase::Injecting,
-            FaultPhase::Installed,
-            FaultPhase::Healing,
-            FaultPhase::Healed
-        ]
-    );
+    assert_eq!(steps, [Injecting, Installed, Healing, Healed]);
     let (from, to) = record.window_ns.unwrap();
     assert!(
         times[0] <= from && from < to && to <= times[3],

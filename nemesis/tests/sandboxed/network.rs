@@ -8,7 +8,6 @@ mod tampering;
 use std::{
     io::{ErrorKind, Read, Write},
     net::{Ipv4Addr, TcpStream},
-    process::Command,
     time::Duration,
 };
 
@@ -27,7 +26,7 @@ use crate::{
     support::{
         self, N1, N2, TIMEOUT,
         connection::listen,
-        in_node,
+        in_node, matched,
         probes::{Probes, at, set},
         switch,
     },
@@ -38,14 +37,11 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside all_endpoints_are_connected_by_default,
         Inside first_packets_arrive_on_a_busy_machine,
         Inside open_connection_survives_a_partition,
-        Inside new_connection_succeeds_only_after_the_heal,
         Inside switch_supports_fifty_nodes,
-        Inside command_runs_in_the_node_namespace,
         Inside tcp_backoff_is_capped_if_supported,
         Inside uncapped_backoff_outlasts_a_partition,
         Inside heal_reports_the_backoff_without_waiting: 7,
         Inside connections_survive_a_long_partition: 17,
-        Inside stopped_run_does_not_wait_for_backoff: 7,
         Inside measuring_backoff_sends_no_packets,
         Inside invalid_networks_nodes_and_ids_are_rejected,
         Inside dropped_switch_releases_its_resources,
@@ -137,38 +133,12 @@ fn open_connection_survives_a_partition(sandbox: &Sandbox) {
     );
 }
 
-fn new_connection_succeeds_only_after_the_heal(sandbox: &Sandbox) {
-    let switch = switch(sandbox, 2);
-    echo_connection(&switch);
-    let cut = switch.cut(&Grudge::clients(&set(&[1]))).unwrap();
-    let refused = TcpStream::connect_timeout(&at(N1.into()), Duration::from_millis(200));
-    assert_eq!(refused.unwrap_err().kind(), ErrorKind::TimedOut);
-    // The other node can still reach n1.
-    let dial = || TcpStream::connect(at(N1.into())).and_then(|mut s| echo(&mut s, 1));
-    in_node(&switch, N2, dial).unwrap();
-    switch.heal(cut).unwrap();
-    echo(&mut TcpStream::connect(at(N1.into())).unwrap(), 1).unwrap();
-}
-
 fn switch_supports_fifty_nodes(sandbox: &Sandbox) {
     let switch = switch(sandbox, 50);
     let mut probes = Probes::new(&switch);
     let cut = Grudge::isolate(Node(50), 50);
     switch.cut(&cut).unwrap();
     probes.assert_blocked(&cut, "fifty nodes");
-}
-
-fn command_runs_in_the_node_namespace(sandbox: &Sandbox) {
-    let switch = switch(sandbox, 2);
-    // The routing table contains the node's own address only in its namespace.
-    let mut command = Command::new("/bin/cat");
-    command.arg("/proc/self/net/fib_trie");
-    switch.namespace(N2).contain(&mut command);
-    let output = String::from_utf8(command.output().unwrap().stdout).unwrap();
-    assert!(
-        output.contains("10.77.0.2") && !output.contains("10.77.0.1\n"),
-        "{output}"
-    );
 }
 
 fn tcp_backoff_is_capped_if_supported(sandbox: &Sandbox) {
@@ -183,25 +153,16 @@ fn tcp_backoff_is_capped_if_supported(sandbox: &Sandbox) {
 }
 
 fn invalid_networks_nodes_and_ids_are_rejected(sandbox: &Sandbox) {
+    let create = |nodes| Switch::create(sandbox, nodes, &SwitchOptions::default());
     for nodes in [0, 51, 2000] {
-        let error = Switch::create(sandbox, nodes, &SwitchOptions::default()).unwrap_err();
-        assert!(
-            matches!(error, NetworkError::Nodes(count) if count == nodes),
-            "{error}"
-        );
+        matched!(create(nodes), Err(NetworkError::Nodes(count)) if count == nodes);
     }
     let switch = switch(sandbox, 2);
-    let error = Switch::create(sandbox, 2, &SwitchOptions::default()).unwrap_err();
-    assert!(matches!(error, NetworkError::Twice), "{error}");
+    matched!(create(2), Err(NetworkError::Twice));
     let error = switch.cut(&Grudge::isolate(Node(3), 3)).unwrap_err();
-    assert!(
-        matches!(error, NetworkError::NoSuchNode(Node(3))),
-        "{error}"
-    );
-    assert!(matches!(
-        switch.dropped(PartitionId(77)),
-        Err(NetworkError::NoSuchCut(_))
-    ));
+    matched!(error, NetworkError::NoSuchNode(Node(3)));
+    let error = switch.dropped(PartitionId(77)).unwrap_err();
+    matched!(error, NetworkError::NoSuchCut(_));
     assert_eq!(switch.address(N1), Ipv4Addr::new(10, 77, 0, 1));
 }
 

@@ -17,6 +17,7 @@ use crate::{
         self, N1, TIMEOUT,
         cluster::{Cluster, Setup},
         connection::{dial, serve_all},
+        matched,
         run::schedule,
     },
 };
@@ -106,9 +107,7 @@ fn cluster_wide_power_loss_keeps_synced_entries(sandbox: &Sandbox) {
         let before = entries("sync");
         entries("write");
         // An entry is shorter than a sector, so it cannot be torn.
-        let Proof::PowerLost { nodes } = confirmed(&cluster, fault) else {
-            panic!("unexpected kind of confirmation")
-        };
+        let nodes = matched!(confirmed(&cluster, fault), Proof::PowerLost { nodes } => nodes);
         assert_eq!(nodes.len(), usize::from(NODES));
         for ((node, before), after) in nodes.iter().zip(before).zip(entries("sync")) {
             let kept = after - before - 1;
@@ -127,9 +126,7 @@ fn node_that_exits_on_fsync_error_is_restarted(sandbox: &Sandbox) {
         let last_line = cluster.take_exit().log_tail.pop().unwrap();
         assert_eq!(last_line, "fsync: Input/output error (os error 5)");
     });
-    let Proof::DiskMet { nodes } = proof else {
-        panic!("{proof}")
-    };
+    let nodes = matched!(proof, Proof::DiskMet { nodes } => nodes);
     assert_eq!((nodes[0].node, nodes[0].requests), (N1, 1));
     assert_eq!(nodes[0].successor.as_ref().unwrap().pid, dial(N1).pid());
 }
@@ -151,12 +148,8 @@ fn damage_rejected_at_startup_is_repaired(sandbox: &Sandbox) {
     for _ in 0..3 {
         append(N1, "sync");
     }
-    let Proof::Damaged { nodes } = confirmed(&cluster, "damage n1: bit-flip 1") else {
-        panic!("unexpected kind of confirmation")
-    };
-    let [node] = nodes.as_slice() else {
-        panic!("{nodes:?}")
-    };
+    let proof = confirmed(&cluster, "damage n1: bit-flip 1");
+    let node = matched!(&proof, Proof::Damaged { nodes } if nodes.len() == 1 => &nodes[0]);
     assert!(node.refused);
     assert_eq!((node.damaged.bytes, node.damaged.files.len()), (1, 1));
     assert_eq!(append(N1, "sync"), 4);
@@ -170,9 +163,8 @@ fn wipe_rejected_after_startup_is_repaired(sandbox: &Sandbox) {
     let cluster = start(sandbox);
     append(N1, "sync");
     fs::write(cluster.path(LATE), "").unwrap();
-    let Proof::Damaged { nodes } = confirmed(&cluster, "damage n1: wipe") else {
-        panic!("unexpected kind of confirmation")
-    };
+    let proof = confirmed(&cluster, "damage n1: wipe");
+    let nodes = matched!(proof, Proof::Damaged { nodes } => nodes);
     assert!(nodes[0].refused);
     assert_eq!(append(N1, "sync"), 2);
     cluster.take_exit();

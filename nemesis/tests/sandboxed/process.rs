@@ -23,7 +23,9 @@ use tree::*;
 use crate::{
     cases,
     runner::Case,
-    support::{self, N1, TIMEOUT, case, exists, node_command, single::Single, thread_states},
+    support::{
+        self, N1, TIMEOUT, case, exists, matched, node_command, single::Single, thread_states,
+    },
 };
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -217,10 +219,7 @@ fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
     let node = Single::new(sandbox, &case("aborts_on_sigterm"));
     node.start();
     let error = node.processes.stop(N1, TIMEOUT).unwrap_err();
-    assert!(
-        matches!(error, ProcessError::State { node: N1, .. }),
-        "{error}"
-    );
+    matched!(error, ProcessError::State { node: N1, .. });
     let status = node.await_exit().status;
     assert!(status.starts_with("signal: 6 (SIGABRT)"), "{status}");
 }
@@ -305,14 +304,8 @@ fn start_error_names_the_missing_file(sandbox: &Sandbox) {
         });
         let error = node.processes.start(N1).unwrap_err();
         assert_eq!(node.processes.state(N1), State::Absent);
-        match error {
-            ProcessError::Start {
-                node: N1,
-                what,
-                source,
-            } if source.kind() == ErrorKind::NotFound => what,
-            other => panic!("{other}"),
-        }
+        matched!(error, ProcessError::Start { node: N1, what, source }
+            if source.kind() == ErrorKind::NotFound => what)
     };
     let file = fails(|command| command.program = "/no/such/program".into());
     assert!(file.contains("/no/such/program"), "{file}");

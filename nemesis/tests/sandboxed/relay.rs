@@ -10,14 +10,14 @@ use std::{
 use ordeal_nemesis::{
     Edge, Endpoint, Node,
     internal::{Mark, Relay, create_relay},
-    network::{Network, NetworkError, PacketSeed, PartitionId},
+    network::{Network, NetworkError, PacketFaultId, PacketSeed, PartitionId},
 };
 use rustix::net::{AddressFamily, SocketType, sockopt::set_tcp_user_timeout};
 
 use crate::{
     cases,
     runner::Case,
-    support::{self, N1, N2, PORT, TIMEOUT, in_node},
+    support::{self, N1, N2, PORT, TIMEOUT, eventually, eventually_some, in_node, matched},
 };
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -42,14 +42,6 @@ fn relay(mark: Mark) -> Relay {
     create_relay(mark, 2, None, None).unwrap()
 }
 
-fn until(mut condition: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < TIMEOUT, "the condition never held");
-        thread::sleep(Duration::from_millis(2));
-    }
-}
-
 fn listen(relay: &Relay, node: Node, ip: &'static str) -> TcpListener {
     in_node(relay, node, move || TcpListener::bind((ip, PORT)).unwrap())
 }
@@ -64,16 +56,18 @@ fn dial(relay: &Relay, from: Endpoint, ip: &str, wait: Duration) -> Result<TcpSt
 
 /// Returns both ends of a connection from `from` to n2, which has `listener`.
 fn connect(relay: &Relay, from: Endpoint, listener: &TcpListener) -> [TcpStream; 2] {
-    let (ip, mut near) = (relay.address(N2).to_string(), None);
-    until(|| {
-        near = dial(relay, from, &ip, TIMEOUT).ok();
-        near.is_some()
-    });
-    [near.unwrap(), listener.accept().unwrap().0]
+    let ip = relay.address(N2).to_string();
+    let near = eventually_some("n2 accepts", || dial(relay, from, &ip, TIMEOUT).ok());
+    [near, listener.accept().unwrap().0]
 }
 
 fn cut(relay: &Relay, edges: &[Edge]) -> PartitionId {
     relay.cut(&edges.iter().copied().collect()).unwrap()
+}
+
+fn await_hit(relay: &Relay, id: PacketFaultId) {
+    let is_hit = || relay.shaped(id).unwrap().missing().is_empty();
+    eventually("the fault is hit", is_hit);
 }
 
 fn read(mut stream: &TcpStream, wait: Duration) -> Result<Vec<u8>, ErrorKind> {
@@ -95,14 +89,8 @@ fn stream_arrives_whole_from_the_usual_address(mark: Mark) {
             far.peer_addr().unwrap().ip().to_canonical(),
             relay.address(N1)
         );
-        assert!(
-            listener
-                .local_addr()
-                .unwrap()
-                .ip()
-                .to_canonical()
-                .is_loopback()
-        );
+        let bound = listener.local_addr().unwrap().ip();
+        assert!(bound.to_canonical().is_loopback());
         let sent = Vec::from_iter((0..3_000_000_u32).flat_map(u32::to_le_bytes));
         let mut received = Vec::new();
         thread::scope(|scope| {
@@ -125,7 +113,7 @@ fn local_addresses_stay_within_their_node(mark: Mark) {
     let listeners = [N1, N2].map(|node| ips.map(|ip| listen(&relay, node, ip)));
     for (node, listeners) in [N1, N2].into_iter().zip(&listeners) {
         for (ip, listener) in ips.into_iter().zip(listeners) {
-            until(|| dial(&relay, node.into(), ip, TIMEOUT).is_ok());
+            eventually_some("it accepts", || dial(&relay, node.into(), ip, TIMEOUT).ok());
             listener.accept().unwrap();
         }
     }
@@ -173,15 +161,14 @@ fn cut_connection_stalls_and_resumes(mark: Mark) {
         assert_eq!(relay.dropped(id).unwrap().total(), 0);
         near.write_all(b"late").unwrap();
         assert_eq!(read(&far, SILENCE), Err(ErrorKind::WouldBlock));
-        assert_eq!(
-            dial(&relay, from, &ip, SILENCE).unwrap_err(),
-            ErrorKind::TimedOut
-        );
+        matched!(dial(&relay, from, &ip, SILENCE), Err(ErrorKind::TimedOut));
         connect(&relay, other, &listener);
         in_node(&relay, N2, || {
             TcpStream::connect(("127.0.0.1", PORT)).unwrap()
         });
         listener.accept().unwrap();
+        let dropped = || relay.dropped(id).unwrap().packets[&edge];
+        eventually("the data and the SYN are dropped", || dropped() >= 2);
         assert!(relay.heal(id).unwrap().packets[&edge] >= 2);
         assert_eq!(read(&far, TIMEOUT).unwrap(), b"late");
     }
@@ -226,7 +213,7 @@ fn packet_effects_apply_to_streams(mark: Mark) {
     }
     let id = shape("delay 60s").unwrap();
     near.write_all(b"queued").unwrap();
-    until(|| relay.shaped(id).unwrap().missing().is_empty());
+    await_hit(&relay, id);
     let partition = cut(&relay, &[Edge::new(N1, N2)]);
     heal(id);
     assert_eq!(read(&far, SILENCE), Err(ErrorKind::WouldBlock));
@@ -258,7 +245,7 @@ fn delayed_reply_survives_a_failed_write(mark: Mark) {
         .unwrap();
     far.write_all(b"reply").unwrap();
     drop(far);
-    until(|| relay.shaped(id).unwrap().missing().is_empty());
+    await_hit(&relay, id);
     // The first write provokes a reset, and the second fails in the relay.
     for _ in 0..2 {
         near.write_all(b"request").unwrap();
@@ -298,24 +285,15 @@ fn receive(socket: &UdpSocket) -> (String, SocketAddr) {
     )
 }
 
-fn real_address(socket: &UdpSocket) -> Ipv4Addr {
-    socket
-        .local_addr()
-        .unwrap()
-        .ip()
-        .to_string()
-        .parse()
-        .unwrap()
-}
-
 fn datagrams_are_forwarded_and_cut(mark: Mark) {
     let relay = relay(mark);
     let [first, second] = datagram_sockets(&relay);
     // A node may learn the real address of another from what that one advertises.
-    for ip in [relay.address(N2), real_address(&second)] {
+    let real = matched!(second.local_addr(), Ok(SocketAddr::V4(real)) => *real.ip());
+    for ip in [relay.address(N2), real] {
         let id = cut(&relay, &[Edge::new(N1, N2)]);
         send(&relay, &first, ip, "lost");
-        until(|| relay.dropped(id).unwrap().total() == 1);
+        eventually("it is dropped", || relay.dropped(id).unwrap().total() == 1);
         relay.heal(id).unwrap();
         send(&relay, &first, ip, "after");
         assert_eq!(
@@ -341,13 +319,13 @@ fn traffic_around_the_relay_voids_a_partition(mark: Mark) {
     let (_, sender) = receive(&second);
     assert_eq!(sender.ip(), relay.address(N1));
     second.send_to(b"lost", sender).unwrap();
-    until(|| relay.dropped(id).unwrap().total() == 1);
+    eventually("it is dropped", || relay.dropped(id).unwrap().total() == 1);
     assert!(!is_void(id));
     second.send_to(b"response", sender).unwrap();
     assert_eq!(receive(&unbound).0, "response");
 
     // Whether the relay sees this socket before it is closed is a race.
-    until(|| {
+    eventually("the partition is void", || {
         let id = cut(&relay, &[Edge::new(N1, N2)]);
         for _ in 0..50 {
             let socket = UdpSocket::bind("127.0.0.1:0").unwrap();

@@ -37,9 +37,6 @@ const IGNORED: u8 = 77;
 /// Whether this process's test was skipped.
 static IS_LACKING: AtomicBool = AtomicBool::new(false);
 
-/// The environment variable that passes the result lines of earlier tests to a [`Case::last`].
-pub(crate) const EARLIER: &str = "ORDEAL_TEST_OUTCOMES";
-
 /// The outcome of one test.
 enum Outcome {
     Passed,
@@ -64,17 +61,11 @@ type Body = Box<dyn Fn(&[String]) + Sync>;
 /// A test, or a program that tests start.
 pub(crate) struct Case {
     name: String,
-    role: Role,
+    /// Whether the runner starts it, as opposed to another test.
+    is_test: bool,
     /// The approximate duration, which decides the order of the tests.
     seconds: u32,
     body: Body,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
-    Test,
-    LastTest,
-    Program,
 }
 
 impl Case {
@@ -82,7 +73,7 @@ impl Case {
     pub(crate) fn test(path: &str, body: impl Fn() + Sync + 'static) -> Self {
         let (_, name) = path.split_once("::").expect("the path names the crate");
         Self {
-            role: Role::Test,
+            is_test: true,
             ..Self::program(name, move |_| body())
         }
     }
@@ -91,16 +82,10 @@ impl Case {
     pub(crate) fn program(name: &str, body: impl Fn(&[String]) + Sync + 'static) -> Self {
         Self {
             name: name.to_owned(),
-            role: Role::Program,
+            is_test: false,
             seconds: 0,
             body: Box::new(body),
         }
-    }
-
-    /// Makes the test run alone after all others, whose outcomes it finds in [`EARLIER`].
-    pub(crate) fn last(self) -> Self {
-        let role = Role::LastTest;
-        Self { role, ..self }
     }
 
     /// Declares that the test takes about `seconds`, so that it starts before shorter ones.
@@ -150,7 +135,7 @@ impl Options {
     /// in advance.
     fn selects(&self, case: &Case) -> bool {
         let is_among = |filters: &[String]| filters.iter().any(|it| self.matches(case, it));
-        case.role != Role::Program
+        case.is_test
             && !self.has("--ignored")
             && (self.filters.is_empty() || is_among(&self.filters))
             && !is_among(&self.skipped)
@@ -239,9 +224,9 @@ fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
     let began = Instant::now();
     println!("\nrunning {} tests", tests.len());
     let outcomes = Mutex::new(BTreeMap::new());
-    let run = |name: &str, before: &str| {
+    let run = |name: &str| {
         let began = Instant::now();
-        let (outcome, output) = run_test(name, before);
+        let (outcome, output) = run_test(name);
         let mut outcomes = outcomes.lock().expect("the lock is not poisoned");
         if options.has("--nocapture") || options.has("--no-capture") {
             print!("{output}");
@@ -251,28 +236,19 @@ fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
         println!("test {name} ... {outcome}{}", time.unwrap_or_default());
         outcomes.insert(name.to_owned(), outcome);
     };
-    let (last, others): (Vec<&Case>, Vec<&Case>) =
-        tests.iter().partition(|case| case.role == Role::LastTest);
     let (next, cores) = (AtomicUsize::new(0), thread::available_parallelism());
     let default = cores.map_or(1, usize::from) * TESTS_PER_CORE;
     thread::scope(|scope| {
         for _ in 0..options.threads.unwrap_or(default) {
             scope.spawn(|| {
-                while let Some(case) = others.get(next.fetch_add(1, Relaxed)) {
-                    run(&case.name, "");
+                while let Some(case) = tests.get(next.fetch_add(1, Relaxed)) {
+                    run(&case.name);
                 }
             });
         }
     });
-    let outcomes = || outcomes.lock().expect("the lock is not poisoned");
-    for case in last {
-        let before: String = outcomes()
-            .iter()
-            .map(|(name, it)| format!("{name} {it}\n"))
-            .collect();
-        run(&case.name, &before);
-    }
-    report(&outcomes(), began)
+    let outcomes = outcomes.into_inner().expect("the lock is not poisoned");
+    report(&outcomes, began)
 }
 
 fn report(outcomes: &BTreeMap<String, Outcome>, began: Instant) -> ExitCode {
@@ -300,15 +276,12 @@ fn report(outcomes: &BTreeMap<String, Outcome>, began: Instant) -> ExitCode {
     code
 }
 
-/// Runs test `name` in its own process, passing it the earlier outcomes in `before`. Returns its
-/// outcome and output.
-fn run_test(name: &str, before: &str) -> (Outcome, String) {
+/// Runs test `name` in its own process. Returns its outcome and output.
+fn run_test(name: &str) -> (Outcome, String) {
     // Unlike a pipe, a file can be read to its end while a process that the test leaked is alive.
     let mut file = tempfile::tempfile().expect("a temporary file");
     let writer = || File::try_clone(&file).expect("a second descriptor");
-    let mut command = case(name);
-    command.env(EARLIER, before);
-    let child = command.stdout(writer()).stderr(writer()).spawn();
+    let child = case(name).stdout(writer()).stderr(writer()).spawn();
     let (mut child, began) = (child.expect("the test binary starts"), Instant::now());
     let (has_deadline, mut remark) = (env::var_os("ORDEAL_SEEDS").is_none(), "");
     let status = loop {

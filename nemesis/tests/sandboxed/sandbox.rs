@@ -44,7 +44,6 @@ pub(crate) fn cases() -> Vec<Case> {
         Outside terminal_signals_reach_the_harness_once,
         Outside multithreaded_process_is_rejected,
         Outside exhausted_limit_and_masked_proc_are_diagnosed,
-        Outside unprivileged_user_gets_a_sandbox_or_a_diagnosis,
         Outside abrupt_end_of_any_process_leaks_nothing,
         Outside killing_outer_during_startup_leaks_nothing: 3,
         Outside unprivileged_sandbox_leaks_nothing,
@@ -98,20 +97,15 @@ fn exit_code_is_forwarded() {
 
 /// Enters a sandbox and prints the name of each signal received. Exits after SIGQUIT.
 fn prints_signals(_: &[String]) {
-    let signals = [
-        Signal::SIGINT,
-        Signal::SIGTERM,
-        Signal::SIGHUP,
-        Signal::SIGQUIT,
-    ];
-    let signals: SigSet = signals.into_iter().collect();
+    use Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+    let signals = SigSet::from_iter([SIGINT, SIGTERM, SIGHUP, SIGQUIT]);
     let _sandbox = sandbox::enter().unwrap();
     signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
     println!("ready");
     loop {
         let signal = signals.wait().unwrap();
         println!("{signal}");
-        if signal == Signal::SIGQUIT {
+        if signal == SIGQUIT {
             return;
         }
     }
@@ -184,12 +178,10 @@ fn terminal_signals_reach_the_harness_once() {
         "ready",
         "the harness can write although it is not the foreground job"
     );
-    keyboard.write_all(b"\x03").unwrap();
-    assert_eq!(line(&mut screen), "SIGINT");
-    keyboard.write_all(b"\x03").unwrap();
-    assert_eq!(line(&mut screen), "SIGINT");
-    keyboard.write_all(b"\x1c").unwrap();
-    assert_eq!(line(&mut screen), "SIGQUIT");
+    for (key, signal) in [(0x03, "SIGINT"), (0x03, "SIGINT"), (0x1c, "SIGQUIT")] {
+        keyboard.write_all(&[key]).unwrap();
+        assert_eq!(line(&mut screen), signal);
+    }
     assert_eq!(child.wait().unwrap().code(), Some(0));
     // There must be no further output. Reading a closed terminal fails rather than returning EOF.
     drop(pty.slave);
@@ -290,14 +282,7 @@ fn require_user_namespaces() {
     if is_forbidden(&output) {
         support::skip("user-namespaces", output);
     }
-}
-
-fn unprivileged_user_gets_a_sandbox_or_a_diagnosis() {
-    let output = stdout_of(&mut unprivileged("prints_enter_result"));
-    assert!(
-        output == "inside, rootless: true" || is_forbidden(&output),
-        "{output}"
-    );
+    assert_eq!(output, "inside, rootless: true");
 }
 
 // ---------------------------------------------------------------- leaks
@@ -409,18 +394,17 @@ impl Busy {
     /// Sends `signal` to `victim`, and asserts that nothing is left afterward. Returns the status
     /// of the outer process.
     fn end(mut self, signal: Signal, victim: Process) -> ExitStatus {
-        let init = remains::only_child(self.outer.id());
+        let init = support::matched!(&remains::children(self.outer.id())[..], [only] => *only);
         let victim = match victim {
             Process::Outer => self.outer.id(),
             Process::Init => init,
             Process::Harness => remains::children(init).into_iter().min().unwrap(),
         };
         kill(Pid::from_raw(victim.try_into().unwrap()), signal).unwrap();
-        let left = || (self.marker.processes(), remains::holders(&self.namespaces));
-        support::eventually_with(
-            || format!("no process or namespace is left: {:?}", left()),
-            || left() == (vec![], vec![]),
-        );
+        eventually("no process is left", || self.marker.processes().is_empty());
+        eventually("no namespace is left", || {
+            remains::holders(&self.namespaces).is_empty()
+        });
         assert_eq!(remains::HostState::capture(), self.before);
         self.outer.wait().unwrap()
     }
@@ -448,10 +432,9 @@ fn abrupt_end_of_any_process_leaks_nothing() {
 fn unprivileged_sandbox_leaks_nothing() {
     require_user_namespaces();
     let busy = match Busy::start(unprivileged("is_busy")) {
-        Ok(busy) => busy,
         // An unprivileged user may lack access to TUN devices.
         Err(why) if why.starts_with("no switch: Tun ") => support::skip("tun", why),
-        Err(why) => panic!("{why}"),
+        other => other.unwrap(),
     };
     let status = busy.end(Signal::SIGKILL, Process::Harness);
     assert_eq!(status.code(), Some(137));

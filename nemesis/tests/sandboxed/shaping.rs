@@ -147,10 +147,7 @@ fn unknown_nodes_and_fault_ids_are_rejected(sandbox: &Sandbox) {
     let seed = PacketSeed { seed: 1, fault: 1 };
     let shaping = "loss 5%".parse().unwrap();
     let error = line.network.shape(&edges, &shaping, seed).unwrap_err();
-    assert!(
-        matches!(error, NetworkError::NoSuchNode(Node(4))),
-        "{error}"
-    );
+    support::matched!(error, NetworkError::NoSuchNode(Node(4)));
     let id = line.shape("loss 5%", 1);
     line.network.unshape(id).unwrap();
     for error in [line.network.unshape(id), line.network.shaped(id)] {

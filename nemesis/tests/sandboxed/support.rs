@@ -2,6 +2,7 @@
 
 pub(crate) mod backend;
 pub(crate) mod cluster;
+mod common;
 pub(crate) mod connection;
 pub(crate) mod line;
 pub(crate) mod probes;
@@ -13,7 +14,6 @@ use std::{
     fs,
     path::Path,
     process::{Child, Command},
-    time::{Duration, Instant},
 };
 
 use nix::mount::{MsFlags, mount};
@@ -26,6 +26,7 @@ use ordeal_nemesis::{
     sandbox::{self, Sandbox, SandboxError},
 };
 
+pub(crate) use self::common::{TIMEOUT, eventually, eventually_some, matched};
 pub(crate) use crate::runner::{case, lacking, lacks, require, skip};
 
 pub(crate) const N1: Node = Node(1);
@@ -33,9 +34,6 @@ pub(crate) const N2: Node = Node(2);
 
 /// The port on which test nodes listen.
 pub(crate) const PORT: u16 = 9000;
-
-/// The limit of every wait for something that must happen. It only ends a hang.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Lists a module's cases, each as `PLACE FUNCTION`. A long test adds `: SECONDS`.
 ///
@@ -45,12 +43,12 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 /// | `OnDisks` | in a sandbox in which FUSE disks can be mounted |
 /// | `Unprivileged` | as the harness does without namespaces, and without capabilities |
 /// | `Outside` | in an ordinary process, which can start sandboxes and observe them |
-/// | `Afterwards` | in an ordinary process, after all other tests |
+/// | `Anywhere` | in an ordinary process, on any machine |
 /// | `Program` | only if a test starts it |
 #[macro_export]
 macro_rules! cases {
     (@ Program $name:ident) => { Case::program(stringify!($name), $name) };
-    (@ Afterwards $name:ident) => { Case::test(cases!(@ $name), $name).last() };
+    (@ Anywhere $name:ident) => { Case::test(cases!(@ $name), $name) };
     (@ Inside $name:ident) => { Case::test(cases!(@ $name), || support::inside($name)) };
     (@ OnDisks $name:ident) => { Case::test(cases!(@ $name), || support::on_disks($name)) };
     (@ Unprivileged $name:ident) => { Case::test(cases!(@ $name), || support::guarded($name)) };
@@ -198,28 +196,5 @@ impl Drop for BusyLoops {
         for process in &mut self.0 {
             let _ = process.kill().and_then(|()| process.wait());
         }
-    }
-}
-
-/// Polls `condition` until it holds. Panics with `description` after [`TIMEOUT`].
-pub(crate) fn eventually(description: &str, condition: impl FnMut() -> bool) {
-    eventually_with(|| description.to_owned(), condition);
-}
-
-/// Polls `condition` until it holds. Panics with the result of `description` after [`TIMEOUT`].
-pub(crate) fn eventually_with(
-    description: impl Fn() -> String,
-    mut condition: impl FnMut() -> bool,
-) {
-    let began = Instant::now();
-    while !condition() {
-        let waited = began.elapsed();
-        assert!(
-            waited < TIMEOUT,
-            "timed out waiting until {}",
-            description()
-        );
-        let [least, most] = [1, 20].map(Duration::from_millis);
-        std::thread::sleep((waited / 8).clamp(least, most));
     }
 }

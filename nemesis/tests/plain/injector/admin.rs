@@ -17,7 +17,8 @@ use ordeal_nemesis::{
 };
 
 use super::{
-    BROKEN, Fixture, LIFECYCLE, TIMEOUT, assert_status, eventually, fakes::FakeNetwork, why,
+    BROKEN, Fixture, LIFECYCLE, TIMEOUT, assert_status, eventually, fakes::FakeNetwork, matched,
+    proof, why,
 };
 
 /// A three-node cluster, initially led by n2, that applies commands immediately.
@@ -28,7 +29,7 @@ pub(crate) struct FakeAdmin {
     /// How the cluster responds to commands.
     behavior: Behavior,
     /// If set, adding n4 waits until this network has a partition, and its removal is rejected
-    /// during one.
+    /// during one. A campaign generates traffic on it.
     network: Option<Arc<FakeNetwork>>,
     /// The number of status requests so far.
     status_requests: AtomicU64,
@@ -79,7 +80,7 @@ impl FakeAdmin {
 
     /// Creates a cluster that accepts commands, but cannot remove n4 while `network` is
     /// partitioned.
-    fn partitioned_by(network: &Arc<FakeNetwork>) -> Arc<Self> {
+    pub(crate) fn on(network: &Arc<FakeNetwork>) -> Arc<Self> {
         let admin = Arc::into_inner(Self::new(Behavior::Accepts)).unwrap();
         Arc::new(Self {
             network: Some(network.clone()),
@@ -95,7 +96,7 @@ impl FakeAdmin {
         Err(AdminError::Unclear { node, order, why })
     }
 
-    fn commands(&self) -> Vec<String> {
+    pub(crate) fn commands(&self) -> Vec<String> {
         self.commands.lock().unwrap().clone()
     }
 
@@ -117,34 +118,23 @@ impl Admin for FakeAdmin {
         let line = format!("{node}: {command}");
         self.commands.lock().unwrap().push(line);
         let mut state = self.state.lock().unwrap();
-        let why = "test reason".to_owned();
-        let refused = Err(AdminError::Refused {
-            node,
-            order: text.clone(),
-            why: why.clone(),
-        });
+        let (order, why) = (text, "test reason".to_owned());
         let is_partitioned = self.network.iter().any(|it| !it.cuts().is_empty());
-        match (self.behavior, command) {
-            (_, AdminCommand::Remove(Node(4))) if is_partitioned => return refused,
-            (Behavior::Rejects, _) | (Behavior::OneByOne, AdminCommand::Change(_)) => {
-                return refused;
-            }
-            (Behavior::KeepsSpare, AdminCommand::Remove(Node(4))) => return refused,
-            (Behavior::KeepsLeader, AdminCommand::Remove(member)) if *member == node => {
-                return refused;
-            }
-            (Behavior::NeverResponds | Behavior::ElectsSilently, _) => {
-                if self.behavior == Behavior::ElectsSilently {
-                    *self.leader.lock().unwrap() = node;
-                    state.term += 1;
-                }
-                return Err(AdminError::Unclear {
-                    node,
-                    order: text,
-                    why,
-                });
-            }
-            _ => {}
+        let is_refused = match (self.behavior, command) {
+            (Behavior::Rejects, _) | (Behavior::OneByOne, AdminCommand::Change(_)) => true,
+            (Behavior::KeepsLeader, AdminCommand::Remove(member)) => *member == node,
+            (it, AdminCommand::Remove(Node(4))) => is_partitioned || it == Behavior::KeepsSpare,
+            _ => false,
+        };
+        if is_refused {
+            return Err(AdminError::Refused { node, order, why });
+        }
+        if self.behavior == Behavior::ElectsSilently {
+            *self.leader.lock().unwrap() = node;
+            state.term += 1;
+        }
+        if let Behavior::NeverResponds | Behavior::ElectsSilently = self.behavior {
+            return Err(AdminError::Unclear { node, order, why });
         }
         state.members_index += 1;
         match command {
@@ -165,6 +155,9 @@ impl Admin for FakeAdmin {
                 state.term += 1;
             }
             AdminCommand::Campaign => {
+                if let Some(network) = &self.network {
+                    network.quiet.store(false, Ordering::Relaxed);
+                }
                 let loses = matches!(self.behavior, Behavior::Loses(times) if state.term <= times);
                 *self.leader.lock().unwrap() = if loses { Node(1) } else { node };
                 state.term += 1;
@@ -237,14 +230,8 @@ fn membership_changes_and_is_restored() {
     ] {
         let (admin, fixture) = (FakeAdmin::new(Behavior::Accepts), Fixture::patient());
         let records = run(&admin, &fixture, &[fault]);
-        let Effect::Installed(Proof::Members {
-            before,
-            during,
-            after: Some(after),
-        }) = &records[0].effect
-        else {
-            panic!("{records:?}")
-        };
+        let (before, during, after) = matched!(proof(&records[0]),
+            Proof::Members { before, during, after: Some(after) } => (before, during, after));
         assert_eq!((&before.voters, &after.voters), (&first(), &first()));
         assert_ne!(during.voters, first());
         assert_eq!(admin.commands(), commands);
@@ -334,15 +321,8 @@ fn isolated_leader_receives_the_command() {
     };
     let faults = ["0+30 shrink n1 n2: isolated", "80+30 transfer n3: isolated"];
     let records = run(&admin, &fixture, &faults);
-    let Effect::Installed(Proof::AskedAlone {
-        node,
-        order: command,
-        dropped,
-        after: Some(after),
-    }) = &records[0].effect
-    else {
-        panic!("{records:?}")
-    };
+    let (node, command, dropped, after) = matched!(proof(&records[0]),
+        Proof::AskedAlone { node, order, dropped, after: Some(it) } => (node, order, dropped, it));
     // The leader is not asked to remove itself, and the partition includes the spare.
     assert_eq!((*node, command.as_str()), (Node(2), "change n2 n3"));
     assert_eq!(dropped.packets.len(), 6);
@@ -399,7 +379,7 @@ fn campaign_is_confirmed_only_if_acknowledged() {
 #[test]
 fn membership_is_restored_after_partition_heals() {
     let fixture = unable_to_restore();
-    let admin = FakeAdmin::partitioned_by(&fixture.network);
+    let admin = FakeAdmin::on(&fixture.network);
     let records = run(&admin, &fixture, &["0+60 grow n4", "0+* isolate n1"]);
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
     assert!(records[0].healed, "{records:?}");

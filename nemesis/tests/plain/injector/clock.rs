@@ -162,11 +162,8 @@ fn skew_contradicted_by_node_is_indeterminate() {
         "clock n1: strobe +200ms every 500ms",
     ] {
         let (record, was_confirmed) = FakeClocks::run(fault, &[N1], &[]);
-        assert!(record.effect.is_installed(), "{fault}: {record:?}");
         assert!(was_confirmed, "{fault}");
-        let Effect::Installed(Proof::Clocks { nodes }) = &record.effect else {
-            panic!("{record:?}")
-        };
+        let nodes = matched!(proof(&record), Proof::Clocks { nodes } => nodes);
         assert_ne!(nodes[0].told_ns.unwrap(), 0, "{fault}");
 
         let (record, was_confirmed) = FakeClocks::run(fault, &[N1], &[N1]);

@@ -9,9 +9,7 @@ fn graceful_exit_and_restart_confirm_a_stop() {
     for fault in ["0+20 stop leader", "0+20 restart n2"] {
         let fixture = Fixture::default();
         let records = fixture.run(&[fault]);
-        let Effect::Installed(Proof::Stopped { processes }) = &records[0].effect else {
-            panic!("{records:?}")
-        };
+        let processes = matched!(proof(&records[0]), Proof::Stopped { processes } => processes);
         assert!(processes[0].node == Node(2) && processes[0].successor.is_some());
         assert_eq!(fixture.steps_of(1), LIFECYCLE);
         assert!(fixture.all_run() && records[0].healed);
@@ -62,9 +60,7 @@ fn unconfirmed_fault_reports_why_and_is_healed() {
 fn crash_loop_kills_repeatedly_then_recovers() {
     let fixture = Fixture::default();
     let records = fixture.run(&["0+* crash-loop n1 n2: 4"]);
-    let Effect::Installed(Proof::CrashLooped { nodes }) = &records[0].effect else {
-        panic!("{records:?}")
-    };
+    let nodes = matched!(proof(&records[0]), Proof::CrashLooped { nodes } => nodes);
     for node in nodes {
         assert!(node.pids.len() == 4 && node.successor.is_some());
     }
@@ -92,9 +88,7 @@ fn only_out_of_memory_exit_confirms_limit() {
     };
     let out_of_memory = "memory allocation of 64 bytes failed";
     let (record, fixture) = limited("signal: 6 (SIGABRT)", out_of_memory);
-    let Effect::Installed(Proof::Starved { processes }) = &record.effect else {
-        panic!("{record:?}")
-    };
+    let processes = matched!(proof(&record), Proof::Starved { processes } => processes);
     assert_eq!(processes[0].ended.as_deref(), Some("signal: 6 (SIGABRT)"));
     assert!(fixture.all_run() && record.healed);
     for (status, last_line) in [
@@ -104,9 +98,8 @@ fn only_out_of_memory_exit_confirms_limit() {
     ] {
         let (record, fixture) = limited(status, last_line);
         assert!(matches!(record.effect, Effect::NoEffect(_)), "{record:?}");
-        let State::Died(exit) = fixture.processes.state(Node(1)) else {
-            panic!("a node that exited for another reason was restarted: {record:?}")
-        };
+        // A node that exited for another reason is not restarted.
+        let exit = matched!(fixture.processes.state(Node(1)), State::Died(exit) => exit);
         assert!(!record.explains(&exit), "{record:?}");
     }
 }

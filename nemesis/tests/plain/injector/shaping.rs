@@ -8,9 +8,7 @@ use super::*;
 fn packet_counts_confirm_a_packet_fault() {
     let fixture = Fixture::default();
     let records = fixture.run(&["0+* packets leader: delay 50ms, loss 10%"]);
-    let Effect::Installed(Proof::Shaped(shaped)) = &records[0].effect else {
-        panic!("{records:?}")
-    };
+    let shaped = matched!(proof(&records[0]), Proof::Shaped(shaped) => shaped);
     let edges: Vec<String> = shaped.edges.keys().map(ToString::to_string).collect();
     assert_eq!(edges, ["n1 -> n2", "n2 -> n1", "n2 -> n3", "n3 -> n2"]);
     assert_eq!(shaped.total().packets, 8);

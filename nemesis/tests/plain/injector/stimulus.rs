@@ -1,38 +1,15 @@
 //! Stimuli that force an idle node to hit a fault.
 
-use ordeal_nemesis::{
-    DiskFaultKind,
-    backend::{Admin, AdminCommand, AdminError, NodeStatus},
-    fault::PacketEffect,
-};
+use ordeal_nemesis::{DiskFaultKind, backend::Admin, fault::PacketEffect};
 
-use super::disks::FakeDisks;
-use super::*;
-
-/// Accepts and records every command. A campaign generates network traffic.
-#[derive(Default)]
-struct RecordingAdmin(Mutex<Vec<String>>, Arc<FakeNetwork>);
-
-impl Admin for RecordingAdmin {
-    fn order(&self, at: Node, order: &AdminCommand) -> Result<(), AdminError> {
-        self.0.lock().unwrap().push(format!("{at}: {order}"));
-        if *order == AdminCommand::Campaign {
-            self.1.quiet.store(false, Relaxed);
-        }
-        Ok(())
-    }
-
-    fn standing(&self, _: Node) -> Result<NodeStatus, AdminError> {
-        unreachable!("these tests do not query the status")
-    }
-}
+use super::{admin::FakeAdmin, disks::FakeDisks, *};
 
 fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<String>) {
-    let commands = Arc::new(RecordingAdmin(Mutex::default(), fixture.network.clone()));
+    let commands = FakeAdmin::on(&fixture.network);
     // Node n1 uses its disk only when it takes a snapshot or starts.
     let (admin, processes) = (commands.clone(), fixture.processes.clone());
     let disks = FakeDisks::new("", move |kind| match kind {
-        DiskFaultKind::Full | DiskFaultKind::FsyncError => !admin.0.lock().unwrap().is_empty(),
+        DiskFaultKind::Full | DiskFaultKind::FsyncError => !admin.commands().is_empty(),
         _ => processes.state(Node(1)) != State::Running { pid: 1 },
     });
     let backends = FaultBackends {
@@ -42,8 +19,7 @@ fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<Str
     };
     let mut records = fixture.run_with(&backends, &[fault]);
     assert!(records[0].healed && fixture.all_run(), "{records:?}");
-    let sent = commands.0.lock().unwrap().clone();
-    (records.remove(0), sent)
+    (records.remove(0), commands.commands())
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn at_most_a_minority_of_disks_is_destroyed() {
+fn damage_hits_a_minority_and_is_isolated_in_time() {
     let mut damages = 0;
     for_many_specs(|spec, schedule| {
         if spec.nemesis == Nemesis::LyingFsync {
@@ -15,9 +15,14 @@ fn at_most_a_minority_of_disks_is_destroyed() {
             destroyed.len() <= most,
             "{spec:?}: {destroyed:?}\n{schedule}"
         );
-        damages += destroyed.len();
+        let close = atlas::too_close(schedule, spec.nodes);
+        assert!(close.is_none(), "{spec:?}: {close:?}\n{schedule}");
+        let is_damage = |planned: &&PlannedFault| matches!(planned.fault, Fault::Damage(_));
+        if spec.nemesis == Nemesis::Swarm {
+            damages += schedule.faults.iter().filter(is_damage).count();
+        }
     });
-    assert!(damages > 0);
+    assert!(damages > 10, "too few swarm runs have damage: {damages}");
     // Over several seeds, every node and every kind of damage occurs.
     let (mut nodes, mut kinds) = (BTreeSet::new(), BTreeSet::new());
     for seed in 0..10 {
@@ -48,21 +53,4 @@ fn fsync_errors_before_power_loss_hit_a_minority() {
     }
     // The combination must occur often enough to expose systems that trust their page cache.
     assert!(destroyed > 20, "{destroyed}");
-}
-
-#[test]
-fn damage_is_never_near_a_disruptive_fault() {
-    let mut damages = 0;
-    for_many_specs(|spec, schedule| {
-        if spec.nemesis == Nemesis::LyingFsync {
-            return;
-        }
-        let close = atlas::too_close(schedule, spec.nodes);
-        assert!(close.is_none(), "{spec:?}: {close:?}\n{schedule}");
-        let is_damage = |planned: &&PlannedFault| matches!(planned.fault, Fault::Damage(_));
-        if spec.nemesis == Nemesis::Swarm {
-            damages += schedule.faults.iter().filter(is_damage).count();
-        }
-    });
-    assert!(damages > 10, "too few swarm runs have damage: {damages}");
 }

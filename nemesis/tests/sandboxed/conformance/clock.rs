@@ -32,6 +32,7 @@ use crate::{
         self, N1, N2, TIMEOUT,
         cluster::{Cluster, Setup},
         connection::{Connection, dial, dial_again},
+        matched,
         single::Single,
     },
 };
@@ -82,27 +83,16 @@ fn now_ns() -> i64 {
     i64::try_from(since.as_nanos()).unwrap()
 }
 
-/// A probe's wall-clock reading, between two readings of its monotonic clock.
-struct ClockSample {
-    before: i64,
-    wall: i64,
-    after: i64,
-}
-
-fn times(connection: &mut Connection) -> ClockSample {
-    let [before, wall, after] = numbers(&connection.must("wall")).try_into().unwrap();
-    ClockSample {
-        before,
-        wall,
-        after,
-    }
+/// Returns a probe's wall-clock reading, between two readings of its monotonic clock.
+fn times(connection: &mut Connection) -> [i64; 3] {
+    numbers(&connection.must("wall")).try_into().unwrap()
 }
 
 /// Returns true if the probe's clock is exactly `ns` nanoseconds ahead.
 fn is_ahead(connection: &mut Connection, ns: i64) -> bool {
     let before = now_ns();
-    let reported = times(connection).wall - ns;
-    (before..=now_ns()).contains(&reported)
+    let [_, wall, _] = times(connection);
+    (before..=now_ns()).contains(&(wall - ns))
 }
 
 pub(crate) fn applies_offset(sandbox: &Sandbox) {
@@ -111,11 +101,11 @@ pub(crate) fn applies_offset(sandbox: &Sandbox) {
     assert!(is_ahead(&mut connection, 0));
     let pid = connection.pid();
     let proof = cluster.during("clock n1: +3600s", || {
-        let (began, start) = (now_ns(), times(&mut connection));
+        let (began, [start, ..]) = (now_ns(), times(&mut connection));
         assert!(is_ahead(&mut connection, 3600 * S) && is_ahead(&mut other, 0));
-        let end = times(&mut connection);
+        let [.., end] = times(&mut connection);
         assert!(
-            end.after - start.before <= now_ns() - began,
+            end - start <= now_ns() - began,
             "the monotonic clock is unaffected"
         );
         cluster.processes.kill(N1).unwrap();
@@ -124,9 +114,7 @@ pub(crate) fn applies_offset(sandbox: &Sandbox) {
         assert_ne!(successor.pid(), pid);
         assert!(is_ahead(&mut successor, 3600 * S));
     });
-    let Proof::Clocks { nodes } = &proof else {
-        panic!("{proof}")
-    };
+    let nodes = matched!(&proof, Proof::Clocks { nodes } => nodes);
     assert_eq!((nodes[0].node, nodes[0].ahead_ns), (N1, 3600 * S));
     assert_eq!(nodes[0].end_ns, Some(3600 * S), "{proof}");
     assert!(is_ahead(&mut dial(N1), 0) && is_ahead(&mut other, 0));
@@ -140,20 +128,18 @@ pub(crate) fn applies_rate(sandbox: &Sandbox) {
     let cluster = start(sandbox);
     let mut connection = dial(N1);
     let proof = cluster.during("clock n1: rate 2", || {
-        let first = times(&mut connection);
+        let [before_first, first, after_first] = times(&mut connection);
         std::thread::sleep(Duration::from_millis(300));
-        let last = times(&mut connection);
-        let elapsed = last.wall - first.wall;
+        let [before_last, last, after_last] = times(&mut connection);
+        let elapsed = last - first;
         // NTP can slew the wall clock by at most 500 ppm.
-        let (least, most) = (last.before - first.after, last.after - first.before);
+        let (least, most) = (before_last - after_first, after_last - before_first);
         assert!(
             (least * 2 - least / 500..=most * 2 + most / 500).contains(&elapsed),
             "{elapsed}"
         );
     });
-    let Proof::Clocks { nodes } = &proof else {
-        panic!("{proof}")
-    };
+    let nodes = matched!(&proof, Proof::Clocks { nodes } => nodes);
     assert!(nodes[0].end_ns.unwrap() >= 300_000_000, "{proof}");
     assert!(is_ahead(&mut connection, 0));
 }
@@ -165,7 +151,7 @@ pub(crate) fn applies_strobe(sandbox: &Sandbox) {
         let mut seen = [0; 2];
         while seen.iter().any(|count| *count < 20) {
             let before = now_ns();
-            let reported = times(&mut connection).wall;
+            let [_, reported, _] = times(&mut connection);
             let after = now_ns();
             let which = [0, -5 * S]
                 .into_iter()
@@ -333,9 +319,7 @@ fn assert_log_is_ahead(log: &str, from: usize, ahead_s: i64, began: i64) {
         let (_, clock) = time.split_once('"')?.0.split_once('T')?;
         let clock = clock.get(..12)?.split([':', '.']);
         let numbers: Vec<i64> = clock.map(|word| word.parse().unwrap()).collect();
-        let [h, m, s, ms] = numbers[..] else {
-            panic!("{line}")
-        };
+        let [h, m, s, ms] = numbers.try_into().expect(line);
         Some((((h * 60 + m) * 60 + s) * 1000 + ms, line))
     });
     let mut count = 0;
@@ -373,9 +357,7 @@ pub(crate) fn rejects_32_bit_executables(sandbox: &Sandbox) {
     }
     let (clocks, node) = with_clocks(sandbox, &Command::new(program));
     let error = node.processes.start(N1).unwrap_err();
-    let ProcessError::Clock { node: N1, source } = error else {
-        panic!("{error}")
-    };
+    let source = matched!(error, ProcessError::Clock { node: N1, source } => source);
     assert!(matches!(source, ClockError::Patch { .. }), "{source}");
     assert_eq!(clocks.read(N1).unwrap(), None);
     assert!(matches!(node.processes.state(N1), State::Absent));

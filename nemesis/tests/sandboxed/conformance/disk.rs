@@ -19,7 +19,7 @@ use crate::{
         backend::Backend,
         cluster::Cluster,
         connection::{Connection, dial, dial_again},
-        eventually, flipped_bits,
+        eventually, eventually_some, flipped_bits, matched,
         run::schedule,
     },
 };
@@ -75,10 +75,8 @@ fn synced(probe: &mut Connection, name: &str, text: &str) {
 
 /// Returns the number of requests that hit the fault, which must all be from n1.
 fn hits(proof: &Proof) -> u64 {
-    match proof {
-        Proof::DiskMet { nodes } if nodes.len() == 1 && nodes[0].node == N1 => nodes[0].requests,
-        other => panic!("{other}"),
-    }
+    let nodes = matched!(proof, Proof::DiskMet { nodes } => nodes);
+    matched!(&nodes[..], [only] if only.node == N1 => only.requests)
 }
 
 /// Asserts that the disk of n1 works normally, and that synced data survives a power loss.
@@ -226,11 +224,8 @@ pub(crate) fn read_flip(sandbox: &Sandbox) {
     let (cluster, mut probe) = start(sandbox);
     let right = probe.bytes("log");
     cluster.during("disk n1: read-flip", || {
-        let mut wrong = Vec::new();
-        eventually("a read is corrupted", || {
-            wrong = probe.bytes("log");
-            wrong != right
-        });
+        let read = || Some(probe.bytes("log")).filter(|bytes| *bytes != right);
+        let wrong = eventually_some("a read is corrupted", read);
         assert_eq!(flipped_bits(&wrong, &right), 1);
         assert_eq!(dial(N2).must("names"), "", "n2's disk is unaffected");
     });

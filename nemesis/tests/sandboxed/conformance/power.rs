@@ -9,7 +9,7 @@ use crate::support::{
     N1, N2, TIMEOUT,
     backend::Backend,
     connection::{Connection, dial},
-    in_node,
+    in_node, matched,
 };
 
 /// The time to wait for the FIN or RST that a kernel would send for a dead process.
@@ -41,9 +41,7 @@ pub(crate) fn power_loss_drops_unsynced_data(sandbox: &Sandbox, backend: Backend
     }
     let mut probe = dial(N1);
     assert_ne!(probe.pid(), before);
-    let Proof::PowerLost { nodes } = proof else {
-        panic!("{proof}")
-    };
+    let nodes = matched!(proof, Proof::PowerLost { nodes } => nodes);
     let (killed, lost) = (&nodes[0].killed, &nodes[0].lost);
     assert_eq!((nodes.len(), killed.node, killed.pid), (1, N1, before));
     assert_eq!(killed.successor.as_ref().unwrap().pid, probe.pid());

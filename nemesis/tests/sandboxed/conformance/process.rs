@@ -18,7 +18,7 @@ use crate::support::{
     N1, N2, TIMEOUT,
     cluster::{Cluster, Setup},
     connection::{Connection, dial, listen, serve},
-    data_limit, eventually, exists, thread_states,
+    data_limit, eventually, exists, matched, thread_states,
 };
 
 const NODES: u16 = 3;
@@ -63,7 +63,9 @@ fn log_event(own: Node, event: &str) {
     let mut how = fs::OpenOptions::new();
     how.append(true).create(true);
     let mut events = how.open(format!("{own}.events")).unwrap();
-    writeln!(events, "{event} {}", std::process::id()).unwrap();
+    // Write the line with one call, because the process may be killed at any time.
+    let line = format!("{event} {}\n", std::process::id());
+    events.write_all(line.as_bytes()).unwrap();
 }
 
 // ---------------------------------------------------------------- the cluster
@@ -181,9 +183,7 @@ pub(crate) fn kill_starting(sandbox: &Sandbox) {
     let stall = cluster.path(STALL);
     fs::write(&stall, "").unwrap();
     let proof = cluster.during("kill-starting n1: 60ms", || fs::remove_file(stall).unwrap());
-    let Proof::StartKilled { processes } = proof else {
-        panic!("{proof}")
-    };
+    let processes = matched!(proof, Proof::StartKilled { processes } => processes);
     // Depending on machine speed, the killed process may not have logged `started`.
     let names = event_names(&cluster, N1);
     let expected = [
@@ -237,10 +237,7 @@ pub(crate) fn memory(sandbox: &Sandbox) {
         let exit = cluster.take_exit();
         assert_eq!(cluster.processes.state(N1), State::Died(exit));
     });
-    let Proof::Starved { processes } = &proof else {
-        panic!("{proof}")
-    };
-    assert!(processes[0].ended.is_some(), "{proof}");
+    matched!(&proof, Proof::Starved { processes } if processes[0].ended.is_some());
     let log = fs::read(cluster.path("n1.log")).unwrap();
     let log = String::from_utf8_lossy(&log);
     assert!(
@@ -255,11 +252,7 @@ pub(crate) fn memory(sandbox: &Sandbox) {
     // A process that allocates nothing never hits the limit, and is left unchanged.
     let run = cluster.run();
     let report = run.hold("memory n1: 512mb", FaultPhase::Healing, || {});
-    let (effect, is_healed) = (&report.record().effect, report.record().healed);
-    assert!(
-        matches!(effect, Effect::NoEffect(_)) && is_healed,
-        "{effect}"
-    );
+    matched!(&report.record().effect, Effect::NoEffect(_) if report.record().healed);
     assert_eq!(cluster.pid(N1), next);
     assert_eq!(data_limit(next), before);
     dial(N1).must("allocate");

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use crate::support::{
     N1, TIMEOUT, case,
     connection::{dial_again, serve_all},
-    eventually, node_command,
+    eventually, matched, node_command,
     single::Single,
     sys,
 };
@@ -302,10 +302,7 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     // separately.
     assert_eq!(fixture.disks.heal(id).unwrap(), 5);
     // Faults that need FUSE, or that the filter was not configured for, are rejected.
-    let rejected = |error| match error {
-        DiskError::Unsupported { why, .. } => why,
-        other => panic!("{other}"),
-    };
+    let rejected = |error| matched!(error, DiskError::Unsupported { why, .. } => why);
     let power = rejected(fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap_err());
     let damage = rejected(fixture.disks.damage(N1, Damage::Wipe, 0).unwrap_err());
     let unfiltered = fixture.disks.install(N1, DiskFaultKind::ReadError);

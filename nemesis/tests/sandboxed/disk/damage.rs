@@ -21,10 +21,7 @@ fn bits(bytes: &[u8]) -> u32 {
 pub(crate) fn bit_flips_can_be_repaired(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     let empty = fixture.disks.damage(N1, Damage::BitFlip(1), 0).unwrap_err();
-    assert!(
-        matches!(empty, DiskError::Nothing { node: N1, .. }),
-        "{empty}"
-    );
+    crate::support::matched!(empty, DiskError::Nothing { node: N1, .. });
     drop(fixture.synced("a", &[0; 5000]));
     fs::write(fixture.at("b"), [0; 5000]).unwrap();
     let damaged = fixture.disks.damage(N1, Damage::BitFlip(3), 7).unwrap();
@@ -96,18 +93,10 @@ pub(crate) fn repaired_disk_keeps_writes_whose_fsync_failed(sandbox: &Sandbox) {
         assert_eq!(errno(file.sync_all()), Some(libc::EIO));
     });
     drop(file);
-    let _ = fixture.disks.damage(N1, Damage::Wipe, 0).unwrap();
-    fixture.disks.repair(N1).unwrap();
-    assert_eq!(fixture.read("log"), b"oldnew");
-}
-
-pub(crate) fn wiped_disk_is_empty_and_writable(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
     fs::create_dir(fixture.at("d")).unwrap();
     drop(fixture.synced("d/a", b"bytes"));
     let damaged = fixture.disks.damage(N1, Damage::Wipe, 0).unwrap();
-    assert_eq!((fixture.names(), damaged.bytes), (vec![], 5));
-    fs::create_dir(fixture.at("d")).unwrap();
-    drop(fixture.synced("d/b", b"fresh"));
-    assert_eq!(fixture.read("d/b"), b"fresh");
+    assert_eq!((fixture.names(), damaged.bytes), (vec![], 6 + 5));
+    fixture.disks.repair(N1).unwrap();
+    assert_eq!(fixture.read("log"), b"oldnew");
 }

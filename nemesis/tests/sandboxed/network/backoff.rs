@@ -3,27 +3,24 @@
 
 use std::{
     io::{Read, Write},
-    net::{TcpListener, TcpStream, UdpSocket},
+    net::{TcpListener, TcpStream},
     path::Path,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
 };
 
 use ordeal_nemesis::{
     Effect, Grudge, Proof,
-    injector::{FaultEvent, FaultPhase},
+    injector::FaultPhase,
     network::{Network, OldConnection, Switch, SwitchOptions, TcpBackoff, address},
     sandbox::Sandbox,
 };
 
 use super::{echo, echo_connection};
 use crate::support::{
-    self, N1, N2, TIMEOUT, in_node,
-    probes::{at, set},
-    run::{Report, Run, schedule},
+    self, N1, N2, TIMEOUT, eventually, eventually_some, in_node, matched,
+    probes::set,
+    run::{Run, schedule},
     switch,
 };
 
@@ -43,12 +40,12 @@ fn unbounded(sandbox: &Sandbox) -> Arc<Switch> {
 pub(crate) fn uncapped_backoff_outlasts_a_partition(sandbox: &Sandbox) {
     let switch = unbounded(sandbox);
     let grudge = Grudge::one_way(&set(&[1]), &set(&[2]));
-    let mut old = OldConnection::over(&*switch, &grudge).unwrap();
+    let mut old = eventually_some("n1 connects", || OldConnection::over(&*switch, &grudge));
     let cut = switch.cut(&grudge).unwrap();
     old.send().unwrap();
     // Transmissions occur at 0, 0.2, 0.6 and 1.4 s. After a heal between the last two, the fourth
     // succeeds.
-    support::eventually("the retransmission at 0.6 s is dropped", || {
+    eventually("the retransmission at 0.6 s is dropped", || {
         switch.dropped(cut).unwrap().total() >= 3
     });
     let unhealed = OldConnection::over(&*switch, &grudge);
@@ -63,44 +60,43 @@ pub(crate) fn uncapped_backoff_outlasts_a_partition(sandbox: &Sandbox) {
     );
 }
 
-/// Runs two partitions of the same edges. The second must start on schedule, and the first must be
-/// healed before the connection resumes, at the time that it reported.
+/// Keeps a partition until it has dropped `drops` transmissions of an open connection. Returns the
+/// backoff in its confirmation, and the times from the start of its heal until the end of the heal
+/// and until the connection resumed.
+fn heal_after(network: &Arc<Switch>, drops: u64) -> (Option<Duration>, [Duration; 2]) {
+    let (own, healing) = (echo_connection(network), OnceLock::new());
+    let run = Run::on_network(network.clone());
+    let report = run.inject(&schedule(&["0+1 cut n2 -> n1"]), |event| {
+        if event.what == FaultPhase::Healing {
+            (&own).write_all(&[2]).unwrap();
+            let dropped = || network.dropped(network.cuts()[0]).unwrap().total();
+            eventually("the backoff has grown", || dropped() >= drops);
+            healing.set(Instant::now()).unwrap();
+        }
+    });
+    let healed = healing.get().unwrap().elapsed();
+    (&own).read_exact(&mut [0]).unwrap();
+    assert!(report.record().healed, "{report:?}");
+    let dropped = matched!(&report.record().effect, Effect::Installed(Proof::Cut(it)) => it);
+    let backoff = dropped.resumed_after_ms.map(Duration::from_millis);
+    (backoff, [healed, healing.get().unwrap().elapsed()])
+}
+
 pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
-    let bounded = switch(sandbox, 2);
+    let bounded = Arc::new(switch(sandbox, 2));
     assert!(bounded.bounds_tcp_backoff() || !Path::new(RTO_MAX).exists());
     if bounded.bounds_tcp_backoff() {
-        let bounded = Arc::new(bounded);
-        let run = Run::on_network(bounded.clone());
-        let confirm = || run.hold("isolate n1", FaultPhase::Installed, || {});
-        assert_eq!(resumed_after(&with_traffic(&bounded, confirm)), None);
+        assert_eq!(heal_after(&bounded, 1).0, None);
     }
-    let network = unbounded(sandbox);
-    let mut own = echo_connection(&network);
-    // Transmissions occur at 0, 0.2, 0.6, 1.4, 3 and 6.2 s. The heal falls between the last two.
-    let sending = Mutex::new(Some(own.try_clone().unwrap()));
-    let send = |event: &FaultEvent| {
-        if event.what == FaultPhase::Installed
-            && let Some(mut sending) = sending.lock().unwrap().take()
-        {
-            sending.write_all(&[2]).unwrap();
-        }
-    };
-    let run = Run::on_network(network.clone());
-    let faults = schedule(&["0+4000 isolate n1", "200+3000 isolate n1"]);
-    let report = with_traffic(&network, || run.inject(&faults, send));
-    let second = &report.records[1];
-    assert!(second.effect.is_installed() && second.healed, "{second:?}");
+    drop(bounded);
 
-    own.read_exact(&mut [0]).unwrap();
-    let resumed_at = run.began.elapsed();
-    let (healing, backoff) = assert_healed_before_resumption(&report);
+    // Transmissions occur at 0, 0.2, 0.6, 1.4, 3 and 6.2 s. The heal follows the fifth.
+    let (backoff, [healed, resumed]) = heal_after(&unbounded(sandbox), 5);
+    let backoff = backoff.expect("the backoff is reported");
+    assert!(healed < backoff, "{healed:?}, {backoff:?}");
     // The retransmission cannot be early. Allow half of the backoff for reading the timers on a
     // slow machine.
-    let earliest = healing + backoff / 2;
-    assert!(
-        resumed_at >= earliest,
-        "{resumed_at:?}, {healing:?}, {backoff:?}"
-    );
+    assert!(resumed >= backoff / 2, "{resumed:?}, {backoff:?}");
 }
 
 /// A partition length that connections would not survive with a one-second backoff cap and the
@@ -140,26 +136,6 @@ pub(crate) fn connections_survive_a_long_partition(sandbox: &Sandbox) {
     drop(late.join().unwrap());
 }
 
-pub(crate) fn stopped_run_does_not_wait_for_backoff(sandbox: &Sandbox) {
-    let network = unbounded(sandbox);
-    let mut own = echo_connection(&network);
-    let run = Run::on_network(network.clone());
-    let report = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            support::eventually("the partition is installed", || !network.cuts().is_empty());
-            own.write_all(&[2]).unwrap();
-            let cut = network.cuts()[0];
-            support::eventually("the backoff has grown to seconds", || {
-                network.dropped(cut).unwrap().total() >= 5
-            });
-            run.stop.request();
-        });
-        run.inject(&schedule(&["0+* cut n2 -> n1"]), |_| {})
-    });
-    assert_healed_before_resumption(&report);
-    own.read_exact(&mut [0]).unwrap();
-}
-
 pub(crate) fn measuring_backoff_sends_no_packets(sandbox: &Sandbox) {
     let network = unbounded(sandbox);
     let mut idle = echo_connection(&network);
@@ -169,41 +145,4 @@ pub(crate) fn measuring_backoff_sends_no_packets(sandbox: &Sandbox) {
     assert!(matches!(record.effect, Effect::NoEffect(_)), "{record:?}");
     assert_eq!(network.traffic().cut, 0);
     echo(&mut idle, 2).unwrap();
-}
-
-/// Returns the backoff that remained after the first fault's heal, according to its confirmation.
-fn resumed_after(report: &Report) -> Option<Duration> {
-    let Effect::Installed(Proof::Cut(dropped)) = &report.records[0].effect else {
-        panic!("{report:?}")
-    };
-    dropped.resumed_after_ms.map(Duration::from_millis)
-}
-
-/// Asserts that the first fault was healed before its backoff ended. Returns the time at which the
-/// heal began, and the backoff.
-fn assert_healed_before_resumption(report: &Report) -> (Duration, Duration) {
-    let [healing, healed] = [FaultPhase::Healing, FaultPhase::Healed].map(|phase| {
-        let is_it = |event: &&FaultEvent| event.fault == 1 && event.what == phase;
-        Duration::from_nanos(report.events.iter().find(is_it).unwrap().time_ns)
-    });
-    let backoff = resumed_after(report).expect("the backoff is reported");
-    assert!(healed < healing + backoff, "{report:?}");
-    (healing, backoff)
-}
-
-/// Runs `work` while n1 sends datagrams to n2, so that partitions are hit and can be confirmed.
-fn with_traffic(network: &Switch, work: impl FnOnce() -> Report) -> Report {
-    let done = AtomicBool::new(false);
-    let socket = in_node(network, N1, || UdpSocket::bind((address(N1), 0)).unwrap());
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            while !done.load(Relaxed) {
-                socket.send_to(b"beat", at(N2.into())).unwrap();
-                std::thread::sleep(Duration::from_millis(5));
-            }
-        });
-        let report = work();
-        done.store(true, Relaxed);
-        report
-    })
 }

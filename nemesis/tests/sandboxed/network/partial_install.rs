@@ -22,7 +22,7 @@ use ordeal_nemesis::{
 };
 
 use crate::support::{
-    self, N1, N2, in_node,
+    self, N1, N2, in_node, matched,
     probes::Probes,
     run::{Report, Run, schedule},
 };
@@ -149,13 +149,8 @@ impl PartialInstall {
     fn partition_stays_listed_if_rollback_fails(&self, probes: &mut Probes) {
         self.break_removal();
         let error = self.network.cut(&Self::grudge()).unwrap_err();
-        assert!(
-            matches!(&error, NetworkError::Half { at, .. } if at == "n1"),
-            "{error}"
-        );
-        let [cut] = self.network.cuts()[..] else {
-            panic!("{:?}", self.network.cuts())
-        };
+        matched!(&error, NetworkError::Half { at, .. } if at == "n1");
+        let cut = matched!(&self.network.cuts()[..], [cut] => *cut);
         probes.assert_blocked(&Self::at_n1(), "after a failed rollback");
         self.network.heal(cut).unwrap_err();
         assert_eq!(self.network.cuts(), [cut]);
@@ -180,9 +175,7 @@ impl PartialInstall {
         let error = shape();
         assert!(matches!(error, NetworkError::Half { .. }), "{error}");
         probes.assert_blocked(&Self::at_n1(), "after a failed rollback");
-        let [shaping] = self.network.shapings()[..] else {
-            panic!("{:?}", self.network.shapings())
-        };
+        let shaping = matched!(&self.network.shapings()[..], [shaping] => *shaping);
         self.network.unshape(shaping).unwrap_err();
         self.repair_removal();
         self.network.unshape(shaping).unwrap();

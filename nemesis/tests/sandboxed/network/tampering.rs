@@ -14,7 +14,7 @@ use ordeal_nemesis::{
     sandbox::Sandbox,
 };
 
-use crate::support::{backend::Backend, probes::Probes, run::Run};
+use crate::support::{backend::Backend, matched, probes::Probes, run::Run};
 
 pub(crate) fn deleted_rules_are_reported_with_nft(sandbox: &Sandbox) {
     disturbed(sandbox, Backend::Iptables, Variant::Nft);
@@ -68,10 +68,7 @@ impl Disturbed {
     /// Asserts that a heal removed the fault and reported interference on n1.
     fn assert_disturbed<T: std::fmt::Debug>(&self, healed: Result<T, NetworkError>, when: &str) {
         let error = healed.expect_err(when);
-        assert!(
-            matches!(&error, NetworkError::Disturbed { at, .. } if at == "n1"),
-            "{when}: {error}"
-        );
+        matched!(&error, NetworkError::Disturbed { at, .. } if at == "n1");
         assert_eq!(self.network.cuts(), [], "{when}");
         assert_eq!(self.network.shapings(), [], "{when}");
         let rules = self.tamper("-S");
@@ -130,10 +127,7 @@ impl Disturbed {
         let both = [(); 2].map(|()| self.network.cut(&isolate()).unwrap());
         self.tamper("-D INPUT -j ORDEAL-IN");
         let [first, second] = both.map(|cut| self.network.heal(cut));
-        assert!(
-            matches!(first, Err(NetworkError::Disturbed { .. })),
-            "{first:?}"
-        );
+        matched!(first, Err(NetworkError::Disturbed { .. }));
         self.assert_disturbed(second, "the second partition was bypassed too");
         self.assert_works("after both");
     }
@@ -145,9 +139,7 @@ impl Disturbed {
             self.tamper("-F");
         });
         let record = report.record();
-        let Effect::Indeterminate(why) = &record.effect else {
-            panic!("{record:?}")
-        };
+        let why = matched!(&record.effect, Effect::Indeterminate(why) => why);
         assert!(record.healed, "{record:?}");
         let last = &report.events.last().unwrap().message;
         assert_eq!(last, why, "no leftover fault is reported");

@@ -72,12 +72,6 @@ pub(crate) fn children(parent: u32) -> Vec<u32> {
         .collect()
 }
 
-pub(crate) fn only_child(parent: u32) -> u32 {
-    let children = children(parent);
-    assert_eq!(children.len(), 1, "children of {parent}: {children:?}");
-    children[0]
-}
-
 /// Returns the live processes. Zombies are excluded, because they hold no resources and, after the
 /// outer process dies, wait for the host's init to reap them.
 fn pids() -> Vec<u32> {

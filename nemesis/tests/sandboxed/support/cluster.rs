@@ -32,7 +32,7 @@ use super::{
     backend::Backend,
     case,
     connection::{Connection, dial},
-    eventually, in_node, node_command, require_disks,
+    eventually, in_node, matched, node_command, require_disks,
     run::{Report, Run},
 };
 
@@ -138,10 +138,7 @@ impl Cluster {
 
     /// Returns the pid of `node`, which must be running.
     pub(crate) fn pid(&self, node: Node) -> u32 {
-        match self.processes.state(node) {
-            State::Running { pid } => pid,
-            other => panic!("{node}: {other:?}"),
-        }
+        matched!(self.processes.state(node), State::Running { pid } => pid)
     }
 
     /// Connects to `to` from the namespace of `from`.
@@ -182,10 +179,7 @@ impl Cluster {
         let record = report.record();
         assert!(record.healed, "{record:#?}");
         self.assert_no_fault_is_left();
-        match &record.effect {
-            Effect::Installed(proof) => proof.clone(),
-            other => panic!("{}: {other}", record.planned),
-        }
+        matched!(&record.effect, Effect::Installed(proof) => proof.clone())
     }
 
     fn assert_no_fault_is_left(&self) {

@@ -9,7 +9,7 @@ use std::{
 
 use ordeal_nemesis::{Node, network::address};
 
-use super::{PORT, TIMEOUT, eventually};
+use super::{PORT, TIMEOUT, eventually_some};
 
 pub(crate) fn listen(node: Node) -> TcpListener {
     TcpListener::bind((address(node), PORT)).unwrap()
@@ -47,12 +47,7 @@ pub(crate) fn dial(node: Node) -> Connection {
 
 /// Connects to `node` as soon as it listens.
 pub(crate) fn dial_again(node: Node) -> Connection {
-    let mut connection = None;
-    eventually("the node serves again", || {
-        connection = Connection::open(node, TIMEOUT).ok();
-        connection.is_some()
-    });
-    connection.expect("the connection succeeded")
+    eventually_some("the node serves", || Connection::open(node, TIMEOUT).ok())
 }
 
 #[derive(Debug)]

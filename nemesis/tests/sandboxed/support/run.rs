@@ -6,28 +6,13 @@ use std::{
 };
 
 use ordeal_nemesis::{
-    Node, PlannedFault, Schedule,
+    Node, Schedule,
     backend::{FaultBackends, Observer},
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     network::Network,
 };
 
-/// Parses faults that are written as `AT+FOR FAULT`, with times in milliseconds, and numbers them
-/// from 1. If `FOR` is `*`, the fault lasts longer than any wait.
-pub(crate) fn schedule(faults: &[&str]) -> Schedule {
-    let planned = |(id, text): (u32, &&str)| {
-        let (times, fault) = text.split_once(' ').unwrap();
-        let (at_ms, for_ms) = times.split_once('+').unwrap();
-        PlannedFault {
-            id,
-            at_ms: at_ms.parse().unwrap(),
-            for_ms: for_ms.replace('*', "60000").parse().unwrap(),
-            fault: fault.parse().unwrap(),
-        }
-    };
-    let faults = (1..).zip(faults).map(planned).collect();
-    Schedule { faults }
-}
+pub(crate) use super::common::schedule;
 
 /// An injector for one schedule.
 pub(crate) struct Run<'a> {
