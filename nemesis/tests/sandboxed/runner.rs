@@ -63,6 +63,8 @@ pub(crate) struct Case {
     name: String,
     /// Whether the runner starts it, as opposed to another test.
     is_test: bool,
+    /// Whether it runs alone, after all others.
+    is_last: bool,
     /// The approximate duration, which decides the order of the tests.
     seconds: u32,
     body: Body,
@@ -83,9 +85,17 @@ impl Case {
         Self {
             name: name.to_owned(),
             is_test: false,
+            is_last: false,
             seconds: 0,
             body: Box::new(body),
         }
+    }
+
+    /// Makes the test run alone, after all others.
+    #[allow(dead_code, reason = "only the node's tests use it")]
+    pub(crate) fn last(self) -> Self {
+        let is_last = true;
+        Self { is_last, ..self }
     }
 
     /// Declares that the test takes about `seconds`, so that it starts before shorter ones.
@@ -236,17 +246,21 @@ fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
         println!("test {name} ... {outcome}{}", time.unwrap_or_default());
         outcomes.insert(name.to_owned(), outcome);
     };
+    let (last, others): (Vec<&Case>, Vec<&Case>) = tests.iter().partition(|case| case.is_last);
     let (next, cores) = (AtomicUsize::new(0), thread::available_parallelism());
     let default = cores.map_or(1, usize::from) * TESTS_PER_CORE;
     thread::scope(|scope| {
         for _ in 0..options.threads.unwrap_or(default) {
             scope.spawn(|| {
-                while let Some(case) = tests.get(next.fetch_add(1, Relaxed)) {
+                while let Some(case) = others.get(next.fetch_add(1, Relaxed)) {
                     run(&case.name);
                 }
             });
         }
     });
+    for case in last {
+        run(&case.name);
+    }
     let outcomes = outcomes.into_inner().expect("the lock is not poisoned");
     report(&outcomes, began)
 }
