@@ -60,6 +60,7 @@ pub(crate) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
         effect: FaultEffect::Installed(Confirmation::Cut(dropped)),
         healed: true,
         met_by: Vec::new(),
+        began_ns: None,
     }
 }
 

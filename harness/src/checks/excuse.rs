@@ -26,6 +26,7 @@ impl Symptom<'_> {
     /// or shortly before.
     pub(crate) fn is_excused_by(self, fault: &FaultReport, time: Time) -> bool {
         let is_recent = fault.window_ns.is_some_and(|(from, to)| {
+            let from = fault.began_ns.map_or(from, |began| began.min(from));
             // A fault that could not be healed stays active.
             from <= time.0 && (!fault.healed || time.0 <= to.saturating_add(nanos(EXCUSED_WITHIN)))
         });

@@ -103,6 +103,7 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
             },
             healed: last.what != FaultPhase::Indeterminate || start.is_none(),
             met_by: Vec::new(),
+            began_ns: None,
         })
     };
     planned.iter().filter_map(record).collect()

@@ -41,6 +41,7 @@ impl Mortality {
             effect: FaultEffect::Indeterminate(String::new()),
             healed: matches!(update.what, Healed | NoEffect | Skipped),
             met_by: Vec::new(),
+            began_ns: None,
         };
         self.faults.insert(update.fault, report);
     }

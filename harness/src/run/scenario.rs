@@ -207,6 +207,7 @@ pub(super) fn end(fault: RunningFault<'_>) -> FaultReport {
         effect: FaultEffect::Indeterminate("the fault's thread panicked".to_owned()),
         healed: false,
         met_by: Vec::new(),
+        began_ns: None,
     });
     if let Some((from, to)) = record.window_ns {
         record.planned.for_ms = (to.saturating_sub(from) / 1_000_000).max(1);

@@ -105,6 +105,9 @@ fn scenario_uses_every_declaration() {
     let injected = course["faults"].items().last().unwrap()["window_ns"][0].as_u64();
     let last_heal = course["phases"]["last_heal"].as_u64().unwrap();
     assert!(last_heal - injected.unwrap() >= 2_000_000_000, "{course}");
+    let mut faults = course["faults"].items().iter();
+    let excuse = faults.find(|it| it["met_by"].is_array()).unwrap();
+    assert!(excuse["began_ns"].as_u64().unwrap() <= excuse["window_ns"][0].as_u64().unwrap());
 }
 
 fn custom_fault_is_a_nemesis_and_is_stored() {

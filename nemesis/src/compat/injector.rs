@@ -165,6 +165,7 @@ impl From<FaultRecord> for FaultReport {
             effect: record.effect.into(),
             healed: record.healed,
             met_by: record.met_by,
+            began_ns: None,
         }
     }
 }

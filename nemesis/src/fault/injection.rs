@@ -69,6 +69,8 @@ pub(crate) struct Injection<'a> {
     stimuli: Vec<(Stimulus, u64)>,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
+    /// The time of the first `injecting` event.
+    began_ns: Option<u64>,
     window_ns: Option<(u64, u64)>,
     /// Whether the fault has been reported as confirmed.
     pub(crate) is_installed: bool,
@@ -104,6 +106,7 @@ impl<'a> Injection<'a> {
             stimuli: Vec::new(),
             nodes: Vec::new(),
             edges: Vec::new(),
+            began_ns: None,
             window_ns: None,
             is_installed: false,
             met_by: Vec::new(),
@@ -248,6 +251,7 @@ impl<'a> Injection<'a> {
     /// Records the affected nodes and edges, and emits the `injecting` event.
     pub(crate) fn injecting(&mut self, nodes: Vec<Node>, edges: Vec<Edge>, action: &str) {
         (self.nodes, self.edges) = (nodes, edges);
+        self.began_ns.get_or_insert_with(|| (self.driver.clock)());
         self.emit(FaultPhase::Injecting, None, self.annotate(action));
     }
 
@@ -366,6 +370,7 @@ impl<'a> Injection<'a> {
             window_ns: self.window_ns,
             effect,
             healed,
+            began_ns: self.began_ns.filter(|_| !self.met_by.is_empty()),
             met_by: self.met_by,
         }
     }

@@ -147,6 +147,14 @@ fn error_in_a_log_is_excused_only_by_a_fault_that_makes_nodes_give_up() {
             run.emit(ms, line(is_sanitizer));
         });
     }
+    // A node can hit a fault that is still being injected on others.
+    for (outcome, ms) in [(failed, 1400), ("0", 1600)] {
+        expect(outcome, |run| {
+            hit(run, "disk n1 n2: write-error");
+            run.record().faults[0].began_ns = Some(1500 * MS);
+            run.emit(ms, line(false));
+        });
+    }
     expect(failed, |run| {
         hit(run, "disk n2: write-error");
         run.record().faults[0].met_by = vec![(Node(3), 7)];

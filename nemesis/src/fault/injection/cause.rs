@@ -77,6 +77,7 @@ mod tests {
             effect: FaultEffect::NoEffect("irrelevant".into()),
             healed: true,
             met_by: met_by.to_vec(),
+            began_ns: None,
         }
     }
 

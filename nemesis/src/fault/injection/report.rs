@@ -76,6 +76,10 @@ pub struct FaultReport {
     /// The node and pid of each process that the fault may have made exit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
+    /// When the injection began, if the fault may have made a process exit. The first node can hit
+    /// it from then on, whereas the window starts only when it is in place on all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_ns: Option<u64>,
 }
 
 impl FaultReport {

@@ -83,6 +83,8 @@ impl Injection<'_> {
         for process in limited.iter().filter(|process| process.ended.is_some()) {
             if processes.state(process.node) == (State::Running { pid: process.pid })
                 && let Err(error) = processes.kill(process.node)
+                // One that was still writing its crash report may have exited first.
+                && !matches!(processes.state(process.node), State::Died(_))
             {
                 failures.push_kill_error(&error);
             }
