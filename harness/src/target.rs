@@ -4,6 +4,7 @@
 //! sends them requests, and [`Probe`] polls their status. Only a client classifies a response, and
 //! it may report `Fail` only if the operation definitely did not take effect.
 
+mod connection;
 pub mod http;
 pub(crate) mod parts;
 mod raft;
@@ -15,6 +16,9 @@ pub use crate::compat::{
     Administrator, Ahead, Anomaly, Boxed, Completion, Disobedience, Finding, Name, Op,
     OrderFailure, Ret, View,
 };
+pub use connection::{
+    AdminClient, AdminFailure, Client, ClientError, ClockOffset, NodeReport, Probe, RequestContext,
+};
 pub use raft::Raft;
 pub use reply::Reply;
 pub use system::{System, SystemError};
@@ -25,17 +29,16 @@ pub use ordeal_nemesis::FaultClass;
 pub use ordeal_workloads::{Key, Kind, Request, WorkloadName};
 
 use crate::compat;
-use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind, NodeStatus};
+use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::internal::Demand;
 use ordeal_nemesis::internal::FaultDriver;
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::future::Future;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The variable that holds a node's address in a run without namespaces, where it is not fixed.
 pub(crate) const NODE_IP_VARIABLE: &str = "ORDEAL_NODE_IP";
@@ -317,50 +320,6 @@ pub struct NodeProgram {
     pub args: Vec<String>,
 }
 
-/// The connection of one logical process to one node. Implement [`Client::invoke_request`].
-pub trait Client: Send {
-    /// Performs an operation on a register or the set once, without retrying.
-    #[deprecated(note = "use `invoke_request`")]
-    #[allow(deprecated, reason = "part of the deprecated API")]
-    fn invoke<'a>(&'a mut self, _op: &'a Op) -> BoxFuture<'a, Completion> {
-        let reason = "this client does not implement `invoke`; call or implement `invoke_request`";
-        Box::pin(async move { Completion::fail("UNSERVED", reason) })
-    }
-
-    /// Sends a request of any workload to the node and classifies the response.
-    ///
-    /// Must not retry: the system could apply the request twice, while the history shows it once.
-    // Not named `request`: this method would shadow an inherent `&self` method of that name inside
-    // an existing implementation of `invoke`.
-    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
-        compat::invoke_request(self, request)
-    }
-
-    /// Receives the context of the next request. Clients that do not need it keep the default.
-    fn set_context(&mut self, _context: RequestContext) {}
-
-    /// Returns the IP address of the node that answered the most recent request, if the client
-    /// knows it. That may be another node than its own, for example if a driver routes requests to
-    /// the primary. Unless it is known for every ok reply, reports name only the node that a
-    /// request was sent to.
-    fn answered_by(&self) -> Option<IpAddr> {
-        None
-    }
-}
-
-/// The facts about a request that are not part of the operation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RequestContext {
-    /// The number of the logical process, as in the history.
-    pub process: u64,
-    /// Whether the request, if it is a transaction, is on lists instead of registers.
-    pub is_on_lists: bool,
-    /// Whether the request belongs to a workload of the user's own. Its name then implies nothing,
-    /// and its argument and its result must be passed on unchanged.
-    pub is_custom: bool,
-}
-
 /// A checker for the traces that the nodes of a cluster write during a run.
 pub trait Auditor: Send {
     /// Processes the trace records written since the previous call, so that they need not be kept.
@@ -384,125 +343,6 @@ pub trait Auditor: Send {
     /// The default converts the result of [`conclude`](Auditor::conclude).
     fn into_finding(self: Box<Self>) -> Option<ordeal_checker::finding::Finding> {
         compat::into_finding(self)
-    }
-}
-
-/// A client that polls the status of one node.
-pub trait Probe: Send {
-    /// Returns the status that the node reports, or `None` if it does not respond.
-    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>>;
-
-    /// Promotes the node to leader, for systems that rely on external failover. Returns the new
-    /// epoch, or the reason for the failure. Targets that elect their own leaders keep the default.
-    fn promote(&mut self) -> BoxFuture<'_, Result<u64, String>> {
-        Box::pin(async {
-            Err("this target elects its own leaders and does not support promotion".to_owned())
-        })
-    }
-}
-
-/// A client that sends admin commands to one node.
-pub trait AdminClient: Send {
-    /// Sends an admin command once, without retrying.
-    fn order<'a>(
-        &'a mut self,
-        command: &'a AdminCommand,
-    ) -> BoxFuture<'a, Result<(), AdminFailure>>;
-
-    /// Returns the node's view of the membership and of its log, or the reason why it is
-    /// unavailable.
-    fn standing(&mut self) -> BoxFuture<'_, Result<NodeStatus, String>>;
-}
-
-/// The reason why an admin command is not known to have been accepted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AdminFailure {
-    /// The node rejected the command, and nothing changed.
-    Refused(String),
-    /// The outcome is unknown: there was no response, or an inconclusive one.
-    Unclear(String),
-}
-
-/// The status that a node reports about itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeReport {
-    /// The node's role in the target's own terms, such as `leader` or `follower`.
-    pub role: String,
-    /// Whether the node believes that it is the leader.
-    pub leads: bool,
-    /// The node's term or epoch, or 0 if the system has none.
-    pub term: u64,
-    /// The node's process ID, if reported. It distinguishes incarnations across restarts.
-    pub pid: Option<u32>,
-    /// The seeded defects that the node reports as enabled.
-    pub defects: Vec<String>,
-    /// The milliseconds since the node last received a message from its primary. `None` if the node
-    /// is the primary, or if the system elects its own leaders.
-    pub silent_ms: Option<u64>,
-    /// The index of the last entry in the node's log.
-    pub last: u64,
-    /// The highest log index that the node has applied, if reported.
-    pub applied: Option<u64>,
-    /// The offset of the node's wall clock from the host's, if the node reports its time.
-    pub ahead: Option<ClockOffset>,
-    /// The number of snapshots that the node has installed from its peers since it started, if
-    /// reported.
-    pub installed: Option<u64>,
-}
-
-/// An estimate of how far a node's wall clock is ahead of the host's, based on the time that the
-/// node reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClockOffset {
-    /// The offset in nanoseconds, relative to the midpoint between request and response.
-    pub ns: i64,
-    /// The maximum error of `ns` in nanoseconds: half the round-trip time.
-    pub within_ns: u64,
-}
-
-impl ClockOffset {
-    /// Estimates the offset of a clock that read `reported_ns` (since the Unix epoch) at some
-    /// moment between `sent` and `received`.
-    fn estimate(reported_ns: u64, sent: SystemTime, received: SystemTime) -> Option<ClockOffset> {
-        let nanos = |time: SystemTime| {
-            let since = time.duration_since(UNIX_EPOCH).ok()?;
-            i64::try_from(since.as_nanos()).ok()
-        };
-        let reported_ns = i64::try_from(reported_ns).ok().filter(|ns| *ns > 0)?;
-        let (sent, received) = (nanos(sent)?, nanos(received)?);
-        // The round trip is negative if the host's own clock was set back in the meantime.
-        let round_trip = u64::try_from(received - sent).ok()?;
-        Some(ClockOffset {
-            ns: reported_ns - sent - (received - sent) / 2,
-            within_ns: round_trip.div_ceil(2),
-        })
-    }
-}
-
-/// A failure to create or use a client. It ends the run without a verdict.
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub struct ClientError(Box<dyn Error + Send + Sync>);
-
-impl ClientError {
-    /// Creates an error from a message or from another error.
-    pub fn new(cause: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        ClientError(cause.into())
-    }
-}
-
-impl From<reqwest::Error> for ClientError {
-    fn from(error: reqwest::Error) -> Self {
-        ClientError::new(format!(
-            "cannot create an HTTP client: {}",
-            http::root_cause(&error)
-        ))
-    }
-}
-
-impl From<std::io::Error> for ClientError {
-    fn from(error: std::io::Error) -> Self {
-        ClientError::new(error)
     }
 }
 

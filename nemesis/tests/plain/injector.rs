@@ -27,7 +27,7 @@ use ordeal_nemesis::{
     proof::Killed,
 };
 
-use crate::common::{OPEN_ENDED_MS, TIMEOUT, eventually, matched, planned, schedule};
+use crate::expectations::{OPEN_ENDED_MS, TIMEOUT, eventually, matched, planned, schedule};
 
 // ---------------------------------------------------------------- running
 

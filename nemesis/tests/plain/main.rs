@@ -1,7 +1,7 @@
 //! The tests that need no sandbox, and so run under libtest.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "../sandboxed/support/common.rs"]
-mod common;
+#[path = "../sandboxed/support/expectations.rs"]
+mod expectations;
 mod injector;
 mod planner;

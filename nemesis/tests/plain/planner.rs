@@ -218,7 +218,7 @@ fn packet_covers_every_effect_and_scope() {
     for seed in 0..8 {
         let schedule = plan(&PlanSpec::new(Nemesis::Packet, 5, 60_000, seed)).unwrap();
         for planned in &schedule.faults {
-            let packets = crate::common::matched!(&planned.fault, Fault::Packets(it) => it);
+            let packets = crate::expectations::matched!(&planned.fault, Fault::Packets(it) => it);
             effects.extend(packets.shaping.effects());
             targets.insert(match &packets.scope {
                 Scope::Around(Targets::Nodes(nodes)) => format!("{} nodes", nodes.len()),
@@ -426,7 +426,7 @@ fn schedule_round_trips_through_toml() {
 fn validate(faults: &str) -> Result<(), ScheduleError> {
     let faults = Vec::from_iter(faults.split("; ").map(|line| {
         let (id, rest) = line.split_once(' ').unwrap();
-        crate::common::planned(id.parse().unwrap(), rest)
+        crate::expectations::planned(id.parse().unwrap(), rest)
     }));
     Schedule { faults }.validate(3, 10_000)
 }

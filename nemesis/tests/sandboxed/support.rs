@@ -2,8 +2,8 @@
 
 pub(crate) mod backend;
 pub(crate) mod cluster;
-mod common;
 pub(crate) mod connection;
+mod expectations;
 pub(crate) mod line;
 pub(crate) mod probes;
 pub(crate) mod run;
@@ -26,7 +26,7 @@ use ordeal_nemesis::{
     sandbox::{self, Sandbox, SandboxError},
 };
 
-pub(crate) use self::common::{TIMEOUT, eventually, eventually_some, matched};
+pub(crate) use self::expectations::{TIMEOUT, eventually, eventually_some, matched};
 pub(crate) use crate::runner::{case, lacking, lacks, require, skip};
 
 pub(crate) const N1: Node = Node(1);

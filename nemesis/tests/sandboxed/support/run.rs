@@ -12,7 +12,7 @@ use ordeal_nemesis::{
     network::Network,
 };
 
-pub(crate) use super::common::schedule;
+pub(crate) use super::expectations::schedule;
 
 /// An injector for one schedule.
 pub(crate) struct Run<'a> {
