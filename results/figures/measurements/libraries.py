@@ -139,7 +139,8 @@ def experiment(root: Path, bug: Bug) -> Experiment:
         bug.affected.campaign(series, index, BUG_FLAGS, inputs, first.key)
         for index in range(1, CAMPAIGNS)
     ]
-    control = bug.control.campaign(f"{series}/control", 0, BUG_FLAGS, inputs, first.key)
+    # Bugs with the same control share its campaign.
+    control = bug.control.campaign(f"control/{bug.control.uses}", 0, BUG_FLAGS, inputs, first.key)
     return Experiment(bug, [first, *others], control)
 
 
@@ -151,14 +152,16 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
 
     def blocks(results: Results) -> list[Block]:
         controlled = [it for it in experiments if it.control in it.jobs(results)]
-        flagged = [it for it in controlled if results[it.control].outcome.is_violation]
+        controls = {it.control.key: results[it.control].outcome for it in controlled}
+        flagged = sum(outcome.is_violation for outcome in controls.values())
+        recurred = {it.control.key for it in controlled if it.control in it.hits(results)}
         summary = (
             f"ordeal finds {fraction(it.is_found(results) for it in experiments)} bugs that "
             f"{len({bug.library for bug in bugs})} libraries have released, each in at least "
             f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches of 15 minutes (commit "
-            f"{results.product.commit}). With the bug fixed, {len(flagged)} of {len(controlled)} "
-            f"searches report a violation, and a language model attributes "
-            f"{sum(it.control in it.hits(results) for it in flagged)} of those to that bug."
+            f"{results.product.commit}). With the bugs fixed, {flagged} of {len(controls)} "
+            f"searches report a violation, and a language model attributes {len(recurred)} of "
+            f"those to such a bug."
         )
         head = ["library", "bug", "campaigns", "median length", "runs", "control"]
         text = table(head, (it.row(results, causes) for it in experiments))
