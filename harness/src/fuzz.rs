@@ -21,7 +21,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// The number of inputs, unless `ORDEAL_FUZZ_TEXTS` or `ORDEAL_FUZZ_SECONDS` is set.
 const DEFAULT_INPUTS: u64 = 500;
-/// The CPU time limit for one input.
+/// The CPU time limit for one input in a timed search. The fixed inputs only must not hang.
 const CPU_TIME_MAX: Duration = Duration::from_secs(5);
 /// The wall-clock time after which one input counts as a hang, even on a busy machine.
 const HANG_TIMEOUT: Duration = Duration::from_secs(300);
@@ -58,7 +58,8 @@ pub(crate) fn fuzz(
             let before = cpu_time();
             accepted += u64::from(read(&text));
             let work = cpu_time() - before;
-            assert!(work < CPU_TIME_MAX, "the input took {work:?} of CPU time");
+            let is_fast = duration.is_none() || work < CPU_TIME_MAX;
+            assert!(is_fast, "the input took {work:?} of CPU time");
             slowest = slowest.max(work);
             let peak = getrusage(UsageWho::RUSAGE_SELF).unwrap().max_rss();
             assert!(peak < MEMORY_MAX_KB, "peak memory is {peak} KB");

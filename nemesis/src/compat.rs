@@ -8,7 +8,8 @@
 //! | `FaultEvent`, `FaultRecord`, `Injector` | `FaultUpdate`, `FaultReport`, `FaultDriver` |
 //!
 //! These types are not deprecated, because their successors are not part of the stable API. Current
-//! code names one only in a field of another released type, such as `PlanSpec::without`.
+//! code names only `FaultClass`, where its values come from or go to a released field, key or
+//! signature, such as `PlanSpec::without` or a target's `unsupported_faults`.
 #![allow(deprecated, reason = "this module defines the deprecated items")]
 
 mod additions;

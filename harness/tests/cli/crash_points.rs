@@ -41,15 +41,22 @@ fn plan(fault: &str) -> String {
 }
 
 fn crash_is_exact_to_one_operation() {
-    for (fault, progress) in [
-        ("kill n1 before truncate meta", "valid"),
-        ("kill n1 after truncate meta", "invalid"),
-        ("kill n1 before write meta", "invalid"),
-        ("kill n1 after write meta", "valid"),
-        ("power-loss n1 after fsync log #3", "valid"),
+    // A fault restarts the node to reach a point of its start. Only clients cause an fsync.
+    let third_fsync = [
+        "inject = 'power-loss n1 after fsync log #3'",
+        "wait = 'ok 40'",
+        "heal = 'all'",
+        "wait = 'ok 5'",
+    ];
+    for (plan, progress) in [
+        (plan("kill n1 before truncate meta"), "valid"),
+        (plan("kill n1 after truncate meta"), "invalid"),
+        (plan("kill n1 before write meta"), "invalid"),
+        (plan("kill n1 after write meta"), "valid"),
+        (scenario(&third_fsync), "valid"),
     ] {
         let results = Results::new();
-        let printed = transcript(&run(&results, &plan(fault)));
+        let printed = transcript(&run(&results, &plan));
         let verdict = results.verdict();
         assert!(results.has_proof("crash-point"), "{printed}");
         assert_eq!(verdict["progress"]["validity"], progress, "{printed}");

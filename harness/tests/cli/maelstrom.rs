@@ -61,6 +61,12 @@ fn run_steps(workload: &str, flags: &str, steps: &[&str], code: i32) -> (Results
     (results, output)
 }
 
+/// Runs a correct node until it has served enough operations to be valid.
+#[track_caller]
+fn passes(workload: &str, flags: &str) -> Results {
+    run_steps(workload, flags, &["wait = 'ok 80'"], 0).0
+}
+
 fn details(results: &Results, check: &str) -> Value {
     results.finding(check)["details"].take()
 }
@@ -77,12 +83,11 @@ fn correct_node_passes_every_other_workload() {
     let journal = read(results.at("campaigns/seeds-1/journal.jsonl"));
     assert_eq!(journal.lines().count(), 2);
     for workload in ["g-set", "g-counter", "txn-list-append", "kafka"] {
-        let (results, _) = run(workload, "", 0);
-        assert_eq!(results.verdict()["workload"], workload);
+        assert_eq!(passes(workload, "").verdict()["workload"], workload);
     }
-    run("pn-counter", "--latency 2 --latency-dist exponential", 0);
+    passes("pn-counter", "--latency 2 --latency-dist exponential");
     let models = "--consistency-models read-uncommitted,read-committed";
-    run("txn-rw-register", models, 0);
+    passes("txn-rw-register", models);
     assert_large_messages_and_ids_arrive_intact();
 }
 
@@ -137,7 +142,7 @@ fn partitions_lose_messages_and_availability() {
 }
 
 fn adapter_counts_delays_and_reinitializes() {
-    let (results, _) = run("lin-kv", "--latency 20 --concurrency 3n", 0);
+    let results = passes("lin-kv", "--latency 20 --concurrency 3n");
     assert_eq!(results.verdict()["workload"], "lin-kv");
     let messages = details(&results, "messages");
     let history = results.json_lines("history.jsonl");
