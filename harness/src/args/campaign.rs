@@ -19,7 +19,7 @@ pub(crate) struct CampaignOptions {
     /// Start no more runs after this time [default: no limit]
     #[arg(long, value_name = "DURATION")]
     pub(crate) budget: Option<Span>,
-    /// Stop at the first violation
+    /// Stop at the first violation (exit code 1 or 3)
     #[arg(long)]
     pub(crate) stop_at_first: bool,
 }

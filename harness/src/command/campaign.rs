@@ -21,6 +21,7 @@ use crate::span::Span;
 use crate::store::confined;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
+use ordeal_checker::verdict::Validity;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fs;
@@ -403,7 +404,7 @@ impl<'a> CampaignRunner<'a> {
         Ok(JobResult {
             load_ratio,
             again: None,
-            is_last: self.stop_at_first && exit == Exit::Violated,
+            is_last: self.stop_at_first && exit.validity() == Validity::Invalid,
         })
     }
 

@@ -15,6 +15,7 @@ tests! {
     shard_executes_only_its_own_seeds,
     shards_that_exhaust_their_budget_merge,
     budget_takes_new_seeds_until_it_ends,
+    either_kind_of_violation_stops_a_campaign,
     summary_lists_the_pairs_of_theme_and_setting,
     invalid_input_is_rejected_before_any_run,
 }
@@ -158,6 +159,18 @@ fn budget_takes_new_seeds_until_it_ends() {
     // Without any time, it only summarizes the seeds that are finished.
     search("0s").exits(0);
     assert_eq!(journal(&directory), runs);
+}
+
+fn either_kind_of_violation_stops_a_campaign() {
+    for (faults, code) in [
+        ("--defect early_ack --nemesis isolate-leader", 1),
+        ("--defect no_restart --nemesis kill", 3),
+    ] {
+        let results = Results::new();
+        let flags = "--runs 3 --jobs 1 --stop-at-first --seed 1 --workload set --nodes 3 --time 6s";
+        run(&results, &format!("{flags} {faults}")).exits(code);
+        assert_eq!(journal(&results.at("campaigns/seeds-1")).len(), 1);
+    }
 }
 
 fn summary_lists_the_pairs_of_theme_and_setting() {
