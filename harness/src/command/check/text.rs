@@ -38,6 +38,10 @@ impl FileOutcome {
         };
         if let Some(explanation) = file.explanation.as_ref().filter(|_| explain) {
             let _ = write!(text, "\n{explanation}");
+        } else if explain && file.exit().validity() == Validity::Invalid {
+            text.push_str(
+                "\nNone of these anomalies has a diagram; --json prints their details.\n",
+            );
         }
         if !is_only_file {
             text.push('\n');
