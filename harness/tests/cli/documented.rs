@@ -106,11 +106,12 @@ fn working_directory() -> Results {
         // Two seeds show as well as fifty that a campaign can be planned.
         fs::write(at(file), toml(&page).replace("seeds = 50", "seeds = 2")).unwrap();
     }
-    let mut starter = ordeal(&["target", "new"]);
-    starter.arg(at("my-system")).exits(0);
+    for name in ["my-system", "my-shop"] {
+        ordeal(&["target", "new"]).arg(at(name)).exits(0);
+    }
     let workload = repository.join("harness/examples/inventory");
     for name in ["workload.toml", "generator.py", "model.py", "checker.py"] {
-        fs::copy(workload.join(name), at("my-system").join(name)).unwrap();
+        fs::copy(workload.join(name), at("my-shop").join(name)).unwrap();
     }
     sandbox
 }
