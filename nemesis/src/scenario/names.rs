@@ -171,9 +171,10 @@ impl<'a> BoundNames<'a> {
                 except: Vec::new(),
             };
             let text = template.fill(&mut bindings).map_err(unbound_message)?;
-            last = self.model.parse(&text);
-            if last.is_ok() {
-                break;
+            match self.model.parse(&text) {
+                Ok(fault) if fault.check_nodes(1, topology).is_ok() => return Ok(fault),
+                other if last.is_err() => last = other,
+                _ => {}
             }
         }
         last
@@ -218,5 +219,23 @@ fn unbound_message(unbound: Unbound) -> String {
     match unbound {
         Unbound::NoLeader => "there is no leader".to_owned(),
         Unbound::NoNodes(why) => why,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::Topology;
+
+    #[test]
+    fn edge_between_two_names_is_accepted_if_they_can_differ() {
+        let model = ClusterModel::new(Topology::uniform(3));
+        let mut names = BoundNames::new(&model);
+        for name in ["a", "b", "c", "d"] {
+            names.bind(name, &"$one".parse().unwrap()).unwrap();
+        }
+        let check = |to| names.fault(&format!("packets $a -> ${to}: loss 5%").parse().unwrap());
+        assert!(check("b").is_ok() && check("c").is_ok());
+        assert!(check("a").is_err());
     }
 }
