@@ -8,7 +8,8 @@
 //!
 //! If there are long-timeout workers, one in five standard workers pauses for seconds between
 //! bursts. If there are also no readers, another one in five has a reader's short timeout.
-//! In episodes, none pauses, and half have the short timeout.
+//! In episodes, none pauses, and half have the short timeout. A quarter of the readers then have
+//! the long one, because the others never see a response from a slow node.
 
 use super::draft::LONG_TIMEOUT_CLIENTS;
 use super::error::within;
@@ -26,6 +27,9 @@ const LONG_TIMEOUT_FACTOR: u32 = 6;
 /// The default number of long-timeout workers per node. They model the many clients of a real
 /// system that rarely send a request, and their writes accumulate in the log of an isolated leader.
 const LONG_TIMEOUT_WORKERS_PER_NODE: u32 = 5;
+/// The default number of readers per node in episodes, of which one has the long timeout. A deposed
+/// leader serves stale reads for a short time only.
+const EPISODE_READERS_PER_NODE: u32 = 4;
 /// Readers and short-timeout workers give up sooner than other workers: their timeout is the
 /// standard timeout divided by this value.
 const SHORT_TIMEOUT_DIVISOR: u32 = 4;
@@ -210,10 +214,18 @@ impl Plan {
 
     /// Returns true if the worker with index `worker` has a short timeout.
     pub(crate) fn has_short_timeout(&self, worker: u64) -> bool {
-        let concurrency = u64::from(self.concurrency);
-        let short_timeout = concurrency - u64::from(self.special_role_counts().1)..concurrency;
-        let readers = concurrency + u64::from(self.long_timeout_clients)..u64::from(self.workers());
-        short_timeout.contains(&worker) || readers.contains(&worker)
+        let short_timeout = self.concurrency - self.special_role_counts().1..self.concurrency;
+        let first_reader = self.concurrency + self.long_timeout_clients;
+        let readers = first_reader..first_reader + self.short_timeout_readers();
+        u32::try_from(worker).is_ok_and(|it| short_timeout.contains(&it) || readers.contains(&it))
+    }
+
+    fn short_timeout_readers(&self) -> u32 {
+        if self.episodes.is_empty() {
+            self.readers
+        } else {
+            self.readers - self.readers / EPISODE_READERS_PER_NODE
+        }
     }
 
     /// Returns how many standard workers pause between bursts, and how many have a short timeout.
@@ -257,8 +269,13 @@ impl Plan {
             ),
             (
                 Role::Reader,
-                0..self.readers,
+                0..self.short_timeout_readers(),
                 timeout / SHORT_TIMEOUT_DIVISOR,
+            ),
+            (
+                Role::Reader,
+                self.short_timeout_readers()..self.readers,
+                timeout * LONG_TIMEOUT_FACTOR,
             ),
         ];
         let all = kinds
@@ -306,12 +323,12 @@ impl Draft {
             allowed,
         )?;
         let allowed = 0..=WORKERS_MAX - concurrency - long_timeout;
-        let default = if reads {
-            // A deposed leader serves stale reads for a short time only.
-            ((1 + 2 * u32::from(has_episodes)) * default_nodes).min(*allowed.end())
-        } else {
-            0
+        let per_node = match (reads, has_episodes) {
+            (false, _) => 0,
+            (true, false) => 1,
+            (true, true) => EPISODE_READERS_PER_NODE,
         };
+        let default = (per_node * default_nodes).min(*allowed.end());
         let readers = within("readers", self.readers.unwrap_or(default), allowed)?;
         match readers {
             1.. if !reads => Err(PlanError::Invalid(format!(
@@ -349,5 +366,15 @@ mod tests {
         let explicit = plan("workload = 'set'; nemesis = 'mixed'; concurrency = 10").unwrap();
         let is_standard = |worker: Worker| worker.role == Role::Standard;
         assert!(explicit.each_worker().all(is_standard));
+    }
+
+    #[test]
+    fn only_episodes_give_each_node_a_reader_with_the_long_timeout() {
+        for (nemesis, expected) in [("mixed", &[0, 1, 2][..]), ("swarm", &[])] {
+            let plan = plan(&format!("nemesis = '{nemesis}'; nodes = 3")).unwrap();
+            let readers = plan.each_worker().filter(Worker::is_reader);
+            let slow = readers.filter(|it| it.deadline > plan.op_timeout.0);
+            assert_eq!(Vec::from_iter(slow.map(|it| it.node)), expected);
+        }
     }
 }
