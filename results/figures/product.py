@@ -17,6 +17,7 @@ PATHSPEC = (
     ":!*.md",
     ":!*.snap",
     *(f":!{crate}/{part}" for crate in CRATES for part in ("tests", "benches")),
+    *(f":(exclude,glob)*/src/**/{part}" for part in ("tests.rs", "tests/**")),
 )
 
 

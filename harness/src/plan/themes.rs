@@ -19,6 +19,8 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "interrupted-writes",
     "contested-election",
     "late-messages",
+    "returning-leader",
+    "growing-delay",
     "skewed-clocks",
     "own-operations",
     "changing-members",
@@ -67,6 +69,13 @@ mod tests {
         }
         let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("themes");
         assert_eq!(files.read_dir().unwrap().count(), THEMES.len());
+    }
+
+    #[test]
+    fn repeated_lines_appear_that_often_in_a_round() {
+        let plan = crate::tests::plan("nemesis = 'growing-delay'; nodes = 3").unwrap();
+        let round = &plan.episodes.list()[0].rounds[0];
+        assert_eq!(round.faults().count(), 1 + 10 + 1);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Validates episodes before they run, with example nodes for their placeholders.
 
-use super::step::{EARLIER, Episode, RoundStep};
+use super::step::{EARLIER, EXAMPLE_ELECTION, Episode, RoundStep, timed};
 use crate::{
     fault::{ClusterModel, DiskFaultKind, FaultKind, FaultSpec, ScheduledFault, Targets},
     planner::atlas,
@@ -68,7 +68,7 @@ impl<'a> Checker<'a> {
         match step {
             RoundStep::Act(Step::Let { name, nodes }) => self.names.bind(name, nodes),
             RoundStep::Act(Step::Inject { fault, name, lasts }) => {
-                let spec = self.names.fault(fault)?;
+                let spec = self.names.fault(&timed(fault, EXAMPLE_ELECTION))?;
                 self.inject(spec, fault, name.as_deref(), lasts.is_some())
             }
             RoundStep::Act(Step::Admin(text)) => {

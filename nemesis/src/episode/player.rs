@@ -13,7 +13,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::{
     demand::Demand,
     record::{EpisodeRecord, Halt, Outage, RoundRecord},
-    step::{EARLIER, Episode, RoundStep, hands_on_leader},
+    step::{EARLIER, Episode, RoundStep, hands_on_leader, timed},
 };
 use crate::{
     fault::{ClusterModel, CommandTarget, FaultAction, FaultKind, FaultSpec},
@@ -140,7 +140,7 @@ struct Player<'a> {
     answered_at_mark: u64,
     /// The substitute leader of each group that reports no leader.
     substitute_leaders: BTreeMap<&'a str, Node>,
-    /// The times for which the cluster has paused its service, in ascending order.
+    /// The times for which elections have paused the service, in ascending order.
     elections: Vec<Duration>,
 }
 
@@ -306,6 +306,7 @@ impl Player<'_> {
         lasts: Option<Duration>,
     ) -> Flow<(u32, FaultKind)> {
         use FaultKind::{Kill, Pause, PowerLoss, Stop};
+        let text = timed(text, self.election_time());
         let text = self.resolve(|bindings| text.fill(bindings))?;
         let fault = self.model.parse(&text).map_err(|_| Break::Round)?;
         let class = fault.class();

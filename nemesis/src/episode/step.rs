@@ -10,6 +10,8 @@
 //! | `wait CONDITION` | it holds, or a deadline has passed that follows the system |
 //! | `wait CONDITION or 300ms` | it holds, or this time has passed |
 //! | `wait 1.5 elections` | that multiple of the system's usual election time has passed |
+//!
+//! A fault can have such a time too, as in `packets all: delay 0.2 elections`.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -17,12 +19,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     fault::FaultSpec,
-    scenario::{Condition, Step, duration},
+    scenario::{Condition, Step, Template, duration},
     text::{spaced, stored_as_text},
 };
 
 /// The name by which `heal` refers to the faults of the earlier rounds.
 pub(super) const EARLIER: &str = "earlier";
+/// The election time with which faults are checked before a run.
+pub(super) const EXAMPLE_ELECTION: Duration = Duration::from_secs(1);
 
 /// Several rounds of one theme, and the requests that clients send meanwhile.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +113,22 @@ impl Pause {
     }
 }
 
+/// Returns `fault` with each time such as `0.3 elections` replaced by its milliseconds.
+pub(super) fn timed(fault: &Template, election: Duration) -> Template {
+    let mut words = Vec::<String>::new();
+    for word in fault.to_string().split(' ') {
+        let (unit, before) = (word.trim_end_matches(','), words.last_mut());
+        match before.and_then(|it| Some((Pause::parse(&format!("{it} {unit}"))?, it))) {
+            Some((pause @ Pause::Elections(_), number)) => {
+                let time = pause.length(election).as_millis();
+                *number = format!("{time}ms{}", &word[unit.len()..]);
+            }
+            _ => words.push(word.to_owned()),
+        }
+    }
+    spaced(words).parse().expect("its names are unchanged")
+}
+
 impl fmt::Display for Pause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -175,7 +195,7 @@ impl RoundStep {
         let Self::Act(Step::Inject { fault, .. } | Step::Admin(fault)) = self else {
             return None;
         };
-        let (text, mut number) = (fault.to_string(), 0);
+        let (text, mut number) = (timed(fault, EXAMPLE_ELECTION).to_string(), 0);
         let words = text.split(' ').map(|word| {
             let name = word.trim_end_matches([':', ',']);
             number += 1;

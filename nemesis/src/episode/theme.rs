@@ -1,6 +1,6 @@
 //! Themes: the templates from which episodes are generated.
 
-use std::ops::RangeInclusive;
+use std::{num::NonZeroU8, ops::RangeInclusive};
 
 use rand::{RngExt, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,8 @@ pub(super) enum Requirement {
 #[serde(
     untagged,
     deny_unknown_fields,
-    expecting = "expected a step, a list of steps, { any = [...] } or { first = [...] }"
+    expecting = "expected a step, a list of steps, { any = [...] }, { first = [...] } or \
+                 { times = 1 to 255, repeat = [...] }"
 )]
 pub(super) enum Item {
     Line(String),
@@ -62,6 +63,10 @@ pub(super) enum Item {
     First {
         first: Vec<Item>,
     },
+    Repeat {
+        times: NonZeroU8,
+        repeat: Vec<String>,
+    },
 }
 
 impl Item {
@@ -69,6 +74,7 @@ impl Item {
     fn lines(&self) -> Vec<&str> {
         match self {
             Self::Line(line) => vec![line],
+            Self::Repeat { repeat, .. } => repeat.iter().map(String::as_str).collect(),
             Self::All(items) | Self::Any { any: items } | Self::First { first: items } => {
                 items.iter().flat_map(Self::lines).collect()
             }

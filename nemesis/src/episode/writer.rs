@@ -147,6 +147,10 @@ impl<'a> Writer<'a> {
             return match item {
                 Item::Line(line) => self.line(line),
                 Item::All(items) => self.all(items, place),
+                Item::Repeat { times, repeat } => {
+                    let mut lines = (0..times.get()).flat_map(|_| repeat);
+                    lines.try_for_each(|line| self.line(line))
+                }
                 _ => Ok(()),
             };
         };

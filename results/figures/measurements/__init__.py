@@ -35,6 +35,7 @@ def load(root: Path) -> tuple[list[Measurement], list[str]]:
         costs.harness(root),
         costs.simulated_disk(root),
         libraries.released_bugs(root, bugs, causes),
+        libraries.added_themes(root, bugs, causes),
         libraries.newest_versions(root, causes),
         hunt.measurement(),
     ]

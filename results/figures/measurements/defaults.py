@@ -103,7 +103,7 @@ def built_in(causes: Mapping[str, Cause]) -> Measurement:
 
 
 def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
-    bundled, etcd = BUNDLED.jobs(100), DEBIAN_ETCD.jobs(40)
+    bundled, etcd = BUNDLED.jobs(100), DEBIAN_ETCD.jobs(20)
     others = [job for system in THIRD_PARTY for job in system.jobs()]
     jobs = [*bundled, *etcd, *others]
 

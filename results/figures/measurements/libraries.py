@@ -23,9 +23,12 @@ FILE = "results/libraries/bugs.toml"
 CAMPAIGNS, CAMPAIGNS_MIN = 5, 3
 # A campaign takes consecutive seeds, so the first seeds of two must be far apart.
 SEEDS_APART = 1000
-# A campaign fills the machine, and its last runs end after the budget.
-BUG_FLAGS, BUG_COST = "--budget 15m --stop-at-first", Cost(1200, 1200, is_exclusive=True)
-SEARCH_FLAGS, SEARCH_COST = "--budget 5m", Cost(450, 600, is_exclusive=True)
+BUG_FLAGS, SEARCH_FLAGS = "--budget 15m --stop-at-first", "--budget 10m"
+# A campaign's last runs end after its budget.
+CAMPAIGN_SECONDS = 1100
+# The plan that leaves out the themes that were added for missed bugs.
+BEFORE = "results/libraries/before.toml"
+THIS_BUG = Cause("", "this bug")
 
 
 @dataclass(frozen=True)
@@ -34,6 +37,8 @@ class Setup:
     version: str
     uses: str
     options: list[str] = field(default_factory=list)
+    flags: str = ""
+    cores: float = 0.9
 
     @property
     def title(self) -> str:
@@ -46,11 +51,11 @@ class Setup:
 
     def campaign(self, series: str, index: int, flags: str, inputs: str, after: str) -> Job:
         options = [word for option in self.options for word in ("--option", option)]
-        target = shlex.join(["run", "--target", self.target, *options])
+        target = shlex.join(["run", "--target", self.target, *options, *shlex.split(self.flags)])
         return Job(
             f"{series}/{index + 1}",
             Campaign(f"{target} {flags} --seed {index * SEEDS_APART + 1}"),
-            BUG_COST if flags == BUG_FLAGS else SEARCH_COST,
+            Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS),
             (self.uses,),
             inputs,
             Violations.ATTRIBUTED,
@@ -64,6 +69,8 @@ class Bug:
     library: str
     affected: Setup
     control: Setup
+    # The built-in theme that was added after default runs had missed it.
+    theme: str
 
 
 def load_bugs(root: Path) -> list[Bug]:
@@ -75,10 +82,11 @@ def load_bugs(root: Path) -> list[Bug]:
         target: str,
         affected: dict[str, Any],
         control: dict[str, Any],
+        theme: str = "",
         **_: object,
     ) -> Bug:
-        setups = (Setup(target, **it) for it in (affected, control))
-        return Bug(Cause(name, title, source), library, *setups)
+        setups = Setup(target, **affected), Setup(target, **control)
+        return Bug(Cause(name, title, source), library, *setups, theme)
 
     return rows(root / FILE, "bug", bug)
 
@@ -127,7 +135,7 @@ class Experiment:
             bug.cause.link(),
             f"{len(seconds)} of {len(campaigns)}" + ", not counted" * (not self.is_found(results)),
             f"{statistics.median(seconds):.0f} s" if seconds else "–",
-            describe(results, campaigns, {**causes, bug.cause.name: Cause("", "this bug")}),
+            describe(results, campaigns, {**causes, bug.cause.name: THIS_BUG}),
             control,
         ]
 
@@ -172,6 +180,31 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
         ]
 
     return Measurement("libraries", jobs, blocks)
+
+
+def added_themes(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
+    """Compares the first campaign of each bug that led to a theme with one without such themes."""
+
+    def without(bug: Bug) -> Job:
+        inputs = bug.affected.inputs(root) + digest(root, BEFORE)
+        series = f"before/{bug.cause.name}"
+        return bug.affected.campaign(series, 0, f"{BEFORE} {BUG_FLAGS}", inputs, "")
+
+    pairs = [(it, [without(it), experiment(root, it).campaigns[0]]) for it in bugs if it.theme]
+    jobs = [job for _, pair in pairs for job in pair]
+
+    def row(results: Results, bug: Bug, pair: Sequence[Job]) -> list[str]:
+        named = {**causes, bug.cause.name: THIS_BUG}
+        cells = (describe(results, [job], named) for job in pair)
+        return [f"{bug.library}: {bug.cause.link()}", f"`{bug.theme}`", *cells]
+
+    def blocks(results: Results) -> list[Block]:
+        head = ["bug", "added theme", "runs before", "runs after"]
+        text = table(head, (row(results, *it) for it in pairs))
+        provenance = f"{results.provenance(jobs)} {LABELS}"
+        return [section(TRACK_RECORD, "added-themes", text, provenance)]
+
+    return Measurement("added-themes", lambda _: jobs, blocks)
 
 
 @dataclass(frozen=True)

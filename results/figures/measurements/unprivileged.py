@@ -18,6 +18,8 @@ SANDBOX = "unprivileged"
 FLAG = f"--sandbox {SANDBOX}"
 SYSTEMS = (BUNDLED, POSTGRES, DEBIAN_ETCD, third_party("zookeeper", "ZooKeeper", 220))
 STALE_READ = f"run results/plans/etcd-serializable-reads.toml {FLAG}"
+# The seeds of each system, and the distance between the seeded defects that are sampled.
+SEEDS, DEFECTS_APART = 5, 4
 COMPARED = "run --target etcd --time 60s --seed {}"
 
 
@@ -26,7 +28,7 @@ def default_runs() -> dict[str, list[Job]]:
     for system in SYSTEMS:
         jobs = replace(
             system, name=f"{SANDBOX}/{system.name}", flags=f"{system.flags} {FLAG}"
-        ).jobs()
+        ).jobs(SEEDS)
         series[system.title] = [replace(job, refuses_root=system is POSTGRES) for job in jobs]
     return series
 
@@ -40,7 +42,7 @@ def cost_ratio(seed: int) -> Job:
 def defect_runs(results: Results, defects: Sequence[str]) -> tuple[list[Job], list[list[Job]]]:
     """Returns the runs with namespaces, and for each defect that they may find, those without."""
     with_namespaces, without = [], []
-    for defect in defects:
+    for defect in defects[::DEFECTS_APART]:
         jobs = until_found(results, defect)
         with_namespaces += jobs
         if is_found(results, jobs) or jobs[-1] not in results:
@@ -77,7 +79,7 @@ def measurement(root: Path, defects: Sequence[str], causes: Mapping[str, Cause])
         rows += [
             ["a stale read", f"`ordeal {STALE_READ} --seed N`", f"found in {stale} seeds"],
             [
-                "the seeded defects that are found above, including those that need a power loss",
+                f"every {DEFECTS_APART}th seeded defect if it is found above, even by a power loss",
                 f"the same default runs, with `{FLAG}`",
                 f"{found} found",
             ],

@@ -17,6 +17,7 @@ COPIED = (
     "results/benchmark",
     "results/figures",
     "results/findings.toml",
+    "results/libraries/before.toml",
     "results/measure.py",
     "results/plans",
     "target-node/src/defect/catalogue.rs",
@@ -28,6 +29,7 @@ library = "Paxlib"
 title = "a write is lost"
 source = "https://example.com/1"
 symptom = "A write is lost."
+theme = "echo"
 target = "{uses}"
 affected = { version = "1.0", uses = "paxlib-1.0", options = ["fast=on"] }
 control = { version = "1.1", uses = "paxlib-1.1" }

@@ -110,15 +110,15 @@ class Measurements(Repository):
             return replace(VALID, exit=exits.get(job.name, 0))
 
         _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
-        self.assertEqual(len(results.finished), 260)
+        self.assertEqual(len(results.finished), 240)
         self.assert_says(
             "results/benchmark/README.md",
             "| Consul 1.2.3 | 7 of 10 | 900 s | seeds 1 and 3: [a power loss leaves an empty node "
             "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
         )
-        self.assert_says("README.md", "0 in 100 default runs of the bundled node, and 0 in 160")
+        self.assert_says("README.md", "0 in 100 default runs of the bundled node, and 0 in 140")
         self.measure("false-alarms", outcome, "false-alarm")
-        self.assert_says("README.md", "and 2 in 160", "Of these 260 runs, 1 ended undecided")
+        self.assert_says("README.md", "and 2 in 140", "Of these 240 runs, 1 ended undecided")
 
     def test_defects_are_counted_from_their_first_three_seeds(self) -> None:
         names, tables = defects.load(self.root), []
@@ -128,8 +128,8 @@ class Measurements(Repository):
         def outcome(job: Job) -> Outcome:
             if isinstance(job.procedure, MutantsTable):
                 tables.append([json.loads(line) for line in job.procedure.runs.splitlines()])
-            hits = ("defect/no_jitter/2", "defect/ack_on_append/1", "defect/fsync_never/4")
-            return VIOLATED if job.name in (*hits, "unprivileged/no_jitter/3") else VALID
+            hits = (f"defect/{names[4]}/2", f"defect/{names[8]}/1", "defect/fsync_never/4")
+            return VIOLATED if job.name in (*hits, f"unprivileged/{names[4]}/3") else VALID
 
         self.measure("defects unprivileged", outcome)
         self.assert_says("README.md", f"find 2 of the {len(names)} that are seeded")
@@ -140,6 +140,14 @@ class Measurements(Repository):
         self.measure("libraries", lambda _: replace(VIOLATED, runs={"a": 1}), "lost")
         self.assert_says("README.md", "finds 0 of 1 bugs", "1 of 1 searches report a violation")
         self.assert_says("results/README.md", "| 5 of 5, not counted |")
+
+    def test_added_theme_is_compared_with_a_campaign_without_it(self) -> None:
+        def outcome(job: Job) -> Outcome:
+            is_before = "before.toml" in str(job.procedure)
+            return replace(VALID, runs={"a": 0}) if is_before else replace(VIOLATED, runs={"a": 1})
+
+        self.measure("added-themes", outcome, "lost")
+        self.assert_says("results/README.md", "| `echo` | 1 of 1 valid | 0 of 1 valid; 1: this bug")
 
     def test_search_ends_after_one_cpu_hour(self) -> None:
         self.measure("searches", lambda _: replace(VALID, runs={"a": 0, "b": 2}))

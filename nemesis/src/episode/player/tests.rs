@@ -194,3 +194,22 @@ fn wait_outlasts_a_restart_that_is_slower_than_elections() {
     let record = play_round(&mut cluster, &steps);
     assert!(Duration::from_nanos(record.rounds[0].end_ns) >= cluster.back_at.unwrap());
 }
+
+#[test]
+fn times_in_faults_follow_only_changes_of_leader() {
+    // Without a measured election, a third of the timeout applies.
+    for (wait, delay) in [("wait leader is not n2", "1s"), ("wait ok 1", "500ms")] {
+        let mut cluster = Fake {
+            leader_at: Duration::from_secs(2) + TICK,
+            serves_at: Duration::from_secs(2) + TICK,
+            ..Fake::default()
+        };
+        let fault = "inject packets all: delay 0.5 elections, loss 5%";
+        play_round(&mut cluster, &[wait, fault]);
+        let expected = format!("packets all: delay {delay}, loss 5%");
+        assert_eq!(
+            cluster.injected,
+            [expected.parse::<FaultSpec>().unwrap().to_string()]
+        );
+    }
+}

@@ -33,6 +33,13 @@ impl Player<'_> {
         median.unwrap_or(self.limits.election / 3)
     }
 
+    fn note_election(&mut self, silence: Duration) {
+        if silence >= ELECTION_MIN {
+            let place = self.elections.partition_point(|it| *it < silence);
+            self.elections.insert(place, silence);
+        }
+    }
+
     /// Notes that a fault has just begun or ended.
     pub(super) fn mark(&mut self) {
         self.has_given_up = false;
@@ -202,7 +209,7 @@ impl Player<'_> {
 
     /// Waits for `condition`, for at most `limit` or else until the deadline.
     pub(super) fn wait(&mut self, condition: &Condition, limit: Option<Pause>) -> Flow {
-        use Condition::{NoOk, Ok as Answers, Serves};
+        use Condition::{LeaderIsNot, NoOk, Ok as Answers, Serves};
         let nodes = condition
             .nodes()
             .map(|it| self.resolve(|bindings| it.nodes(bindings)));
@@ -228,7 +235,13 @@ impl Player<'_> {
         };
         self.cluster.want_answers(!with_status);
         let result = match limit.map(|limit| limit.length(self.election_time())) {
-            None => self.await_service(holds),
+            None => self.await_service(holds).map(|silence| {
+                // If no node reports that it leads, any silence may be an election.
+                let mut roles = self.model.topology.roles.iter();
+                if matches!(condition, LeaderIsNot(_)) || !roles.any(|it| it.reports_leader) {
+                    self.note_election(silence);
+                }
+            }),
             Some(limit) => self.briefly(limit, holds),
         };
         self.cluster.want_answers(false);
@@ -242,6 +255,7 @@ impl Player<'_> {
             return Ok(());
         }
         self.await_service(|it| total(&it.cluster.observe(false)) > before)
+            .map(drop)
     }
 
     /// Waits for the service that is owed under the faults that rounds have left active.
@@ -252,8 +266,12 @@ impl Player<'_> {
         self.await_owed_service()
     }
 
-    /// Waits until `is_done` or the deadline.
-    pub(super) fn await_service(&mut self, mut is_done: impl FnMut(&mut Self) -> bool) -> Flow {
+    /// Waits until `is_done`, and returns the longest time for which the cluster owed service and
+    /// gave none. Returns zero if the deadline passes first.
+    pub(super) fn await_service(
+        &mut self,
+        mut is_done: impl FnMut(&mut Self) -> bool,
+    ) -> Flow<Duration> {
         let (start, before) = (self.cluster.now(), total(&self.cluster.observe(false)));
         // Nothing has changed since the last wait gave up.
         let patience = self.patience() * (!self.has_given_up).into();
@@ -266,7 +284,7 @@ impl Player<'_> {
                 let may_serve_soon = total(&observed) == before && self.has_passing_fault();
                 if is_late || !may_serve_soon && self.since(start.time_ns) >= patience {
                     self.has_given_up = total(&observed) == before;
-                    return Ok(());
+                    return Ok(Duration::ZERO);
                 }
                 owed_since = now;
             } else if now.worked - owed_since.worked >= self.limits.bound {
@@ -289,11 +307,7 @@ impl Player<'_> {
                 }
             })?;
         }
-        if silence >= ELECTION_MIN {
-            self.elections
-                .insert(self.elections.partition_point(|it| *it < silence), silence);
-        }
-        Ok(())
+        Ok(silence)
     }
 
     /// Returns true if an active fault will end by itself, such as a crash whose node is starting.
