@@ -9,6 +9,9 @@ from .job import Cost, Job, series
 from .outcome import Entry
 from .results import Measurement, Results
 
+# The share of the cores that jobs fill on average. Their peaks need the rest.
+UTILIZATION = 0.9
+
 
 def remaining(measurements: Iterable[Measurement], results: Results) -> list[Job]:
     """Returns the jobs without a verdict. A shared job appears once."""
@@ -46,7 +49,8 @@ class Capacity:
         """Returns true if jobs with these costs may run at the same time."""
         load = sum(it.cpu / max(it.wall, 1) for it in costs)
         is_shareable = not any(it.is_exclusive for it in costs)
-        return len(costs) == 1 or (is_shareable and len(costs) <= self.jobs and load <= self.cores)
+        has_room = len(costs) <= self.jobs and load <= UTILIZATION * self.cores
+        return len(costs) == 1 or (is_shareable and has_room)
 
 
 def startable(

@@ -94,7 +94,7 @@ fn working_directory() -> Results {
     fs::create_dir_all(at("results/runs")).unwrap();
     symlink(&run, at("results/runs/latest")).unwrap();
     symlink(run.join("plan.toml"), at("plan.toml")).unwrap();
-    for kept in ["results/plans", "results/findings"] {
+    for kept in ["results/plans", "results/findings", "results/libraries"] {
         symlink(repository.join(kept), at(kept)).unwrap();
     }
     for (file, page) in [

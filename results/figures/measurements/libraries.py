@@ -38,7 +38,7 @@ class Setup:
     uses: str
     options: list[str] = field(default_factory=list)
     flags: str = ""
-    cores: float = 0.9
+    cores: float = 0.6
 
     @property
     def title(self) -> str:
@@ -46,8 +46,8 @@ class Setup:
 
     def inputs(self, root: Path) -> str:
         """Returns a hash of its store and the shared client, unless they belong to the product."""
-        is_here = self.target.startswith("results/")
-        return digest(root, self.target, ":(glob)results/libraries/*.py") if is_here else ""
+        is_here, store = self.target.startswith("results/"), "/".join(self.target.split("/")[:3])
+        return digest(root, store, ":(glob)results/libraries/*.py") if is_here else ""
 
     def campaign(self, series: str, index: int, flags: str, inputs: str, after: str) -> Job:
         options = [word for option in self.options for word in ("--option", option)]

@@ -1,7 +1,7 @@
-"""A key-value store on PySyncObj: server.py IP PORT DIRECTORY RAFT_PORT IP:RAFT_PORT,…
+"""A key-value store on PySyncObj: server.py IP PORT DIRECTORY RAFT_PORT IP:RAFT_PORT,… [no-snapshots]
 
-It uses the library's default settings, with a journal and a dump file. Reads go through the log,
-because the library's local reads may be stale.
+It uses the library's default settings, with a journal and a dump file. With `no-snapshots`, it
+never compacts its log. Reads go through the log, because the library's local reads may be stale.
 """
 
 from __future__ import annotations
@@ -71,13 +71,15 @@ class Server(socketserver.ThreadingTCPServer):
     request_queue_size = 128
 
 
-ip, port, directory, raft_port, peers = sys.argv[1:]
+ip, port, directory, raft_port, peers, *flags = sys.argv[1:]
 logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
 configuration = SyncObjConf(
     journalFile=f"{directory}/journal",
     fullDumpFile=f"{directory}/dump",
     onStateChanged=lambda old, new: logging.info("state %s -> %s", old, new),
 )
+if "no-snapshots" in flags:
+    configuration.logCompactionMinEntries = configuration.logCompactionMinTime = sys.maxsize
 address, values = f"{ip}:{raft_port}", Values()
 others = [peer for peer in peers.split(",") if peer != address]
 raft = SyncObj(address, others, configuration, consumers=[values])
