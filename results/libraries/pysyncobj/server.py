@@ -1,18 +1,27 @@
-"""A key-value store on PySyncObj: server.py IP PORT DIRECTORY RAFT_PORT IP:RAFT_PORT,… [no-snapshots]
+"""A store on PySyncObj: server.py IP PORT DIRECTORY RAFT_PORT IP:RAFT_PORT,… [workarounds]
 
-It uses the library's default settings, with a journal and a dump file. With `no-snapshots`, it
-never compacts its log. Reads go through the log, because the library's local reads may be stale.
+It uses the library's default settings, with a journal and a dump file. Reads go through the log,
+because the library's local reads may be stale.
+
+`workarounds` avoids two bugs that every version has. The store then takes no snapshots. It also
+keeps repairs of the log short: it limits the pending commands, and sends a backlog in one message.
 """
 
 from __future__ import annotations
 
 import json
 import logging
+import queue
 import socketserver
 import sys
+import threading
+import time
 from typing import Any
 
-from pysyncobj import SyncObj, SyncObjConf, SyncObjConsumer, SyncObjException, replicated
+from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf, SyncObjConsumer, replicated
+
+# The time after which a command no longer counts as pending, because its callback can get lost.
+PENDING_SECONDS = 10
 
 
 class Values(SyncObjConsumer):  # type: ignore[misc]
@@ -41,6 +50,45 @@ class Values(SyncObjConsumer):  # type: ignore[misc]
         return None
 
 
+class Pending:
+    """The commands that have no result yet, even if their clients have given up."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit, self.lock = limit, threading.Lock()
+        self.deadlines: dict[object, float] = {}
+
+    def admit(self, command: object) -> bool:
+        with self.lock:
+            now = time.monotonic()
+            self.deadlines = {it: at for it, at in self.deadlines.items() if at > now}
+            has_room = len(self.deadlines) < self.limit
+            if has_room:
+                self.deadlines[command] = now + PENDING_SECONDS
+            return has_room
+
+    def remove(self, command: object) -> None:
+        with self.lock:
+            self.deadlines.pop(command, None)
+
+
+def submit(f: str, key: int, value: Any, seconds: float) -> dict[str, Any]:
+    responses: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
+
+    def finish(result: Any, error: int) -> None:
+        pending.remove(responses)
+        # The library does not promise for any error that no later leader commits the command.
+        is_ok = error == FAIL_REASON.SUCCESS
+        responses.put({"ok": result} if is_ok else {"info": f"PySyncObj error {error}"})
+
+    if not pending.admit(responses):
+        return {"fail": "too many commands are pending"}
+    values.execute(f, key, value, callback=finish)
+    try:
+        return responses.get(timeout=seconds)
+    except queue.Empty:
+        return {"info": "timed out"}
+
+
 def respond(f: str, key: int, value: Any, seconds: float) -> dict[str, Any]:
     if f == "status":
         term, applied = raft.raftCurrentTerm, raft.raftLastApplied
@@ -48,11 +96,7 @@ def respond(f: str, key: int, value: Any, seconds: float) -> dict[str, Any]:
     if f == "compact":
         raft.forceLogCompaction()
         return {"ok": None}
-    try:
-        return {"ok": values.execute(f, key, value, sync=True, timeout=seconds)}
-    except SyncObjException as error:
-        # The library does not promise for any error that no later leader commits the command.
-        return {"info": f"PySyncObj error {error.errorCode}"}
+    return submit(f, key, value, seconds)
 
 
 class Handler(socketserver.StreamRequestHandler):
@@ -78,8 +122,11 @@ configuration = SyncObjConf(
     fullDumpFile=f"{directory}/dump",
     onStateChanged=lambda old, new: logging.info("state %s -> %s", old, new),
 )
-if "no-snapshots" in flags:
+pending = Pending(sys.maxsize)
+if "workarounds" in flags:
     configuration.logCompactionMinEntries = configuration.logCompactionMinTime = sys.maxsize
+    configuration.appendEntriesBatchSizeBytes = 1 << 24
+    pending = Pending(24)
 address, values = f"{ip}:{raft_port}", Values()
 others = [peer for peer in peers.split(",") if peer != address]
 raft = SyncObj(address, others, configuration, consumers=[values])
