@@ -260,6 +260,13 @@ mod tests {
     }
 
     #[test]
+    fn fault_that_resembles_a_scoped_name_is_rejected() {
+        let step: RoundStep = "inject kill x@$B".parse().unwrap();
+        let error = step.example_fault().unwrap().unwrap_err();
+        assert!(error.contains("x@$B"), "{error}");
+    }
+
+    #[test]
     fn errors_name_the_step_and_the_fix() {
         for (line, hint) in [
             ("expect leader", "use `wait`"),

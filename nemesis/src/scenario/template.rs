@@ -257,7 +257,14 @@ impl FromStr for Template {
 
 impl fmt::Display for Template {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.replace(SCOPE, " of "))
+        let words = self.words().map(|word| {
+            if word.starts_with('$') {
+                word.replace(SCOPE, " of ")
+            } else {
+                word.to_owned()
+            }
+        });
+        f.write_str(&spaced(Vec::from_iter(words)))
     }
 }
 
