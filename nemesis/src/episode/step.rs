@@ -28,6 +28,9 @@ pub(super) const EARLIER: &str = "earlier";
 /// The election time with which faults are checked before a run.
 pub(super) const EXAMPLE_ELECTION: Duration = Duration::from_secs(1);
 
+/// The fix for a time in elections that [`Pause`] rejects.
+const ELECTIONS: &str = "a number of elections is from 0.1 to 255.9, with at most one decimal";
+
 /// Several rounds of one theme, and the requests that clients send meanwhile.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -107,10 +110,19 @@ impl Pause {
             return duration::parse(text).map(Self::Fixed);
         };
         let (whole, tenth) = number.split_once('.').unwrap_or((number, "0"));
-        let (whole, tenth): (u8, u8) = (whole.parse().ok()?, tenth.parse().ok()?);
-        let tenths = u16::from(whole) * 10 + u16::from(tenth);
-        (tenth < 10 && tenths > 0).then_some(Self::Elections(tenths))
+        let (whole, digit): (u8, u8) = (whole.parse().ok()?, tenth.parse().ok()?);
+        let tenths = u16::from(whole) * 10 + u16::from(digit);
+        (tenth.len() == 1 && tenths > 0).then_some(Self::Elections(tenths))
     }
+}
+
+/// Returns the `error` of `text`, with the rule for a time in elections if `text` may have one.
+fn with_hint(error: impl fmt::Display, text: &str) -> String {
+    let mut words = text.split([' ', ',']);
+    if words.any(|word| matches!(word, "election" | "elections")) {
+        return format!("{error}; {ELECTIONS}");
+    }
+    error.to_string()
 }
 
 /// Returns `fault` with each time such as `0.3 elections` replaced by its milliseconds.
@@ -167,9 +179,9 @@ fn parse_wait(text: &str) -> Result<RoundStep, String> {
     let expected = "expected a time such as 300ms or 1.5 elections after `or`";
     let limit = limit.map(|limit| Pause::parse(limit.trim()).ok_or(expected));
     let condition = condition.unwrap_or(text).trim_start_matches("until ");
-    let condition = condition.parse::<Condition>();
+    let parsed = condition.parse::<Condition>();
     Ok(RoundStep::Until(
-        condition.map_err(|error| error.to_string())?,
+        parsed.map_err(|error| with_hint(error, condition))?,
         limit.transpose()?,
     ))
 }
@@ -205,7 +217,7 @@ impl RoundStep {
             }
         });
         let parsed = spaced(Vec::from_iter(words)).parse();
-        let invalid = |error| format!("invalid step `{self}`: {error}");
+        let invalid = |error| format!("invalid step `{self}`: {}", with_hint(error, &text));
         Some(parsed.map_err(invalid)).filter(|it| it.is_ok() || !text.contains(" of "))
     }
 }
@@ -260,10 +272,15 @@ mod tests {
     }
 
     #[test]
-    fn fault_that_resembles_a_scoped_name_is_rejected() {
-        let step: RoundStep = "inject kill x@$B".parse().unwrap();
-        let error = step.example_fault().unwrap().unwrap_err();
-        assert!(error.contains("x@$B"), "{error}");
+    fn invalid_faults_are_rejected() {
+        for (line, hint) in [
+            ("inject kill x@$B", "x@$B"),
+            ("inject packets all: delay 0.25 elections", ELECTIONS),
+        ] {
+            let step: RoundStep = line.parse().unwrap();
+            let error = step.example_fault().unwrap().unwrap_err();
+            assert!(error.contains(hint), "{error}");
+        }
     }
 
     #[test]
@@ -272,8 +289,9 @@ mod tests {
             ("expect leader", "use `wait`"),
             ("wait leader within 2s", "use `or`"),
             ("wait leader or soon", "such as 300ms"),
-            ("wait 0 elections", "unknown condition"),
-            ("wait 1.25 elections", "unknown condition"),
+            ("wait 0 elections", ELECTIONS),
+            ("wait 1.25 elections", ELECTIONS),
+            ("wait 1.05 elections", ELECTIONS),
             ("isolate n1", "exactly one of"),
         ] {
             let error = line.parse::<RoundStep>().unwrap_err();
