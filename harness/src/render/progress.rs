@@ -130,16 +130,21 @@ impl Display for NodeReport {
         let Some((applied, last)) = self.applied.zip(self.last) else {
             return Ok(());
         };
-        write!(f, ", applied index {applied}, last index {last}; ")?;
-        match &self.behind {
-            Some(lag) => write!(
-                f,
-                "{} behind {} (applied index {}, last index {})",
-                lag.entries, lag.node, lag.applied, lag.last
-            ),
-            None => f.write_str("no responding node is further ahead"),
-        }
+        write!(f, ", {}; ", indexes(applied, last))?;
+        let Some(lag) = &self.behind else {
+            return f.write_str("no responding node is further ahead");
+        };
+        let ahead = indexes(lag.applied, lag.last);
+        write!(f, "{} behind {} ({ahead})", lag.entries, lag.node)
     }
+}
+
+/// Omits a last index that equals the applied one, as it does if a node reports none.
+fn indexes(applied: u64, last: u64) -> String {
+    if last == applied {
+        return format!("applied index {applied}");
+    }
+    format!("applied index {applied}, last index {last}")
 }
 
 impl Display for NodeOutput {

@@ -293,7 +293,7 @@ fn lagging_node() -> NodeDiagnosis {
         entries: 50,
         node: "n1".into(),
         applied: 90,
-        last: 91,
+        last: 90,
     };
     NodeDiagnosis {
         last_failure: Some(FailedOperation {

@@ -235,6 +235,7 @@ fn run_history_gets_the_checks_of_its_workload() {
     files.check(&["--explain", lost], 1);
     files.check(&[kept], 0);
     files.check(&[short], 1);
+    files.check(&["--explain", short], 1);
     files.check(&["--workload", "set", good], 64);
     insta::assert_snapshot!(files.transcript());
 }
