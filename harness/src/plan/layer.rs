@@ -179,6 +179,13 @@ impl Draft {
         let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();
         let is_outdated = is_changed && other.format.is_some();
         let has_outdated_guarantees = other.guarantees.take_if(|_| is_outdated).is_some();
+        // Each option is a setting of its own, unless it belongs to another target.
+        let is_same_target = self.target.is_none() || self.target == other.target;
+        if let Some(options) = self.options.as_mut().filter(|_| is_same_target) {
+            for (name, value) in other.options.take().into_iter().flatten() {
+                options.entry(name).or_insert(value);
+            }
+        }
         // An explicit `concurrency` also discards the additional workers of `other`.
         if self.concurrency.is_some() {
             (other.long_timeout_clients, other.readers) = (None, None);

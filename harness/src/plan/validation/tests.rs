@@ -294,4 +294,10 @@ fn merging_drafts_keeps_every_setting() {
     let numbers = (merged.seed, merged.concurrency, merged.readers);
     assert_eq!(numbers, (Some(1), Some(3), None));
     assert_eq!(merged.node_flags, Some(Vec::new()));
+    for (target, kept) in [("", ", b = '1'"), ("target = 'redis'", "")] {
+        let file = draft("target = 'etcd'\noptions = { a = '1', b = '1' }");
+        let merged = draft(&format!("{target}\noptions = {{ a = '2' }}")).or(file);
+        let expected = draft(&format!("options = {{ a = '2'{kept} }}"));
+        assert_eq!(merged.options, expected.options);
+    }
 }
