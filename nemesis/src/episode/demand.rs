@@ -37,14 +37,20 @@ impl FaultSpec {
     }
 }
 
+/// Returns an upper bound for the delay of a packet under `faults`. Delays on one link add up.
+pub(super) fn total_delay<'a>(faults: impl IntoIterator<Item = &'a FaultSpec>) -> Duration {
+    let delay = |fault: &FaultSpec| match &fault.action {
+        FaultAction::Packets(packets) => packets.shaping.delay().map(|(from, more)| from + more),
+        _ => None,
+    };
+    faults.into_iter().filter_map(delay).sum()
+}
+
 /// Returns true if `fault` gives no node a reason to stop serving. Packets may be delayed by
 /// `delay_max`.
 pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
     match &fault.action {
-        FaultAction::Packets(packets) => {
-            let longest = packets.shaping.delay().map(|(from, more)| from + more);
-            fault.only_delays() && longest <= Some(delay_max)
-        }
+        FaultAction::Packets(_) => fault.only_delays() && total_delay([fault]) <= delay_max,
         FaultAction::Admin(AdminFault::Transfer { asked, .. }) => *asked == CommandTarget::Leader,
         FaultAction::Admin(_) => true,
         _ => false,
@@ -63,6 +69,9 @@ pub(super) fn must_serve(
     (served, mut down): (&[Node], BTreeSet<Node>),
 ) -> bool {
     use FaultKind::{Kill, Partition, Pause, PowerLoss, Stop};
+    if total_delay(active.iter().map(|it| it.0)) > delay_max {
+        return false;
+    }
     let active = Vec::from_iter(
         active
             .iter()
@@ -166,6 +175,7 @@ mod tests {
             (&["shrink n1", "kill n2"], false),
             (&["transfer any: isolated"], false),
             (&["packets all: delay 200ms"], false),
+            (&["packets all: delay 30ms"; 2], false),
             (&["packets n1: loss 50%"], false),
             (&["disk n1: slow-fsync 100ms"], false),
             (&["clients n1"], false),

@@ -198,10 +198,16 @@ fn wait_outlasts_a_restart_that_is_slower_than_elections() {
 #[test]
 fn times_in_faults_follow_only_changes_of_leader() {
     // Without a measured election, a third of the timeout applies.
-    for (wait, delay) in [("wait leader is not n2", "1s"), ("wait ok 1", "500ms")] {
+    let leader_at = Duration::from_secs(2);
+    for (wait, serves_at, delay) in [
+        ("wait leader is not n2", leader_at, "1s"),
+        // The deposed leader keeps answering.
+        ("wait leader is not n2", leader_at / 10, "1s"),
+        ("wait ok 1", leader_at, "500ms"),
+    ] {
         let mut cluster = Fake {
-            leader_at: Duration::from_secs(2) + TICK,
-            serves_at: Duration::from_secs(2) + TICK,
+            leader_at,
+            serves_at,
             ..Fake::default()
         };
         let fault = "inject packets all: delay 0.5 elections, loss 5%";

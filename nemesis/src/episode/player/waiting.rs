@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom;
 use super::{Break, Flow, Open, Player};
 use crate::{
     episode::{
-        demand::{is_harmless, must_serve},
+        demand::{is_harmless, must_serve, total_delay},
         record::{Halt, Outage},
         step::Pause,
     },
@@ -19,7 +19,7 @@ use crate::{
 
 /// The number of usual election times after which a wait gives up.
 const PATIENCE: u32 = 3;
-/// A pause in service that is shorter than this was no election.
+/// A wait that is shorter than this was no election.
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 
 fn total(observed: &Observation) -> u64 {
@@ -33,10 +33,10 @@ impl Player<'_> {
         median.unwrap_or(self.limits.election / 3)
     }
 
-    fn note_election(&mut self, silence: Duration) {
-        if silence >= ELECTION_MIN {
-            let place = self.elections.partition_point(|it| *it < silence);
-            self.elections.insert(place, silence);
+    fn note_election(&mut self, time: Duration) {
+        if time >= ELECTION_MIN {
+            let place = self.elections.partition_point(|it| *it < time);
+            self.elections.insert(place, time);
         }
     }
 
@@ -214,11 +214,10 @@ impl Player<'_> {
             .nodes()
             .map(|it| self.resolve(|bindings| it.nodes(bindings)));
         let mut nodes = nodes.transpose()?.unwrap_or_default();
+        let (mut open, delay_max) = (self.open.iter().map(|it| &it.fault), self.limits.delay_max);
         let is_undisturbed = !self.is_held
-            && self
-                .open
-                .iter()
-                .all(|it| is_harmless(&it.fault, self.limits.delay_max));
+            && total_delay(open.clone()) <= delay_max
+            && open.all(|it| is_harmless(it, delay_max));
         if matches!(condition, Serves(_)) {
             if is_undisturbed && limit.is_none() {
                 return self.await_recovery();
@@ -235,17 +234,29 @@ impl Player<'_> {
         };
         self.cluster.want_answers(!with_status);
         let result = match limit.map(|limit| limit.length(self.election_time())) {
+            None if matches!(condition, LeaderIsNot(_)) => self.await_new_leader(holds),
             None => self.await_service(holds).map(|silence| {
                 // If no node reports that it leads, any silence may be an election.
-                let mut roles = self.model.topology.roles.iter();
-                if matches!(condition, LeaderIsNot(_)) || !roles.any(|it| it.reports_leader) {
-                    self.note_election(silence);
+                if !self.model.topology.roles.iter().any(|it| it.reports_leader) {
+                    self.note_election(silence.unwrap_or_default());
                 }
             }),
             Some(limit) => self.briefly(limit, holds),
         };
         self.cluster.want_answers(false);
         result
+    }
+
+    /// Waits until `is_elected`. The whole wait is the election, because a deposed leader or
+    /// another group may answer writes meanwhile. It is typical only if the cluster owes service.
+    fn await_new_leader(&mut self, is_elected: impl FnMut(&mut Self) -> bool) -> Flow {
+        let start_ns = self.cluster.now().time_ns;
+        let has_leader = self.await_service(is_elected)?.is_some();
+        let (time, observed) = (self.since(start_ns), self.cluster.observe(false));
+        if has_leader && self.must_serve(&observed) {
+            self.note_election(time);
+        }
+        Ok(())
     }
 
     /// Waits for a write, if the cluster owes service and has given none under the current faults.
@@ -267,11 +278,11 @@ impl Player<'_> {
     }
 
     /// Waits until `is_done`, and returns the longest time for which the cluster owed service and
-    /// gave none. Returns zero if the deadline passes first.
+    /// gave none. Returns `None` if the deadline passes first.
     pub(super) fn await_service(
         &mut self,
         mut is_done: impl FnMut(&mut Self) -> bool,
-    ) -> Flow<Duration> {
+    ) -> Flow<Option<Duration>> {
         let (start, before) = (self.cluster.now(), total(&self.cluster.observe(false)));
         // Nothing has changed since the last wait gave up.
         let patience = self.patience() * (!self.has_given_up).into();
@@ -284,7 +295,7 @@ impl Player<'_> {
                 let may_serve_soon = total(&observed) == before && self.has_passing_fault();
                 if is_late || !may_serve_soon && self.since(start.time_ns) >= patience {
                     self.has_given_up = total(&observed) == before;
-                    return Ok(Duration::ZERO);
+                    return Ok(None);
                 }
                 owed_since = now;
             } else if now.worked - owed_since.worked >= self.limits.bound {
@@ -307,7 +318,7 @@ impl Player<'_> {
                 }
             })?;
         }
-        Ok(silence)
+        Ok(Some(silence))
     }
 
     /// Returns true if an active fault will end by itself, such as a crash whose node is starting.
