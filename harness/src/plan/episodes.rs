@@ -222,6 +222,10 @@ impl Plan {
             if !model.admin.contains(&kind) || group != model.topology.admin_group() {
                 return Some(format!("the admin command `{kind}` is not declared"));
             }
+            let is_one_by_one = |it: &Description| !it.admin.changes_members_at_once();
+            if fault.changes_members_at_once() && self.system.as_ref().is_some_and(is_one_by_one) {
+                return Some("the admin operation `change_members` is not declared".to_owned());
+            }
         } else if fault.needs_switch() && self.network == BackendPreference::Iptables {
             return Some("it needs `--network switch`".to_owned());
         }
@@ -363,6 +367,17 @@ mod tests {
         assert!(!faults.iter().any(|it| it.fault.needs_switch()));
         let error = plan(&format!("network = 'iptables'; nemesis = 'a'; {own}")).unwrap_err();
         assert!(error.to_string().contains("--network switch"), "{error}");
+    }
+
+    #[test]
+    fn change_at_an_isolated_leader_needs_its_own_operation() {
+        for (target, expected) in [("raft", true), ("etcd", false)] {
+            let plan = plan(&format!(
+                "target = '{target}'; nemesis = 'returning-leader'"
+            ));
+            let text = plan.unwrap().to_toml();
+            assert_eq!(text.contains("inject shrink"), expected, "{target}");
+        }
     }
 
     #[test]

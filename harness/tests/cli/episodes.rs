@@ -195,9 +195,11 @@ fn invalid_themes_are_rejected() {
         assert_exit(&output, 64);
         results.mask(&stderr(&output))
     };
+    let too_many = ["{ times = 255, repeat = ['heal all'] }"; 20].join(",");
     let files = [
         ("rounds", "ronds"),
         ("rounds = 2", "rounds = 0"),
+        ("'wait ok 2'", too_many.as_str()),
         ("mine", "kill"),
         ("'a test'", "'a test'\nworkloads = ['sett']"),
         ("{2..4}", "{4..2}"),

@@ -7,7 +7,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::{
     deck::variety,
     step::{Episode, RoundStep},
-    theme::{Theme, choose},
+    theme::{STEPS_MAX, Theme, choose},
     writer::{Subject, Writer, is_empty_wait, split_deck},
 };
 use crate::scenario::{Condition, Step};
@@ -65,7 +65,11 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
     }
     let wanted = wanted.or(budget.is_named.then_some(NAMED_ESTIMATE));
     let mut number = 0;
-    while !packed.episodes.is_empty() && Some(length(&packed)) < wanted {
+    let steps = |packed: &Packed| {
+        let rounds = packed.episodes.iter().flat_map(|it| &it.rounds);
+        rounds.map(|it| it.steps.len()).sum()
+    };
+    while (1..STEPS_MAX).contains(&steps(&packed)) && Some(length(&packed)) < wanted {
         number += 1;
         let more = pass(themes, subject, budget, (seed, number), 1.0).episodes;
         if more.is_empty() {

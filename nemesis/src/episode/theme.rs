@@ -9,6 +9,8 @@ use super::step::{EARLIER, Traffic};
 use crate::{scenario::is_name, topology::Topology};
 
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
+/// The most steps of an episode, and the number after which a plan gets no further episodes.
+pub(super) const STEPS_MAX: usize = 10_000;
 /// The placeholders that select among the nodes of a group.
 pub(super) const CHOSEN: &str = "leader follower followers one minority majority all";
 
@@ -70,6 +72,18 @@ pub(super) enum Item {
 }
 
 impl Item {
+    /// Returns the most steps that the item can yield.
+    fn size(&self) -> usize {
+        match self {
+            Self::Line(_) => 1,
+            Self::Repeat { times, repeat } => usize::from(times.get()) * repeat.len(),
+            Self::All(items) => items.iter().map(Self::size).sum(),
+            Self::Any { any: items } | Self::First { first: items } => {
+                items.iter().map(Self::size).max().unwrap_or(0)
+            }
+        }
+    }
+
     /// Returns the lines of all alternatives.
     fn lines(&self) -> Vec<&str> {
         match self {
@@ -141,6 +155,13 @@ impl Theme {
         if !ROUNDS.contains(&self.rounds) {
             let (least, most, rounds) = (ROUNDS.start(), ROUNDS.end(), self.rounds);
             return Err(format!("`rounds` must be {least} to {most}, got {rounds}"));
+        }
+        let size = |items: &[Item]| items.iter().map(Item::size).sum::<usize>();
+        let steps = size(&self.setup) + self.rounds * size(&self.steps);
+        if steps > STEPS_MAX {
+            return Err(format!(
+                "an episode may have {STEPS_MAX} steps, got {steps}; reduce `rounds` or `times`"
+            ));
         }
         let mut lines = self.steps.iter().flat_map(Item::lines);
         if !lines.any(|line| line.starts_with("inject ") || line.starts_with("admin ")) {

@@ -9,7 +9,8 @@ use super::ScheduleError;
 use crate::{
     backend::AdminCommandKind,
     fault::{
-        AdminFault, FaultAction, FaultKind, FaultSpec, InvalidFault, ScheduledFault, Shape, Targets,
+        AdminFault, CommandTarget, FaultAction, FaultKind, FaultSpec, InvalidFault, ScheduledFault,
+        Shape, Targets,
     },
     node::Node,
     text::spaced,
@@ -118,6 +119,12 @@ impl FaultSpec {
             FaultAction::Admin(fault) => fault.kinds().last().copied(),
             _ => None,
         }
+    }
+
+    /// Returns true if the fault must replace all voters with a single command.
+    #[doc(hidden)]
+    pub fn changes_members_at_once(&self) -> bool {
+        matches!(&self.action, FaultAction::Member(it) if it.asked == CommandTarget::Isolated)
     }
 
     /// Returns the classes that the machine and the target must support for this fault.

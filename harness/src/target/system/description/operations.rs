@@ -81,6 +81,10 @@ impl Admin {
         (key, action.as_ref())
     }
 
+    pub(crate) fn changes_members_at_once(&self) -> bool {
+        self.change_members.is_some()
+    }
+
     /// Returns the kinds of the declared operations.
     pub(crate) fn kinds(&self) -> BTreeSet<AdminCommandKind> {
         let commands = Admin::commands().into_iter();
