@@ -13,6 +13,8 @@ from .outcome import VERDICTS, Outcome
 from .shell import Completed, Shell
 
 AXES = ("consistency", "durability", "progress", "assertions")
+# In the order of their exit codes.
+VALIDITIES = ("valid", "invalid", "unknown")
 
 
 def ordeal(shell: Shell, *arguments: str | Path) -> Completed:
@@ -102,7 +104,8 @@ class MutantsTable:
 class RecheckedRun:
     """A run, and a second check of its history at `level`.
 
-    The numbers are that check's `exit`, `cpu`, `peak_mib`, and the `stale_reads` that it permitted.
+    The numbers are that check's `cpu`, `peak_mib`, the `stale_reads` that it permitted, and the
+    `exit` code for consistency alone.
     """
 
     arguments: str
@@ -111,13 +114,18 @@ class RecheckedRun:
     def perform(self, shell: Shell) -> Outcome:
         outcome = Run(self.arguments).perform(shell)
         run = shell.directory / "runs/latest"
-        check = ordeal(shell, "check", "--json", "--level", self.level, run)
-        findings = json.loads(check.stdout)[0]["findings"]
-        permitted = [it.get("statistics", {}).get("permitted", {}) for it in findings]
+        # The peak memory of this script's own child would include that of the script.
+        peak = shell.directory / "peak.txt"
+        timed = ["time", "--quiet", "--format=%M", f"--output={peak}", str(shell.ordeal)]
+        check = shell.run([*timed, "check", "--json", "--level", self.level, run])
+        if check.code not in VERDICTS:
+            raise JobError(check.code, f"`time ordeal check` exited with {check.code}")
+        file = json.loads(check.stdout)[0]
+        permitted = [it.get("statistics", {}).get("permitted", {}) for it in file["findings"]]
         numbers = {
-            "exit": check.code,
+            "exit": VALIDITIES.index(file["verdict"]["consistency"]["validity"]),
             "cpu": round(check.cpu, 2),
-            "peak_mib": round(check.peak_mib),
+            "peak_mib": round(int(peak.read_text()) / 1024),
             "stale_reads": sum(it.get("stale-read", 0) for it in permitted),
         }
         return replace(outcome, numbers=numbers)

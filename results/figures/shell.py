@@ -23,7 +23,6 @@ class Completed:
     code: int
     stdout: str
     cpu: float
-    peak_mib: float
 
 
 @dataclass
@@ -69,7 +68,7 @@ class Shell:
         cpu = usage.ru_utime + usage.ru_stime
         self.cpu += cpu
         text = printed.read_text(errors="replace")
-        return Completed(process.returncode, text, cpu, usage.ru_maxrss / 1024)
+        return Completed(process.returncode, text, cpu)
 
 
 def kill(process: subprocess.Popen[bytes]) -> None:
