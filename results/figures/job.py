@@ -28,6 +28,11 @@ class Cost:
     # Whether the job fills the machine, or measures a time that other jobs would change.
     is_exclusive: bool = False
 
+    @property
+    def load(self) -> float:
+        """The average number of cores in use."""
+        return self.cpu / max(self.wall, 1)
+
 
 @dataclass(frozen=True)
 class Job:

@@ -47,7 +47,7 @@ class Capacity:
 
     def admits(self, costs: Sequence[Cost]) -> bool:
         """Returns true if jobs with these costs may run at the same time."""
-        load = sum(it.cpu / max(it.wall, 1) for it in costs)
+        load = sum(it.load for it in costs)
         is_shareable = not any(it.is_exclusive for it in costs)
         has_room = len(costs) <= self.jobs and load <= UTILIZATION * self.cores
         return len(costs) == 1 or (is_shareable and has_room)
@@ -60,14 +60,12 @@ def startable(
     capacity: Capacity,
     seconds_left: float,
 ) -> list[Job]:
-    """Returns the jobs to start now, in order. It skips only those for which no time is left."""
+    """Returns the jobs to start now: the heaviest first, and lighter ones in the remaining room."""
     costs, chosen = [estimates[job] for job in active], []
-    for job in ready:
+    for job in sorted(ready, key=lambda it: (not it.cost.is_exclusive, -estimates[it].load)):
         # A campaign that may stop early still needs time for its entire budget.
-        if max(job.cost.wall, estimates[job].wall) > seconds_left:
-            continue
-        costs.append(estimates[job])
-        if not capacity.admits(costs):
-            break
-        chosen.append(job)
+        has_time = max(job.cost.wall, estimates[job].wall) <= seconds_left
+        if has_time and capacity.admits([*costs, estimates[job]]):
+            costs.append(estimates[job])
+            chosen.append(job)
     return chosen

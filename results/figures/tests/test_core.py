@@ -39,14 +39,14 @@ class JournalFile(unittest.TestCase):
 
 
 class Schedule(unittest.TestCase):
-    def test_jobs_start_in_order_while_they_fit(self) -> None:
+    def test_heaviest_jobs_that_fit_start(self) -> None:
         light, heavy = (Job("a/1", Run(""), Cost(cpu, 100)) for cpu in (10, 150))
         exclusive = Job("b/1", Run(""), Cost(10, 900, is_exclusive=True))
         for ready, active, seconds, expected in [
             ([light] * 3, [light], math.inf, [light] * 2),
-            ([heavy, heavy, light], [], math.inf, [heavy]),
-            ([exclusive, light], [], math.inf, [exclusive]),
-            ([exclusive, light], [light], math.inf, []),
+            ([light, heavy, heavy], [], math.inf, [heavy, light]),
+            ([heavy, exclusive], [], math.inf, [exclusive]),
+            ([exclusive, light], [light], math.inf, [light]),
             ([light], [exclusive], math.inf, []),
             ([exclusive, light], [], 200, [light]),
         ]:
