@@ -234,12 +234,23 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let is_doubtful = verdict.sync_ignored && causes.any(has_lost);
     let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
                    this with `ordeal replay --disk ext4`";
+    let is_tolerated = |it: &&Finding| it.check == "outages" && it.validity == Validity::Valid;
+    let outages = verdict
+        .progress
+        .findings
+        .iter()
+        .find(is_tolerated)
+        .map(|it| {
+            let count = &it.details["count"];
+            format!("ended {count} of the episodes, but the target does not promise availability")
+        });
     let notes = [
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
         ("episode", verdict.episode.as_ref().map(episode)),
         ("early stop", verdict.interrupted.clone()),
         ("hint", hint.map(|hint| hint.details.to_string())),
         ("documented", documented.filter(|_| has_failed)),
+        ("outages", outages),
         ("converged", verdict.convergence.map(|it| it.to_string())),
         ("disks", is_doubtful.then(|| warning.to_owned())),
     ];

@@ -15,6 +15,7 @@ tests! {
     short_run_gives_every_workload_something_to_check,
     violation_names_the_episode_that_repeats_it,
     outage_is_a_violation_only_if_availability_is_declared,
+    outages_excuse_a_minority_of_required_episodes,
     theme_runs_alone_by_name_or_from_a_file,
     invalid_themes_are_rejected,
     list_names_and_prints_every_theme,
@@ -170,6 +171,28 @@ fn outage_is_a_violation_only_if_availability_is_declared() {
         assert!(first["duration_ms"].as_u64() >= Some(3000), "{outages:#}");
         assert_eq!(first["faults"][0]["id"], 2, "{outages:#}");
         assert_eq!(verdict["episode"]["theme"] == "mine", code == 3);
+    }
+}
+
+fn outages_excuse_a_minority_of_required_episodes() {
+    for (faults, code) in [("isolate pause pause", 0), ("isolate pause", 2)] {
+        let results = Results::new();
+        let episodes = faults.split(' ').map(|fault| {
+            format!(
+                "[[episode]]\ntheme = '{fault}'\nrequired = true\n\
+                 round = [{{ steps = ['inject {fault} n3', 'wait ok 30', 'heal all'] }}]\n"
+            )
+        });
+        let episodes = String::from_iter(episodes);
+        let plan = results.plan(&format!("nodes = 3\nrecovery_bound = '3s'\n{episodes}"));
+        let behavior = Behavior {
+            needs_all_links: true,
+            ..Behavior::default()
+        };
+        let flags = [&plan, "--target", &leaderless(&results, "")];
+        let output = results.simulate_with(behavior, &flags);
+        assert_exit(&output, code);
+        assert_contains(&stdout(&output), &["outages     ended 1 of the episodes"]);
     }
 }
 

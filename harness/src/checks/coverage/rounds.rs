@@ -32,7 +32,9 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    /// Returns a series for each episode. One that `--time` cut off is not required.
+    /// Returns a series for each episode. One that `--time` cut off is not required. Nor is one
+    /// that an outage ended, because it held its faults for as long as any run would. But if that
+    /// leaves at most half of the required ones, the run has tested too little.
     fn episodes(&self) -> Vec<Series<'a, &'a str>> {
         let (planned, record) = (&self.evidence.plan.episodes, &self.evidence.record);
         let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
@@ -59,7 +61,20 @@ impl<'a> ServiceCoverage<'a> {
                 is_required: episode.required && (!is_time_up || runs.any(|it| !is_stop(it.halt))),
             }
         });
-        all.collect()
+        let mut all = Vec::from_iter(all);
+        let has_outage = |number| {
+            let mut runs = record.episodes.iter();
+            runs.any(|it| it.number == number && it.outage.is_some())
+        };
+        let required = (1..).zip(&mut all).filter(|(_, it)| it.is_required);
+        let (excused, others): (Vec<_>, Vec<_>) = required
+            .partition(|(number, it)| has_outage(*number) && !it.rounds.iter().any(Round::counts));
+        if excused.len() < others.len() {
+            for (_, series) in excused {
+                series.is_required = false;
+            }
+        }
+        all
     }
 
     /// Returns a series for each class of faults. The faults of a schedule overlap and do not wait
