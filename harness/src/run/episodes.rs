@@ -133,6 +133,10 @@ impl Cluster for LiveCluster<'_, '_> {
     fn tick(&mut self) -> bool {
         self.finished
             .extend(self.running.extract_if(.., |it| it.is_finished()).map(end));
+        let context = self.runner.context;
+        if self.marked.elapsed() > context.plan.recovery_bound.0.max(context.times.elect) {
+            context.control.traffic.relax();
+        }
         !self.runner.injector.stop.wait_for(TICK)
     }
 

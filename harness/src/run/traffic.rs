@@ -28,6 +28,8 @@ struct State {
     is_serving: bool,
     /// Whether a step waits for answers.
     is_awaited: bool,
+    /// Whether the current faults have lasted so long that more requests would show nothing new.
+    is_relaxed: bool,
     answered: BTreeMap<Node, u64>,
 }
 
@@ -36,6 +38,7 @@ impl Traffic {
     pub(super) fn focus(&self, workloads: Vec<WorkloadName>, favors_reads: bool) {
         let mut state = self.state.lock();
         (state.workloads, state.favors_reads) = (workloads, favors_reads);
+        state.is_relaxed = false;
         self.changed.notify_waiters();
     }
 
@@ -48,11 +51,18 @@ impl Traffic {
         self.changed.notify_waiters();
     }
 
+    /// Stops hurrying until the faults or the focus change.
+    pub(super) fn relax(&self) {
+        self.state.lock().is_relaxed = true;
+    }
+
     /// Returns true if a worker should send at its full rate: a reader while the episode looks for
     /// stale reads, and any other while a step waits for answers and the cluster gives some.
     pub(super) fn is_urgent(&self, is_reader: bool) -> bool {
         let state = self.state.lock();
-        if is_reader {
+        if state.is_relaxed {
+            false
+        } else if is_reader {
             state.favors_reads
         } else {
             state.is_serving && state.is_awaited
@@ -82,6 +92,9 @@ impl Traffic {
     pub(super) fn mark(&self, time: Time) {
         let mut state = self.state.lock();
         (state.since, state.is_serving) = (time, false);
+        if std::mem::take(&mut state.is_relaxed) {
+            self.changed.notify_waiters();
+        }
     }
 
     /// Counts an answered write that was sent to `node` at the time `sent`.
@@ -97,5 +110,24 @@ impl Traffic {
 
     pub(super) fn answered(&self, node: Node) -> u64 {
         self.state.lock().answered.get(&node).copied().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relaxed_workers_hurry_again_after_the_next_fault() {
+        let traffic = Traffic::default();
+        traffic.focus(Vec::new(), true);
+        traffic.set_awaited(true);
+        traffic.count(Node(1), Time(1));
+        let urgent = || [true, false].map(|is_reader| traffic.is_urgent(is_reader));
+        assert_eq!(urgent(), [true, true]);
+        traffic.relax();
+        assert_eq!(urgent(), [false, false]);
+        traffic.mark(Time(2));
+        assert_eq!(urgent(), [true, false]);
     }
 }
