@@ -85,6 +85,10 @@ impl WorkerContext {
     }
 }
 
+/// The time after its timeout for which the response to a removal is still accepted. Only that
+/// response names the element, and a busy machine can delay it.
+const TAKEN_GRACE: Duration = Duration::from_secs(1);
+
 /// The signals with which a run controls its workers. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct WorkerControl {
@@ -205,7 +209,8 @@ impl ClientSession {
         let (clock, deadline) = (self.context.clock, self.context.deadline(request));
         let mut client = self.client_for(request).await?;
         self.record(request, clock.now(), phase, self.node, None);
-        let reply = timeout(deadline, client.invoke_request(request)).await;
+        let grace = TAKEN_GRACE * request.takes_one().into();
+        let reply = timeout(deadline + grace, client.invoke_request(request)).await;
         let at = clock.now();
         let responder = reply.as_ref().ok().and_then(|_| client.answered_by());
         let responder = responder
@@ -355,14 +360,20 @@ mod tests {
     use std::net::Ipv4Addr;
 
     /// A target whose clients respond to every request with their own timeout, in milliseconds.
+    /// They take twice that time for a removal.
     struct Timekeeper;
 
     struct DeadlineClient(Duration);
 
     impl Client for DeadlineClient {
-        fn invoke_request<'a>(&'a mut self, _: &'a Request) -> BoxFuture<'a, Reply> {
+        fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
             let ms = u64::try_from(self.0.as_millis()).unwrap();
-            Box::pin(async move { Reply::ok(ms) })
+            Box::pin(async move {
+                if request.takes_one() {
+                    tokio::time::sleep(2 * self.0).await;
+                }
+                Reply::ok(ms)
+            })
         }
     }
 
@@ -402,7 +413,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn full_read_uses_its_own_timeout() {
+    async fn full_reads_and_removals_get_more_time() {
         let results = tempfile::tempdir().unwrap();
         let directory = RunDirectory::create(results.path(), "x").unwrap();
         let recorder = record_history(&directory).unwrap().recorder();
@@ -418,7 +429,7 @@ mod tests {
             clock: RunClock::start(),
             recorder,
             deadlines: Deadlines {
-                default: Duration::from_secs(60),
+                default: Duration::from_millis(50),
                 full_read: Duration::from_secs(600),
             },
             has_writes: true,
@@ -429,7 +440,8 @@ mod tests {
         let mut session = ClientSession::new(context, Process(0), 0);
         let add = Request::keyless("add", 5);
         let read = Request::keyless("read-set", Value::Null);
-        for (request, ms) in [(&add, 60_000), (&read, 600_000), (&add, 60_000)] {
+        let dequeue = Request::keyless("dequeue", Value::Null);
+        for (request, ms) in [(&add, 50), (&read, 600_000), (&add, 50), (&dequeue, 50)] {
             let outcome = session.invoke(request, RunPhase::Main).await.unwrap();
             assert_eq!(outcome, Outcome::Ok(json!(ms)), "{request}");
         }
