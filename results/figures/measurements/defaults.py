@@ -38,27 +38,27 @@ class System:
 
 def third_party(target: str, title: str, cpu: int, version: str = "", option: str = "") -> System:
     flags = f"--target {target} --option {option}" if option else f"--target {target}"
-    return System(target, title, flags, installed(version), Cost(cpu, max(300, 1.5 * cpu)))
+    return System(target, title, flags, installed(version), Cost(cpu, max(150, 1.8 * cpu)))
 
 
-BUNDLED = System("raft", "the bundled node", "--target raft", (), Cost(25, 150))
+BUNDLED = System("raft", "the bundled node", "--target raft", (), Cost(35, 105))
 # No known bug of this version shows in default runs, unlike the newest one's stream timeout.
-DEBIAN_ETCD = System("etcd-debian", "etcd", "--target etcd", installed(), Cost(90, 200))
-POSTGRES = third_party("postgres", "PostgreSQL", 40)
+DEBIAN_ETCD = System("etcd-debian", "etcd", "--target etcd", installed(), Cost(120, 220))
+POSTGRES = third_party("postgres", "PostgreSQL", 100)
 # The newest version of each that `install` provides.
 THIRD_PARTY = (
-    third_party("consul", "Consul", 90, "consul-1.7"),
-    third_party("etcd", "etcd", 90, "etcd-unstable"),
-    third_party("galera", "MariaDB Galera", 200),
-    third_party("mongodb", "MongoDB", 250, "mongodb-8.3"),
-    third_party("mongodb-sharded", "sharded MongoDB", 400, "mongodb-8.3"),
-    third_party("nats", "NATS", 50, "nats-2.15", "sync=always"),
-    third_party("patroni", "Patroni", 150),
+    third_party("consul", "Consul", 110, "consul-1.7"),
+    third_party("etcd", "etcd", 120, "etcd-unstable"),
+    third_party("galera", "MariaDB Galera", 270),
+    third_party("mongodb", "MongoDB", 170, "mongodb-8.3"),
+    third_party("mongodb-sharded", "sharded MongoDB", 260, "mongodb-8.3"),
+    third_party("nats", "NATS", 200, "nats-2.15", "sync=always"),
+    third_party("patroni", "Patroni", 300),
     POSTGRES,
-    third_party("rabbitmq", "RabbitMQ", 200, "rabbitmq-4.2"),
-    third_party("redis", "Redis", 30),
-    third_party("valkey", "Valkey", 40, "valkey-9.1"),
-    third_party("zookeeper", "ZooKeeper", 220, "zookeeper-unstable"),
+    third_party("rabbitmq", "RabbitMQ", 330, "rabbitmq-4.2"),
+    third_party("redis", "Redis", 60),
+    third_party("valkey", "Valkey", 55, "valkey-9.1"),
+    third_party("zookeeper", "ZooKeeper", 260, "zookeeper-unstable"),
 )
 
 

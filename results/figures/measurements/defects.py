@@ -60,7 +60,7 @@ def default_run(defect: str, seed: int, sandbox: str = "", after: str = "") -> J
     flags = f"--seed {seed} --sandbox {sandbox}" if sandbox else f"--seed {seed}"
     name = f"{sandbox or 'defect'}/{defect or 'none'}/{seed}"
     violations = Violations.EXPECTED if defect else Violations.KEPT
-    return Job(name, BlackBoxRun(defect, flags), Cost(25, 150), violations=violations, after=after)
+    return Job(name, BlackBoxRun(defect, flags), Cost(30, 90), violations=violations, after=after)
 
 
 def until_found(results: Results, defect: str, sandbox: str = "", after: str = "") -> list[Job]:
