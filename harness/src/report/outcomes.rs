@@ -25,12 +25,9 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
     let parts = failing.map(|(f, count)| {
         let error = outcomes.errors.iter().find(|error| error.f == *f);
         let error = error.map_or(String::new(), |it| {
-            format!(
-                ", {} with {}: {:.60}",
-                grouped(it.count),
-                it.code,
-                it.message
-            )
+            let (count, code, message) = (grouped(it.count), &it.code, &it.message);
+            let rest = message.chars().nth(60).map_or("", |_| "…");
+            format!(", {count} with {code}: {message:.60}{rest}")
         });
         let [some, all] = [count.fail + count.info, total(count)].map(grouped);
         format!("{some} of {all} {f} operations did not succeed{error}")
