@@ -55,7 +55,7 @@ class Setup:
         return Job(
             f"{series}/{index + 1}",
             Campaign(f"{target} {flags} --seed {index * SEEDS_APART + 1}"),
-            Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS),
+            Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS, is_exclusive=self.cores >= 2),
             (self.uses,),
             inputs,
             Violations.ATTRIBUTED,
