@@ -38,7 +38,7 @@ class Setup:
     uses: str
     options: list[str] = field(default_factory=list)
     flags: str = ""
-    cores: float = 0.6
+    cores: float = 0.4
 
     @property
     def title(self) -> str:
@@ -55,7 +55,7 @@ class Setup:
         return Job(
             f"{series}/{index + 1}",
             Campaign(f"{target} {flags} --seed {index * SEEDS_APART + 1}"),
-            Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS, is_exclusive=self.cores >= 2),
+            Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS),
             (self.uses,),
             inputs,
             Violations.ATTRIBUTED,
