@@ -147,7 +147,7 @@ class Command(Repository):
 
     def test_list_estimates_the_remaining_work(self) -> None:
         self.assertEqual(self.call("libraries --list"), (0, []))
-        self.assertIn("| libraries | 1, 11 CPU min | 5, 55 CPU min |", self.output)
+        self.assertIn("| libraries | 1, 7 CPU min | 5, 37 CPU min |", self.output)
 
     def test_scratch_directory_protects_the_repository(self) -> None:
         scratch = f"--scratch {self.mock}/scratch --ordeal {self.mock}/ordeal"
