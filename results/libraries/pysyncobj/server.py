@@ -3,8 +3,9 @@
 It uses the library's default settings, with a journal and a dump file. Reads go through the log,
 because the library's local reads may be stale.
 
-`workarounds` avoids two bugs that every version has. The store then takes no snapshots. It also
-keeps repairs of the log short: it limits the pending commands, and sends a backlog in one message.
+`workarounds` avoids two bugs that every version has. The store then takes no snapshots, and its
+followers delete conflicting entries. It also keeps repairs of the log short: it limits the pending
+commands, and sends a backlog in one message.
 """
 
 from __future__ import annotations
@@ -48,6 +49,17 @@ class Values(SyncObjConsumer):  # type: ignore[misc]
         elif f == "write":
             self.registers[key] = value
         return None
+
+
+class Repairing(SyncObj):  # type: ignore[misc]
+    """Deletes the entry that it rejects as conflicting, so that a repair cannot start over."""
+
+    def _SyncObj__sendNextNodeIdx(self, node: object, **response: Any) -> None:
+        # Only the rejection of a conflict has both arguments.
+        conflict = response.get("reset") and response.get("nextNodeIdx")
+        if conflict and conflict > self.raftCommitIndex:
+            self._SyncObj__deleteEntriesFrom(conflict)
+        super()._SyncObj__sendNextNodeIdx(node, **response)
 
 
 class Pending:
@@ -122,12 +134,12 @@ configuration = SyncObjConf(
     fullDumpFile=f"{directory}/dump",
     onStateChanged=lambda old, new: logging.info("state %s -> %s", old, new),
 )
-pending = Pending(sys.maxsize)
+pending, replica = Pending(sys.maxsize), SyncObj
 if "workarounds" in flags:
     configuration.logCompactionMinEntries = configuration.logCompactionMinTime = sys.maxsize
     configuration.appendEntriesBatchSizeBytes = 1 << 24
-    pending = Pending(24)
+    pending, replica = Pending(24), Repairing
 address, values = f"{ip}:{raft_port}", Values()
 others = [peer for peer in peers.split(",") if peer != address]
-raft = SyncObj(address, others, configuration, consumers=[values])
+raft = replica(address, others, configuration, consumers=[values])
 Server((ip, int(port)), Handler).serve_forever()
