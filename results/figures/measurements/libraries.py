@@ -127,13 +127,14 @@ class Experiment:
         bug, jobs = self.bug, self.jobs(results)
         campaigns = [job for job in jobs if job != self.control]
         seconds = [results[job].wall for job in self.hits(results) if job != self.control]
+        is_rejected = bool(seconds) and not self.is_found(results)
         control = "not run"
         if self.control in jobs:
             control = f"{bug.control.title}: {describe(results, [self.control], causes)}"
         return [
             f"{bug.library} {bug.affected.title}",
             bug.cause.link(),
-            f"{len(seconds)} of {len(campaigns)}" + ", not counted" * (not self.is_found(results)),
+            f"{len(seconds)} of {len(campaigns)}" + ", not counted" * is_rejected,
             f"{statistics.median(seconds):.0f} s" if seconds else "–",
             describe(results, campaigns, {**causes, bug.cause.name: THIS_BUG}),
             control,
@@ -163,13 +164,13 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
         controls = {it.control.key: results[it.control].outcome for it in controlled}
         flagged = sum(outcome.is_violation for outcome in controls.values())
         recurred = {it.control.key for it in controlled if it.control in it.hits(results)}
+        attributed = f", and a language model attributes {len(recurred)} of those to such a bug"
         summary = (
             f"ordeal finds {fraction(it.is_found(results) for it in experiments)} bugs that "
             f"{len({bug.library for bug in bugs})} libraries have released, each in at least "
             f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches of 15 minutes (commit "
             f"{results.product.commit}). With the bugs fixed, {flagged} of {len(controls)} "
-            f"searches report a violation, and a language model attributes {len(recurred)} of "
-            f"those to such a bug."
+            f"searches report a violation{attributed if flagged else ''}."
         )
         head = ["library", "bug", "campaigns", "median length", "runs", "control"]
         text = table(head, (it.row(results, causes) for it in experiments))
