@@ -64,11 +64,10 @@ fn assert_membership_changes(log: &str) {
     let mut seen = configurations(around_last_snapshot(log).0);
     seen.retain(|voters| !voters.contains(['/', '~']));
     seen.dedup();
-    assert_eq!(
-        seen,
-        ["1,2,3,4", "1,2,3", "1,3", "1,2,3", "1,2,4", "1,2,3"],
-        "{log}"
-    );
+    assert_eq!(seen.first(), Some(&"1,2,3,4"), "{log}");
+    // If the learner lags, a replacement and its healing promote it before they remove the other.
+    seen.retain(|voters| *voters != "1,2,3,4");
+    assert_eq!(seen, ["1,2,3", "1,3", "1,2,3", "1,2,4", "1,2,3"], "{log}");
 }
 
 /// Asserts that the recipient of a transfer became the leader in a later term.
