@@ -8,17 +8,14 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 tests! {
     pages_work_in_a_browser: Waiting(20),
-    large_report_opens_and_zooms_quickly: Benchmark(),
+    large_report_opens_and_zooms: Benchmark(),
     report_names_the_stale_read_and_its_fault,
     logs_are_merged_on_the_clock_of_the_run,
 }
 
-/// The maximum CPU time to open a report.
-const OPEN_MAX: Duration = Duration::from_secs(2);
 /// The number of synthetic operations that a large report adds to the recorded run. It is more than
 /// a report keeps in memory for its static drawings.
 const MANY: u64 = 26_000;
@@ -101,8 +98,6 @@ fn count(predicate: impl Fn(u64) -> bool) -> usize {
 
 /// The number of frames that are drawn while the timeline zooms in and out.
 const FRAMES: u32 = 60;
-/// The maximum CPU time per frame, which allows 30 frames per second on two cores.
-const FRAME_MAX: Duration = Duration::from_millis(66);
 const ZOOM: &str = "(frames) => new Promise((done) => {
   const middle = innerWidth / 2, line = document.querySelector('.timeline');
   const frame = () => {
@@ -134,19 +129,18 @@ const BOXES: &str = "(lane) => new Promise((done) => {
   step();
 })";
 
-fn large_report_opens_and_zooms_quickly() {
+/// Prints CPU times for `results/measure.py costs`. They depend on the machine, so they have no limit.
+fn large_report_opens_and_zooms() {
     let (mut page, run) = (Page::open(), Run::with(100_000).with_logs(600, 560));
     page.reset(1280, 900);
     let took = page.visit(&run.report());
     let bytes = run.0.at("report.html").metadata().unwrap().len();
     assert!(bytes < 10_000_000, "{bytes} bytes");
-    assert!(took < OPEN_MAX, "open after {took:?}");
     let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
     assert!(shown.as_u64() > Some(100_000), "{shown}");
     let before = page.cpu_time();
     page.run(&format!("({ZOOM})({FRAMES})"));
     let frame = (page.cpu_time() - before) / FRAMES;
-    assert!(frame < FRAME_MAX, "{frame:?} a frame");
     println!("{bytes} bytes, open after {took:?} of work, {frame:?} a frame");
 }
 

@@ -36,11 +36,12 @@ BENCHMARKS = (
         Program(
             "cargo test --workspace --test cli -- --bench large_report --nocapture",
             # Rust prints a duration as 1.5s or as 900.5ms.
-            r"(?P<bytes>\d+) bytes, open after (?P<time>[\d.]+m?s) of work",
+            r"(?P<bytes>\d+) bytes, open after (?P<time>[\d.]+m?s) of work, "
+            r"(?P<frame>[\d.]+m?s) a frame",
         ),
         "harness/tests/cli/report.rs",
         Cost(300, 200, is_exclusive=True),
-        "{bytes:,.0f} bytes; opens in {time:.1f} CPU seconds",
+        "{bytes:,.0f} bytes; opens in {time:.1f} CPU seconds, and takes {frame:.3f} per frame",
     ),
     Benchmark(
         "overhead",
