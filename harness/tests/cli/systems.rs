@@ -42,8 +42,7 @@ tests! {
     zookeeper_cannot_restart_without_its_first_snapshot: Slow("takes 40 s")
         => assert_on_fuse("zookeeper-power-loss", "snapshots=unsynced", "valid valid invalid"),
     zookeeper_leader_loses_writes_after_a_failed_fsync:
-        SlowAlone("takes 15 s, and depends on timing")
-        => assert_on_fuse("zookeeper-failed-fsync", "reads=quorum", "invalid _ _"),
+        SlowAlone("takes 30 s, and depends on timing"),
     etcd_keeps_acknowledged_writes_after_a_failed_fsync:
         Slow("takes 30 s, and the panic depends on page boundaries")
         => assert_on_fuse("etcd-failed-fsync", "reads=linearizable", "valid valid _"),
@@ -242,6 +241,18 @@ fn etcd_reads_are_stale_only_if_serializable() {
     // With these reads, the old leader serves nothing.
     let plan = &untimed(&place, name, &steps[..4]);
     assert_validities("etcd", plan, "reads=linearizable", "valid valid _");
+}
+
+/// The leader loses only what commits before it notices the failure, which can be nothing. So this
+/// performs the plan's steps three times.
+fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
+    prerequisite::fuse();
+    let mut plan: toml::Table = read(stored("zookeeper-failed-fsync")).parse().unwrap();
+    let steps = plan["scenario"]["step"].as_array_mut().unwrap();
+    *steps = [steps.as_slice(); 3].concat();
+    let place = Results::new();
+    let plan = place.write("plan.toml", plan.to_string());
+    assert_validities("zookeeper", &plan, "reads=quorum", "invalid _ _");
 }
 
 fn nats_loses_unsynced_writes_on_power_loss() {
