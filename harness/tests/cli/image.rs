@@ -91,12 +91,17 @@ impl User {
         classes.map(|(class, _)| class.clone()).collect()
     }
 
-    /// Runs the target in `directory` with three consecutive seeds and otherwise default settings.
+    /// Runs the etcd in `directory` with three consecutive seeds and otherwise default settings.
     /// Asserts that each run is valid, and that they confirm the main fault classes.
     pub(crate) fn pass_default_runs(&self, directory: &str) {
+        // Debian's etcd has stale reads (etcd issue 20418) under a theme that this plan leaves out.
+        self.write(
+            "plan.toml",
+            &read(source("../results/libraries/before.toml")),
+        );
         let mut confirmed = BTreeSet::new();
         for seed in 1..=3 {
-            let line = format!("run --results . --target {directory} --seed {seed}");
+            let line = format!("run plan.toml --results . --target {directory} --seed {seed}");
             self.expect(0, &line);
             confirmed.extend(self.confirmed());
         }

@@ -42,8 +42,6 @@ def third_party(target: str, title: str, cpu: int, version: str = "", option: st
 
 
 BUNDLED = System("raft", "the bundled node", "--target raft", (), Cost(35, 105))
-# No known bug of this version shows in default runs, unlike the newest one's stream timeout.
-DEBIAN_ETCD = System("etcd-debian", "etcd", "--target etcd", installed(), Cost(120, 220))
 POSTGRES = third_party("postgres", "PostgreSQL", 100)
 # The newest version of each that `install` provides.
 THIRD_PARTY = (
@@ -103,9 +101,9 @@ def built_in(causes: Mapping[str, Cause]) -> Measurement:
 
 
 def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
-    bundled, etcd = BUNDLED.jobs(100), DEBIAN_ETCD.jobs(20)
+    bundled = BUNDLED.jobs(50)
     others = [job for system in THIRD_PARTY for job in system.jobs()]
-    jobs = [*bundled, *etcd, *others]
+    jobs = [*bundled, *others]
 
     def count(results: Results, group: Sequence[Job], cause: str) -> int:
         return sum(cause in results.causes(job) for job in group)
@@ -126,10 +124,8 @@ def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
         ]
 
     def blocks(results: Results) -> list[Block]:
-        etcd_title = versioned("etcd", results, etcd)
         rows = [
             row(results, BUNDLED.title, bundled, other_seeds(results, bundled, causes)),
-            row(results, etcd_title, etcd, other_seeds(results, etcd, causes)),
             row(
                 results,
                 f"all {len(THIRD_PARTY)} third-party targets",
@@ -142,7 +138,7 @@ def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
         undecided = sum(it.exit == UNDECIDED for it in results.outcomes(jobs))
         summary = (
             f"{count(results, bundled, FALSE_ALARM)} in {len(bundled)} default runs of the bundled "
-            f"node, and {count(results, [*etcd, *others], FALSE_ALARM)} in {len(etcd + others)} of "
+            f"node, and {count(results, others, FALSE_ALARM)} in {len(others)} of "
             f"third-party systems, by a language model's diagnosis (commit "
             f"{results.product.commit}). Of these {len(jobs)} runs, {undecided} ended undecided, "
             f"and {count(results, jobs, UNKNOWN)} with a violation of unknown cause."

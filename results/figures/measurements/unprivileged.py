@@ -10,13 +10,18 @@ from ..markdown import TRACK_RECORD, enumeration, fraction, section, table
 from ..outcome import VALID
 from ..procedures import CostRatio
 from ..results import Block, Measurement, Results
-from .defaults import BUNDLED, DEBIAN_ETCD, LABELS, POSTGRES, other_seeds, third_party, versioned
+from .defaults import BUNDLED, LABELS, POSTGRES, other_seeds, third_party, versioned
 from .defects import is_found, until_found
 from .seeds import installed, plans, runs
 
 SANDBOX = "unprivileged"
 FLAG = f"--sandbox {SANDBOX}"
-SYSTEMS = (BUNDLED, POSTGRES, DEBIAN_ETCD, third_party("zookeeper", "ZooKeeper", 220))
+SYSTEMS = (
+    BUNDLED,
+    POSTGRES,
+    third_party("etcd", "etcd", 120),
+    third_party("zookeeper", "ZooKeeper", 220),
+)
 STALE_READ = f"run results/plans/etcd-serializable-reads.toml {FLAG}"
 # The seeds of each system, and the distance between the seeded defects that are sampled.
 SEEDS, DEFECTS_APART = 5, 4

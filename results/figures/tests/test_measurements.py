@@ -110,15 +110,15 @@ class Measurements(Repository):
             return replace(VALID, exit=exits.get(job.name, 0))
 
         _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
-        self.assertEqual(len(results.finished), 240)
+        self.assertEqual(len(results.finished), 170)
         self.assert_says(
             "results/benchmark/README.md",
             "| Consul 1.2.3 | 7 of 10 | 900 s | seeds 1 and 3: [a power loss leaves an empty node "
             "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
         )
-        self.assert_says("README.md", "0 in 100 default runs of the bundled node, and 0 in 140")
+        self.assert_says("README.md", "0 in 50 default runs of the bundled node, and 0 in 120")
         self.measure("false-alarms", outcome, "false-alarm")
-        self.assert_says("README.md", "and 2 in 140", "Of these 240 runs, 1 ended undecided")
+        self.assert_says("README.md", "and 2 in 120", "Of these 170 runs, 1 ended undecided")
 
     def test_defects_are_counted_from_their_first_three_seeds(self) -> None:
         names, tables = defects.load(self.root), []
