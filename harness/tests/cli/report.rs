@@ -129,7 +129,7 @@ const BOXES: &str = "(lane) => new Promise((done) => {
   step();
 })";
 
-/// Prints CPU times for `results/measure.py costs`. They depend on the machine, so they have no limit.
+/// Prints CPU times for `results/measure.py costs`. They depend on the machine, and have no limit.
 fn large_report_opens_and_zooms() {
     let (mut page, run) = (Page::open(), Run::with(100_000).with_logs(600, 560));
     page.reset(1280, 900);
