@@ -37,9 +37,11 @@ fn pages(directory: &Path) -> Vec<PathBuf> {
         let path = entry.unwrap().path();
         let is_hidden = path.file_name().unwrap().to_string_lossy().starts_with('.');
         let is_result = directory.ends_with("results") && !path.ends_with("findings");
+        let is_built = path.ends_with("target") && directory.join("Cargo.lock").exists()
+            || path.join("CACHEDIR.TAG").exists();
         if path.extension().is_some_and(|end| end == "md") {
             found.push(path);
-        } else if path.is_dir() && !is_hidden && !is_result && !path.join("CACHEDIR.TAG").exists() {
+        } else if path.is_dir() && !is_hidden && !is_result && !is_built {
             found.extend(pages(&path));
         }
     }

@@ -33,7 +33,12 @@ fn walk(root: &Path, directory: &Path, sources: &mut Vec<Source>) -> io::Result<
         let name = entry.file_name().to_string_lossy().into_owned();
         let relative = path.strip_prefix(root).unwrap_or(&path).to_string_lossy();
         let hidden = name.starts_with('.') && ![".ci", ".github"].contains(&name.as_str());
-        let outputs = ["results/campaigns", "results/runs", "results/systems"];
+        let outputs = [
+            "target",
+            "results/campaigns",
+            "results/runs",
+            "results/systems",
+        ];
         let built = path.join("CACHEDIR.TAG").exists() || outputs.contains(&&*relative);
         let is_fixture = relative.starts_with("harness/tests/released");
         if path.is_dir() && !hidden && !built && !is_fixture {
