@@ -69,11 +69,9 @@ impl UnexpectedExit {
             .is_none_or(|signal| ABORT_SIGNALS.contains(&signal))
     }
 
-    /// Returns true if the process died of SIGSEGV. If that hits Go's runtime, the runtime reports
-    /// it and exits with 2. A nil dereference in a Go program is a panic instead.
+    /// Returns true if the process died of SIGSEGV.
     pub(crate) fn is_segmentation_fault(&self) -> bool {
-        let message = self.panic.as_deref().unwrap_or_default();
-        self.signal() == Some(libc::SIGSEGV) || message.starts_with("SIGSEGV: ")
+        self.signal() == Some(libc::SIGSEGV)
     }
 
     /// Returns the signal that terminated the process, if any. Shell wrappers report the signal of

@@ -11,14 +11,14 @@ use crate::{
     process::UnexpectedExit,
 };
 
-/// The largest headroom, in MiB, at which a memory limit explains a segmentation fault. It covers
-/// the limits of random schedules, under which nearly any new allocation fails.
+/// The largest headroom, in MiB, at which nearly any new allocation fails. It covers the limits of
+/// random schedules.
 const TIGHT_HEADROOM_MB: u32 = 1;
 
 impl FaultReport {
     /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
-    /// own. For a memory limit, its output must also mention memory exhaustion, unless the limit
-    /// is tight and the exit is a segmentation fault. The time of the exit is not considered.
+    /// own. For a memory limit that is not tight, its output must also mention memory exhaustion.
+    /// The time of the exit is not considered.
     pub fn explains(&self, exit: &UnexpectedExit) -> bool {
         self.met_by.contains(&(exit.node, exit.pid)) && can_cause(&self.planned.fault, exit)
     }
@@ -55,11 +55,11 @@ fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
     match &fault.action {
         _ if !fault.may_stop_nodes() => false,
         FaultAction::Custom(_) => true,
-        FaultAction::Memory(limit) => {
-            // Some runtimes, including Go's, do not check every allocation.
-            (limit.room_mb <= TIGHT_HEADROOM_MB && exit.is_segmentation_fault())
-                || (exit.is_self_terminated() && exit.mentions_out_of_memory())
+        // Programs report a failed allocation in any words, and some do not check for one.
+        FaultAction::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
+            exit.is_self_terminated() || exit.is_segmentation_fault()
         }
+        FaultAction::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
         _ => exit.is_self_terminated(),
     }
 }
@@ -103,7 +103,8 @@ mod tests {
             ("disk n1: read-error", [true, true, false, false]),
             ("disk n1: full after 64kb", [true, true, false, false]),
             ("damage n1: wipe", [true, true, false, false]),
-            ("memory n1: 0mb", [false, true, true, false]),
+            ("memory n1: 0mb", [true, true, true, false]),
+            ("memory n1: 2mb", [false, true, false, false]),
             ("disk n1: slow-fsync 50ms", [false; 4]),
             ("pause n1", [false; 4]),
         ] {
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_tight_memory_limit_explains_a_segmentation_fault() {
+    fn only_a_tight_memory_limit_explains_a_crash_that_does_not_mention_memory() {
         let explains = |fault, exit| record(fault, &[(Node(1), 7)]).explains(exit);
         let with_log = |log: &str| UnexpectedExit {
             panic: last_panic(log),
@@ -126,18 +127,16 @@ mod tests {
         let crashes = [
             exit("signal: 11 (SIGSEGV)", "serving"),
             exit("exit status: 139", "serving"),
+            exit("exit status: 134", "Failed to create main carrier"),
             with_log("SIGSEGV: segmentation violation\nPC=0x43a1f2 m=3 sigcode=1 addr=0x0\n"),
         ];
         for crash in &crashes {
             assert!(explains("memory n1: 1mb", crash), "{crash:?}");
             assert!(!explains("memory n1: 64mb", crash), "{crash:?}");
         }
-        let nil =
-            with_log("panic: nil pointer dereference\n[signal SIGSEGV: segmentation violation]");
-        assert!(!explains("memory n1: 1mb", &nil));
         let reported = UnexpectedExit {
             log_tail: vec!["runtime: out of memory".into()],
-            ..crashes[2].clone()
+            ..crashes[3].clone()
         };
         assert!(explains("memory n1: 64mb", &reported));
     }
