@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The launcher stays as a supervisor if the node has sidecars, needs custom stop handling or runs
-//! in a container. It then forwards stop signals, and stops all processes if one exits.
+//! in a container. It then forwards a stop signal to the main process, and stops all other
+//! processes once one has exited.
 
 mod children;
 
@@ -306,7 +307,8 @@ impl Launch {
             let signal = signals.wait()?;
             if signal != Signal::SIGCHLD && !is_stopping {
                 is_stopping = true;
-                signal_all(&running, stop_signal);
+                // The main process may need its sidecars in order to shut down.
+                signal_all(&running[..1], stop_signal);
             }
             while let Some((pid, status)) = reap_child()? {
                 let Some(index) = running.iter().position(|(running, _)| *running == pid) else {
@@ -330,6 +332,7 @@ impl Launch {
                     signal_all(&running, Signal::SIGTERM);
                 } else if pid == first && code.is_none() {
                     code = Some(self.code(status, stop_signal));
+                    signal_all(&running, stop_signal);
                 }
             }
             if running.is_empty() {
