@@ -34,6 +34,7 @@ mod log_times;
 mod mortality;
 mod namespace;
 mod observer;
+mod oversleep;
 mod site;
 mod tasks;
 

@@ -172,7 +172,7 @@ impl Plan {
     }
 
     /// Returns the fault classes that a role of `group` is not designed to tolerate.
-    pub(super) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
+    pub(crate) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
         let (topology, roles) = (self.topology(), self.declared_roles().into_iter());
         let roles = roles.filter(|role| topology.group(Some(&role.name)) == group);
         roles

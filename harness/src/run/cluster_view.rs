@@ -1,6 +1,7 @@
 //! The latest status of every node, which observers write and faults read.
 
 use super::mortality::Mortality;
+use super::oversleep::Oversleepers;
 use crate::evidence::NodeDeath;
 use crate::plan::Plan;
 use crate::target::parts::Status;
@@ -50,6 +51,7 @@ pub(crate) struct ClusterView {
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
     pub(super) mortality: Mutex<Mortality>,
+    pub(super) oversleepers: Oversleepers,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,
 }

@@ -199,6 +199,14 @@ impl Cluster for LiveCluster<'_, '_> {
         })
     }
 
+    fn oversleepers(&mut self, time_ns: u64) -> Vec<Node> {
+        let context = self.runner.context;
+        let oversleepers = &context.cluster.oversleepers;
+        let nodes = oversleepers.select(&self.finished, time_ns, &context.plan, &*context.nodes);
+        context.live.announce_oversleepers(&nodes);
+        nodes
+    }
+
     fn begin(&mut self, episode: &Episode) {
         let context = self.runner.context;
         let workloads = episode

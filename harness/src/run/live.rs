@@ -192,6 +192,17 @@ impl Live {
         self.print(event_line(label, message));
     }
 
+    /// Warns that `nodes` get a restart because they may be oversleeping.
+    pub(super) fn announce_oversleepers(&self, nodes: &[Node]) {
+        for node in nodes {
+            let reason = "its clock was ahead, so it may sleep until a skewed time";
+            self.log(
+                "warning",
+                format!("no recovery; restarting {node}: {reason}"),
+            );
+        }
+    }
+
     /// Removes the status line and stops updating it.
     pub(super) fn end(&self) {
         self.state.lock().ended = true;

@@ -194,15 +194,19 @@ impl<'a> Runner<'a> {
         let (mut record, deployed, observers) = (self.record, self.deployed, self.observers);
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployed.irregularity());
+        record.facts.extend(self.cluster.oversleepers.fact());
         let points = deployed.disks.as_ref().and_then(|it| it.crash_points());
         record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
-            let stopped = deployed.stop();
+            let (earlier, stopped) = (deployed.deaths().len(), deployed.stop());
             drop((self.output, self.log_times));
-            stopped.map(|()| (deployed.deaths(), digests))
+            let mut deaths = deployed.deaths();
+            for it in &mut deaths[earlier..] {
+                it.death.status.push_str(", during the final shutdown");
+            }
+            stopped.map(|()| (deaths, digests))
         });
-        // This includes nodes that crashed during shutdown.
         (record.deaths, record.digests_compared) = deaths.await??;
         Ok((self.plan, record, self.audit))
     }

@@ -5,12 +5,15 @@ use crate::script::{LIGHT, assert_contains, assert_exit, assert_valid, script, t
 use crate::simulation::{Behavior, PANIC, simulated};
 use crate::{Array, Results, finding, stderr, stdout, transcript, words};
 use serde_json::json;
+use std::process::Command;
 
 tests! {
     process_faults_are_confirmed_and_survived,
     worker_operations_show_recovery_after_an_early_heal,
     crash_explains_the_failure_to_recover,
     wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(6),
+    node_that_oversleeps_after_a_clock_fault_is_restarted: Cluster(6),
+    sidecar_stops_after_the_main_process,
 }
 
 fn process_faults_are_confirmed_and_survived() {
@@ -111,4 +114,57 @@ fn wrapped_node_gets_its_signals_and_its_panic_is_reported() {
     let report = stdout(&output);
     assert!(report.contains("src/log.rs:3:5"), "{report}");
     assert!(!transcript(&output).contains("stack_frame"), "{report}");
+}
+
+/// A script that stops its node for good once it has read a clock that is ahead, and that fails in
+/// the final shutdown if it is n3.
+const OVERSLEEPER: &str = r#"#!/bin/sh
+ORDEAL "$@" &
+node=$! limit=$(($(date +%s) + 1800))
+case " $* " in *" --id=3 "*) trap 'exit 1' TERM ;; esac
+until [ "$(date +%s)" -gt $limit ]; do sleep 0.1; done
+kill -STOP $node
+exec sleep 3600
+"#;
+
+fn node_that_oversleeps_after_a_clock_fault_is_restarted() {
+    if !cfg!(target_arch = "x86_64") {
+        crate::prerequisite::missing("x86_64", "clock faults need it");
+    }
+    let results = Results::new();
+    let wrapper = OVERSLEEPER.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
+    let node = results.program("node", &wrapper);
+    let settings = "nodes = 3\nworkload = 'set'\nrate = 30\nrecovery_bound = '8s'";
+    let steps = "wait = 'ok 10'\ninject = 'clock n2: +3600s'\nwait = '2s'\nheal = 'all'";
+    let plan = results.plan(&script(settings, steps));
+    let output = results.run(&[&plan, "--node-binary", &node]);
+    let printed = transcript(&output);
+    assert_contains(&printed, &["restarting n2", "1, during the final shutdown"]);
+    assert_eq!(
+        results.finding("recovery")["validity"],
+        "valid",
+        "{printed}"
+    );
+    assert!(results.has_proof("killed"), "{printed}");
+}
+
+/// The sidecar asks the launcher to stop once both processes have installed their handlers.
+fn sidecar_stops_after_the_main_process() {
+    let home = tempfile::tempdir().unwrap();
+    let main = "trap 'sleep 0.5; echo main; exit' TERM; touch up; while :; do sleep 0.1; done";
+    let sidecar = "trap 'echo sidecar; exit' TERM; until [ -e up ]; do sleep 0.1; done; \
+                   kill $PPID; while :; do sleep 0.1; done";
+    let launch = json!({
+        "home": home.path(), "data": home.path().join("data"), "env": {}, "kind": "Server",
+        "programs": [["main", ["sh", "-c", main]], ["sidecar", ["sh", "-c", sidecar]]],
+        "prepare": [], "config": {}, "stop_signal": "TERM", "stop_codes": [],
+        "has_test_commands": false,
+    });
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
+    let output = command
+        .args(["launch", &launch.to_string()])
+        .output()
+        .unwrap();
+    assert_exit(&output, 0);
+    assert_eq!(stdout(&output), "main\nsidecar\n");
 }

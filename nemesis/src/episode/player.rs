@@ -57,6 +57,10 @@ pub trait Cluster {
     /// Restarts the nodes that exited because of a fault. Returns false if a node has crashed.
     fn revive(&mut self) -> bool;
 
+    /// Returns the nodes that need a restart because a clock fault may have made them oversleep at
+    /// `time_ns`, when they failed to recover.
+    fn oversleepers(&mut self, time_ns: u64) -> Vec<Node>;
+
     /// Adapts the clients to `episode`.
     fn begin(&mut self, episode: &Episode);
 
@@ -134,6 +138,8 @@ struct Player<'a> {
     round: usize,
     record: RoundRecord,
     is_held: bool,
+    /// Whether the cluster recovered in this episode only after oversleeping nodes were restarted.
+    has_overslept: bool,
     /// Whether a wait has ended without service since the faults last changed.
     has_given_up: bool,
     /// The number of writes that had been answered when the faults last changed.
@@ -163,6 +169,7 @@ pub fn play(
         round: 0,
         record: RoundRecord::default(),
         is_held: false,
+        has_overslept: false,
         has_given_up: false,
         answered_at_mark: 0,
         substitute_leaders: BTreeMap::new(),
@@ -216,6 +223,9 @@ impl Player<'_> {
             && let Err(Break::Run(halt)) = self.finish_episode()
         {
             record.halt = Some(halt);
+        }
+        if std::mem::take(&mut self.has_overslept) {
+            record.outage = None;
         }
         record.end_ns = self.cluster.now().time_ns;
         record

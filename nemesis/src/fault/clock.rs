@@ -8,6 +8,7 @@
 
 pub(crate) mod generators;
 mod injection;
+mod oversleep;
 pub(crate) mod probe;
 
 use std::fmt;

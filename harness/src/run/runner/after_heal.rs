@@ -33,9 +33,37 @@ const PROBE_EXTENSIONS_MAX: usize = 8;
 const LOG_LINES: usize = 3;
 
 impl Runner<'_> {
+    /// Probes the nodes. If that fails, restarts any that may be oversleeping, and probes again.
+    pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
+        self.probe().await?;
+        let record = &self.record;
+        let is_stalled = record.served.contains(&None) || !record.stalled_groups.is_empty();
+        let has_died = |node| self.deployed.nodes.has_died(node);
+        if !is_stalled
+            || record.probe_skip_reason.is_some()
+            || Node::first(self.plan.nodes).any(has_died)
+        {
+            return Ok(());
+        }
+        let (oversleepers, start) = (&self.cluster.oversleepers, record.phases.last_heal);
+        let nodes = oversleepers.select(&record.faults, start.0, &self.plan, &*self.deployed.nodes);
+        if nodes.is_empty() {
+            return Ok(());
+        }
+        self.live.announce_oversleepers(&nodes);
+        let mut reports = Vec::new();
+        for node in nodes {
+            self.extra_step(&format!("kill {node}"), None, &mut reports)
+                .await?;
+        }
+        self.record.faults.extend(reports);
+        self.record.phases.last_heal = self.setting.clock.now();
+        self.probe().await
+    }
+
     /// Probes all nodes concurrently until each serves requests. Skips the probe if a fault is
     /// still active.
-    pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
+    async fn probe(&mut self) -> Result<(), RunError> {
         self.record.extended_probe_start = None;
         if self.record.probe_skip_reason.is_none() {
             self.live.phase("recovery");

@@ -42,7 +42,9 @@ impl Runner<'_> {
             closing.has_restarted = true;
             // One group at a time, because a node may need another group in order to start.
             for group in self.plan.topology().groups() {
-                closing.has_restarted &= self.closing_step("kill all", group, &mut reports).await?;
+                closing.has_restarted &= self
+                    .extra_step("kill all", Some(group), &mut reports)
+                    .await?;
             }
         }
         self.record.closing = Some(closing);
@@ -59,6 +61,7 @@ impl Runner<'_> {
             self.record.probe_skip_reason = Some(unhealed.to_string());
             self.record.still_active = unhealed.active;
         }
+        self.record.faults.extend(reports);
         self.record.phases.last_heal = self.setting.clock.now();
         self.recover().await?;
         let record = &self.record;
@@ -67,10 +70,10 @@ impl Runner<'_> {
             || record.extended_probe_start.is_some()
             || !record.stalled_groups.is_empty();
         if !has_failed {
-            self.record = first;
-        }
-        if has_failed || self.plan.guarantees.loss_window.is_some() {
-            self.record.faults.extend(reports);
+            let second = std::mem::replace(&mut self.record, first);
+            if self.plan.guarantees.loss_window.is_some() {
+                self.record.faults = second.faults;
+            }
         }
         Ok(())
     }
@@ -102,7 +105,7 @@ impl Runner<'_> {
                 Some(next) if can_transfer => format!("transfer {next}"),
                 Some(_) => "isolate leader".to_owned(),
             };
-            self.closing_step(&step, group, reports).await?;
+            self.extra_step(&step, Some(group), reports).await?;
         }
         Ok(())
     }
@@ -125,15 +128,17 @@ impl Runner<'_> {
 
     /// Injects the fault `text` in `group`, and adds it to `reports`. Returns true if it was
     /// confirmed.
-    async fn closing_step(
+    pub(super) async fn extra_step(
         &self,
         text: &str,
-        group: &str,
+        group: Option<&str>,
         reports: &mut Vec<FaultReport>,
     ) -> Result<bool, RunError> {
         let model = self.plan.model();
         let mut fault = model.parse(text).expect("the notation is valid");
-        fault.scope = (model.topology.roles.len() > 1).then(|| group.to_owned());
+        fault.scope = group
+            .filter(|_| model.topology.roles.len() > 1)
+            .map(str::to_owned);
         let earlier = self.record.faults.iter().chain(&*reports);
         let id = earlier.map(|report| report.planned.id).max().unwrap_or(0);
         let planned = ScheduledFault {

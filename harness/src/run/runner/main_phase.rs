@@ -131,7 +131,7 @@ impl Runner<'_> {
         let has_restarted = self.restart_late_victims(&records)?;
         let healed = self.setting.clock.now();
         self.record.phases.healed = healed;
-        let last_heal = last_heal(&records).filter(|_| !has_restarted);
+        let last_heal = last_heal(&records, healed).filter(|_| !has_restarted);
         self.record.phases.last_heal = last_heal.unwrap_or(healed);
         self.record.faults = records;
         if self.setting.directory.alarm().is_raised() {
@@ -215,12 +215,13 @@ impl Runner<'_> {
 
 /// Returns the time at which the last fault stopped having an effect. For a partition, this
 /// includes the TCP backoff that delayed existing connections, which is not the target's
-/// responsibility.
-fn last_heal(records: &[FaultReport]) -> Option<Time> {
+/// responsibility. For a clock that was ahead, it includes any oversleeping until `now`.
+fn last_heal(records: &[FaultReport], now: Time) -> Option<Time> {
     let ends = records.iter().filter_map(|record| {
         let (_, to) = record.window_ns?;
         let backoff_ns = backoff_ms(record).unwrap_or(0) * 1_000_000;
-        Some(Time(to.saturating_add(backoff_ns)))
+        let awake_ns = record.oversleep_end_ns().unwrap_or(0).min(now.0);
+        Some(Time(to.saturating_add(backoff_ns).max(awake_ns)))
     });
     ends.max()
 }

@@ -20,6 +20,8 @@ struct Fake {
     stalls: bool,
     /// Whether the cluster does not serve from the first fault to the first request to heal.
     is_fragile: bool,
+    /// The node whose restart ends a stall.
+    oversleeper: Option<Node>,
     /// The time before which no write is answered.
     serves_at: Duration,
     /// The time at which the nodes return from a fault that has a duration.
@@ -64,7 +66,11 @@ impl Cluster for Fake {
     }
 
     fn inject(&mut self, request: FaultRequest) {
-        self.injected.push(request.fault.to_string());
+        let fault = request.fault.to_string();
+        self.stalls &= self
+            .oversleeper
+            .is_none_or(|it| fault != format!("kill {it}"));
+        self.injected.push(fault);
         self.back_at = request.lasts.map(|_| self.now + RESTART);
         self.serves_at = self.back_at.unwrap_or(self.serves_at);
     }
@@ -88,6 +94,10 @@ impl Cluster for Fake {
 
     fn revive(&mut self) -> bool {
         true
+    }
+
+    fn oversleepers(&mut self, _: u64) -> Vec<Node> {
+        Vec::from_iter(self.oversleeper)
     }
 
     fn mark(&mut self) {}
@@ -120,6 +130,26 @@ fn play_rounds(cluster: &mut Fake, rounds: &[&[&str]]) -> EpisodeRecord {
         ..Episode::default()
     };
     play(&[episode], (&model, &limits), 1, cluster).remove(0)
+}
+
+#[test]
+fn oversleeping_node_is_restarted_only_if_the_cluster_stalls() {
+    let steps = ["inject clock n2: +3600s", "heal all", "wait ok 1"];
+    for (stalls, oversleeper, kills, halt) in [
+        (true, Some(Node(2)), 1, None),
+        (true, None, 0, Some(Halt::Unrecovered)),
+        (false, Some(Node(2)), 0, None),
+    ] {
+        let mut cluster = Fake {
+            stalls,
+            oversleeper,
+            ..Fake::default()
+        };
+        let record = play_round(&mut cluster, &steps);
+        assert_eq!(cluster.injected[1..], ["kill n2"][..kills]);
+        assert_eq!(record.halt, halt);
+        assert_eq!(record.outage.is_some(), halt.is_some());
+    }
 }
 
 #[test]

@@ -117,8 +117,32 @@ impl Player<'_> {
         are_healed.then_some(()).ok_or(Break::Run(Halt::Unhealed))
     }
 
-    /// Waits until every node that has clients has answered a write.
+    /// Waits until the cluster has recovered. If it does not, restarts any nodes that may be
+    /// oversleeping, and waits again.
     pub(super) fn await_recovery(&mut self) -> Flow {
+        let start_ns = self.cluster.now().time_ns;
+        let result = self.await_answers();
+        if !matches!(result, Err(Break::Run(Halt::Unrecovered))) || !self.cluster.revive() {
+            return result;
+        }
+        let nodes = self.cluster.oversleepers(start_ns);
+        if nodes.is_empty() {
+            return result;
+        }
+        for node in nodes {
+            let kill = format!("kill {node}")
+                .parse()
+                .expect("the notation is valid");
+            let (id, _) = self.inject(&kill, None, None)?;
+            self.heal(|it| it.id == id)?;
+        }
+        self.await_answers()?;
+        self.has_overslept = true;
+        Ok(())
+    }
+
+    /// Waits until every node that has clients has answered a write.
+    fn await_answers(&mut self) -> Flow {
         let (before, mut is_alive) = (self.cluster.observe(false), true);
         self.cluster.want_answers(true);
         let has_recovered = self.until(self.limits.bound, |it| {

@@ -92,7 +92,7 @@ impl Injection<'_> {
     /// Reads each clock again before healing, and adds the final and the reported skews to
     /// `readings`.
     fn read_again(
-        &self,
+        &mut self,
         clocks: &dyn Clocks,
         reports: &ReportsByNode,
         readings: &mut Vec<SkewedClock>,
@@ -101,6 +101,7 @@ impl Injection<'_> {
             let Ok(Some(reading)) = clocks.read(*node) else {
                 continue;
             };
+            self.record_hit(*node, reading.pid);
             // The node may have had no process when the fault was injected.
             if readings.iter().all(|clock| clock.node != *node) {
                 readings.push(first_reading(*node, reading));

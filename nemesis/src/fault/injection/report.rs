@@ -73,7 +73,7 @@ pub struct FaultReport {
     pub effect: FaultEffect,
     /// Whether the fault is known to be inactive.
     pub healed: bool,
-    /// The node and pid of each process that the fault may have made exit.
+    /// The node and pid of each process that the fault may have made exit or oversleep.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
     /// When the injection began, if the fault may have made a process exit. The first node can hit

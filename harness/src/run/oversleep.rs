@@ -1,0 +1,48 @@
+//! Selects the nodes that get a restart before a failed recovery counts, because a clock fault may
+//! have made them [oversleep](FaultReport::oversleep_end_ns).
+
+use crate::plan::Plan;
+use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::process::{Lifecycle, State};
+use ordeal_nemesis::{FaultClass, Node};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+
+/// The nodes that have been selected so far.
+#[derive(Debug, Default)]
+pub(super) struct Oversleepers(Mutex<BTreeSet<Node>>);
+
+impl Oversleepers {
+    /// Returns the nodes that tolerate a kill, and whose current process may have overslept at
+    /// `time_ns` because of one of `faults`.
+    pub(super) fn select(
+        &self,
+        faults: &[FaultReport],
+        time_ns: u64,
+        plan: &Plan,
+        nodes: &dyn Lifecycle,
+    ) -> Vec<Node> {
+        let lasting = faults
+            .iter()
+            .filter(|it| it.oversleep_end_ns() > Some(time_ns));
+        let mut selected: BTreeSet<Node> = lasting
+            .flat_map(|fault| fault.met_by.iter().copied())
+            .filter_map(|(node, pid)| (nodes.state(node) == State::Running { pid }).then_some(node))
+            .collect();
+        let topology = plan.topology();
+        for group in topology.groups() {
+            if plan.unsupported_in(group).contains(&FaultClass::Kill) {
+                selected.retain(|node| !topology.contains(group, *node));
+            }
+        }
+        self.0.lock().extend(&selected);
+        selected.into_iter().collect()
+    }
+
+    /// Returns a report entry if any node has been selected.
+    pub(super) fn fact(&self) -> Option<(String, String)> {
+        let nodes = Vec::from_iter(self.0.lock().iter().map(Node::to_string));
+        let name = "restarted for a stall after a clock fault";
+        (!nodes.is_empty()).then(|| (name.to_owned(), nodes.join(" ")))
+    }
+}

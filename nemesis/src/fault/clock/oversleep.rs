@@ -1,0 +1,56 @@
+//! The effect of a clock fault that outlasts its heal.
+//!
+//! The kernel's clock is not skewed. A thread that sleeps until a time that it has derived from a
+//! clock that is ahead therefore oversleeps by the offset.
+
+use crate::fault::{FaultAction, Skew, injection::FaultReport};
+
+impl FaultReport {
+    /// Returns the time until which a process in `met_by` may oversleep, if this fault set its
+    /// clock ahead.
+    pub fn oversleep_end_ns(&self) -> Option<u64> {
+        let (FaultAction::Clock(fault), (from, to)) = (&self.planned.fault.action, self.window_ns?)
+        else {
+            return None;
+        };
+        let ahead = match fault.skew {
+            Skew::Offset { ns } | Skew::Strobe { ns, .. } => u64::try_from(ns).ok()?,
+            Skew::Rate { millionths } => {
+                let gain = u64::from(millionths.checked_sub(1_000_000)?);
+                (to.saturating_sub(from) / 1_000_000).saturating_mul(gain)
+            }
+        };
+        Some(to.saturating_add(ahead))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{fault::ScheduledFault, proof::FaultEffect};
+
+    #[test]
+    fn only_a_clock_that_was_ahead_outlasts_its_heal() {
+        const SECOND: u64 = 1_000_000_000;
+        for (fault, end) in [
+            ("clock n1: +30s", Some(35)),
+            ("clock n1: strobe +3600s every 5ms", Some(3605)),
+            ("clock n1: rate 1.5", Some(7)),
+            ("clock n1: rate 0.5", None),
+            ("clock n1: -30s", None),
+            ("pause n1", None),
+        ] {
+            let report = FaultReport {
+                planned: ScheduledFault::of(1, 0, 1, fault),
+                nodes: Vec::new(),
+                window_ns: Some((SECOND, 5 * SECOND)),
+                effect: FaultEffect::NoEffect(String::new()),
+                healed: true,
+                met_by: Vec::new(),
+                began_ns: None,
+            };
+            let expected = end.map(|end| end * SECOND);
+            assert_eq!(report.oversleep_end_ns(), expected, "{fault}");
+        }
+    }
+}
