@@ -51,7 +51,8 @@ class Run:
         if verdict.get("signal"):
             raise JobError(FAILURE, "a signal from another program cut the run short")
         facts = dict(json.loads((run / "course.json").read_text())["facts"])
-        version = re.search(r"\d+(\.\d+)+", facts.get("version", ""))
+        # A JVM's warning starts with its uptime, such as `[0.002s]`.
+        version = re.search(r"(?<![\[\d.])\d+(\.\d+)+", facts.get("version", ""))
         found = anomalies(verdict)
         return Outcome(
             code,

@@ -46,7 +46,9 @@ def targeted() -> Measurement:
         for name, recipe in RECIPES.items():
             outcomes = results.outcomes(series[name])
             axes = sorted({axis for it in outcomes for axis in it.axes})
-            violated = (f"{axis} {sum(axis in it.axes for it in outcomes)}" for axis in axes)
+            violated = [f"{axis} {sum(axis in it.axes for it in outcomes)}" for axis in axes]
+            if traced := sum(it.is_violation and not it.axes for it in outcomes):
+                violated.append(f"only an invariant of the traces {traced}")
             found = fraction(it.is_violation for it in outcomes)
             rows.append([f"`{name}`", recipe, found, ", ".join(violated) or "–"])
         text = table(["defect", "workload and faults", "seeds", "violated"], rows)
