@@ -4,7 +4,7 @@ import shlex
 import statistics
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,8 @@ from .seeds import for_a_cpu_hour
 
 FILE = "results/libraries/bugs.toml"
 CAMPAIGNS, CAMPAIGNS_MIN = 5, 3
+# After this many campaigns without a violation, the bug can no longer count as found.
+MISSES_MAX = CAMPAIGNS - CAMPAIGNS_MIN + 1
 # A campaign takes consecutive seeds, so the first seeds of two must be far apart.
 SEEDS_APART = 1000
 BUG_FLAGS, SEARCH_FLAGS = "--budget 15m --stop-at-first", "--budget 10m"
@@ -49,7 +51,7 @@ class Setup:
         is_here, store = self.target.startswith("results/"), "/".join(self.target.split("/")[:3])
         return digest(root, store, ":(glob)results/libraries/*.py") if is_here else ""
 
-    def campaign(self, series: str, index: int, flags: str, inputs: str, after: str) -> Job:
+    def campaign(self, series: str, index: int, flags: str, inputs: str, after: str = "") -> Job:
         options = [word for option in self.options for word in ("--option", option)]
         target = shlex.join(["run", "--target", self.target, *options, *shlex.split(self.flags)])
         return Job(
@@ -103,17 +105,23 @@ def describe(results: Results, jobs: Sequence[Job], causes: Mapping[str, Cause])
 
 @dataclass(frozen=True)
 class Experiment:
-    """A bug with all of its campaigns, of which only the first is certain to run."""
+    """A bug with all of its campaigns, of which the first `MISSES_MAX` are certain to run."""
 
     bug: Bug
     campaigns: list[Job]
     control: Job
 
     def jobs(self, results: Results) -> list[Job]:
-        first = self.campaigns[0]
-        if first in results and not results[first].outcome.is_violation:
-            return [first]
-        return [*self.campaigns, self.control]
+        first, later = self.campaigns[:MISSES_MAX], [*self.campaigns[MISSES_MAX:], self.control]
+        if any(it in results and results[it].outcome.is_violation for it in first):
+            return first + later
+        if pending := [it for it in first if it not in results]:
+            return first + [replace(it, after=pending[0].key) for it in later]
+        return first
+
+    def trials(self, results: Results) -> list[Job]:
+        """Returns the campaigns without the control."""
+        return [job for job in self.jobs(results) if job.key != self.control.key]
 
     def hits(self, results: Results) -> list[Job]:
         """Returns the campaigns, including the control, in which this bug caused a violation."""
@@ -125,7 +133,7 @@ class Experiment:
 
     def row(self, results: Results, causes: Mapping[str, Cause]) -> list[str]:
         bug, jobs = self.bug, self.jobs(results)
-        campaigns = [job for job in jobs if job != self.control]
+        campaigns = self.trials(results)
         seconds = [results[job].wall for job in self.hits(results) if job != self.control]
         is_rejected = bool(seconds) and not self.is_found(results)
         control = "not run"
@@ -143,14 +151,10 @@ class Experiment:
 
 def experiment(root: Path, bug: Bug) -> Experiment:
     series, inputs = f"library/{bug.cause.name}", bug.affected.inputs(root)
-    first = bug.affected.campaign(series, 0, BUG_FLAGS, inputs, "")
-    others = [
-        bug.affected.campaign(series, index, BUG_FLAGS, inputs, first.key)
-        for index in range(1, CAMPAIGNS)
-    ]
+    campaigns = [bug.affected.campaign(series, it, BUG_FLAGS, inputs) for it in range(CAMPAIGNS)]
     # Bugs with the same control share its campaign.
-    control = bug.control.campaign(f"control/{bug.control.uses}", 0, BUG_FLAGS, inputs, first.key)
-    return Experiment(bug, [first, *others], control)
+    control = bug.control.campaign(f"control/{bug.control.uses}", 0, BUG_FLAGS, inputs)
+    return Experiment(bug, campaigns, control)
 
 
 def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
@@ -184,28 +188,31 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
 
 
 def added_themes(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
-    """Compares the first campaign of each bug that led to a theme with one without such themes."""
+    """Compares the campaigns of each bug that led to a theme with one without such themes."""
 
     def without(bug: Bug) -> Job:
         inputs = bug.affected.inputs(root) + digest(root, BEFORE)
         series = f"before/{bug.cause.name}"
-        return bug.affected.campaign(series, 0, f"{BEFORE} {BUG_FLAGS}", inputs, "")
+        return bug.affected.campaign(series, 0, f"{BEFORE} {BUG_FLAGS}", inputs)
 
-    pairs = [(it, [without(it), experiment(root, it).campaigns[0]]) for it in bugs if it.theme]
-    jobs = [job for _, pair in pairs for job in pair]
+    pairs = [(without(it), experiment(root, it)) for it in bugs if it.theme]
 
-    def row(results: Results, bug: Bug, pair: Sequence[Job]) -> list[str]:
+    def jobs(results: Results) -> list[Job]:
+        return [job for before, after in pairs for job in (before, *after.trials(results))]
+
+    def row(results: Results, before: Job, after: Experiment) -> list[str]:
+        bug = after.bug
         named = {**causes, bug.cause.name: THIS_BUG}
-        cells = (describe(results, [job], named) for job in pair)
+        cells = (describe(results, it, named) for it in ([before], after.trials(results)))
         return [f"{bug.library}: {bug.cause.link()}", f"`{bug.theme}`", *cells]
 
     def blocks(results: Results) -> list[Block]:
         head = ["bug", "added theme", "runs before", "runs after"]
         text = table(head, (row(results, *it) for it in pairs))
-        provenance = f"{results.provenance(jobs)} {LABELS}"
+        provenance = f"{results.provenance(jobs(results))} {LABELS}"
         return [section(TRACK_RECORD, "added-themes", text, provenance)]
 
-    return Measurement("added-themes", lambda _: jobs, blocks)
+    return Measurement("added-themes", jobs, blocks)
 
 
 @dataclass(frozen=True)

@@ -56,23 +56,23 @@ class Command(Repository):
         self.assertNotIn(str(self.mock), self.read("results/journal.jsonl"))
 
     def test_error_is_repeated_only_on_request_and_then_reported(self) -> None:
-        self.assertEqual(self.call("libraries", 64)[0], 70)
+        self.assertEqual(self.call("libraries", 64, 0, 0)[0], 70)
         self.assertEqual(self.call("libraries"), (70, []))
         self.assertEqual(self.call("libraries --repeat-errors", 0)[0], 0)
-        self.assertEqual([it.outcome.exit for it in self.entries()], [64, 0])
-        self.assertIn("1 of 1 jobs ended with an error", self.read("results/README.md"))
+        self.assertEqual([it.outcome.exit for it in self.entries()], [64, 0, 0, 0])
+        self.assertIn("1 of 3 jobs ended with an error", self.read("results/README.md"))
 
     def test_campaign_without_any_verdict_is_an_error(self) -> None:
-        self.assertEqual(self.call("libraries", "70 70")[0], 70)
+        self.assertEqual(self.call("libraries", "70 70", 0, 0)[0], 70)
 
     def test_library_bug_counts_only_after_its_attribution(self) -> None:
         before = self.read("README.md")
-        code, calls = self.call("libraries", "1 70", 0, 3, 1, 1, 0)
+        code, calls = self.call("libraries", 0, "1 70", 0, 3, 1, 1)
         self.assertEqual((code, self.read("README.md")), (2, before))
         seeds = [call.split()[-3] for call in calls]
-        self.assertEqual(seeds, ["1", "1", "1001", "2001", "3001", "4001"])
+        self.assertEqual(seeds, ["1", "1001", "1", "2001", "3001", "4001"])
         self.assertIn("systems/paxlib-1.0 --option fast=on --budget 15m --stop-at-first", calls[0])
-        self.assertIn("systems/paxlib-1.1 --budget", calls[1])
+        self.assertIn("systems/paxlib-1.1 --budget", calls[2])
 
         runs = [line.split()[0] for line in self.output.splitlines() if "needs a cause" in line]
         kept = {it.name for it in (self.root / "results/campaigns/measure").glob("library-*")}
@@ -147,12 +147,12 @@ class Command(Repository):
 
     def test_list_estimates_the_remaining_work(self) -> None:
         self.assertEqual(self.call("libraries --list"), (0, []))
-        self.assertIn("| libraries | 1, 7 CPU min | 5, 37 CPU min |", self.output)
+        self.assertIn("| libraries | 3, 22 CPU min | 3, 22 CPU min |", self.output)
 
     def test_scratch_directory_protects_the_repository(self) -> None:
         scratch = f"--scratch {self.mock}/scratch --ordeal {self.mock}/ordeal"
         before = self.read("README.md")
-        self.assertEqual(self.call(f"libraries {scratch}", 0)[0], 0)
+        self.assertEqual(self.call(f"libraries {scratch}", 0, 0, 0)[0], 0)
         self.assertIn("ordeal finds 0 of 1 bugs", self.output)
         self.assertEqual((self.entries(), self.read("README.md")), ([], before))
 

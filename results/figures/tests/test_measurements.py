@@ -147,7 +147,7 @@ class Measurements(Repository):
             return replace(VALID, runs={"a": 0}) if is_before else replace(VIOLATED, runs={"a": 1})
 
         self.measure("added-themes", outcome, "lost")
-        self.assert_says("results/README.md", "| `echo` | 1 of 1 valid | 0 of 1 valid; 1: this bug")
+        self.assert_says("results/README.md", "| `echo` | 1 of 1 valid | 0 of 5 valid; 5: this bug")
 
     def test_search_ends_after_one_cpu_hour(self) -> None:
         self.measure("searches", lambda _: replace(VALID, runs={"a": 0, "b": 2}))
