@@ -60,12 +60,15 @@ def startable(
     capacity: Capacity,
     seconds_left: float,
 ) -> list[Job]:
-    """Returns the jobs to start now: the heaviest first, and lighter ones in the remaining room."""
-    costs, chosen = [estimates[job] for job in active], []
-    for job in sorted(ready, key=lambda it: (not it.cost.is_exclusive, -estimates[it].load)):
+    """Returns the jobs to start now: the longest first, and shorter ones in the remaining room."""
+
+    def seconds(job: Job) -> float:
         # A campaign that may stop early still needs time for its entire budget.
-        has_time = max(job.cost.wall, estimates[job].wall) <= seconds_left
-        if has_time and capacity.admits([*costs, estimates[job]]):
+        return max(job.cost.wall, estimates[job].wall)
+
+    costs, chosen = [estimates[job] for job in active], []
+    for job in sorted(ready, key=lambda it: (not it.cost.is_exclusive, -seconds(it))):
+        if seconds(job) <= seconds_left and capacity.admits([*costs, estimates[job]]):
             costs.append(estimates[job])
             chosen.append(job)
     return chosen

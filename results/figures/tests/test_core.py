@@ -39,12 +39,15 @@ class JournalFile(unittest.TestCase):
 
 
 class Schedule(unittest.TestCase):
-    def test_heaviest_jobs_that_fit_start(self) -> None:
+    def test_longest_jobs_that_fit_start(self) -> None:
         light, heavy = (Job("a/1", Run(""), Cost(cpu, 100)) for cpu in (10, 150))
         exclusive = Job("b/1", Run(""), Cost(10, 900, is_exclusive=True))
+        long = Job("c/1", Run(""), Cost(400, 1000))
         for ready, active, seconds, expected in [
             ([light] * 3, [light], math.inf, [light] * 2),
-            ([light, heavy, heavy], [], math.inf, [heavy, light]),
+            ([light, heavy, heavy], [], math.inf, [light, heavy]),
+            ([heavy, light, long], [], math.inf, [long, light]),
+            ([heavy, light, long], [], 200, [heavy, light]),
             ([heavy, exclusive], [], math.inf, [exclusive]),
             ([exclusive, light], [light], math.inf, [light]),
             ([light], [exclusive], math.inf, []),
