@@ -16,6 +16,7 @@ COPIED = (
     "results/README.md",
     "results/benchmark",
     "results/figures",
+    "results/findings",
     "results/findings.toml",
     "results/libraries/before.toml",
     "results/measure.py",
