@@ -67,12 +67,12 @@ class Command(Repository):
 
     def test_library_bug_counts_only_after_its_attribution(self) -> None:
         before = self.read("README.md")
-        code, calls = self.call("libraries", 0, "1 70", 0, 3, 1, 1)
+        code, calls = self.call("libraries", 0, "1 70", 3, 1, 1, 0)
         self.assertEqual((code, self.read("README.md")), (2, before))
         seeds = [call.split()[-3] for call in calls]
-        self.assertEqual(seeds, ["1", "1001", "1", "2001", "3001", "4001"])
+        self.assertEqual(seeds, ["1", "1001", "2001", "3001", "4001", "1"])
         self.assertIn("systems/paxlib-1.0 --option fast=on --budget 15m --stop-at-first", calls[0])
-        self.assertIn("systems/paxlib-1.1 --budget", calls[2])
+        self.assertIn("systems/paxlib-1.1 --budget", calls[5])
 
         runs = [line.split()[0] for line in self.output.splitlines() if "needs a cause" in line]
         kept = {it.name for it in (self.root / "results/campaigns/measure").glob("library-*")}
