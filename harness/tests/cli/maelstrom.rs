@@ -127,11 +127,13 @@ fn partitions_lose_messages_and_availability() {
     let (results, _) = run_steps("broadcast", "no-retry", &steps, 1);
     assert!(has_anomaly(&results, "stale_read"));
     exits(&results, "check runs/latest", 1);
-    let (results, _) = run_steps("broadcast", "--settle-time 3", &steps, 0);
+    // One node of two is no majority, so a valid run needs operations after the heal.
+    let healed = [&steps[..], &["heal = 'all'", "wait = 'ok 30'"]].concat();
+    let (results, _) = run_steps("broadcast", "--settle-time 3", &healed, 0);
     assert!(details(&results, "stability")["max_ms"].as_u64() > Some(300));
 
     // These nodes never send each other a message.
-    let (results, _) = run_steps("unique-ids", "--availability total", &steps[..2], 0);
+    let (results, _) = run_steps("unique-ids", "--availability total", &healed, 0);
     assert!(results.has_proof("cut"));
     assert_eq!(details(&results, "messages")["per_operation"], 0.0);
 
