@@ -13,7 +13,7 @@ from pathlib import Path
 from .errors import FAILURE, Interrupted, JobError, UsageError
 from .job import Job, Violations
 from .outcome import VALID, Entry, Outcome
-from .procedures import Campaign
+from .procedures import Campaign, Run
 from .shell import Shell
 
 # Without these, ordeal would leave faults out, and the figures would describe another test.
@@ -80,7 +80,7 @@ class Machine:
         environment = self._environment(job, directory)
         shell = Shell(self.root, self.ordeal, directory, environment, stop, is_nobody)
         procedure, started = job.procedure, time.monotonic()
-        if isinstance(procedure, Campaign) and job.uses:
+        if isinstance(procedure, Campaign | Run) and job.uses:
             arguments = procedure.arguments.replace("{uses}", str(self.systems / job.uses[-1]))
             procedure = replace(procedure, arguments=arguments)
         try:

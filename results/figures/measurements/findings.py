@@ -6,13 +6,14 @@ from pathlib import Path
 
 from ..attributions import Cause
 from ..declarations import rows
-from ..job import Cost, Job
+from ..job import Cost, Job, Violations
 from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
 from ..results import Block, Measurement, Results
 from .defaults import versioned
 from .seeds import installed, plans, runs
 
 FILE = "results/findings.toml"
+SEEDS = 5
 UNREPORTED = "apparently unreported"
 STATUSES = (UNREPORTED, "partly known", "known bug", "known trade-off", "documented behavior")
 
@@ -30,6 +31,7 @@ class Finding:
     no_promise: bool = False
     must_repeat: bool = False
     repeat: dict[str, str] = field(default_factory=dict)
+    seconds: int = 45
 
     def __post_init__(self) -> None:
         if self.status not in STATUSES:
@@ -49,20 +51,26 @@ def load(root: Path) -> list[Finding]:
 def repetitions(root: Path, finding: Finding) -> list[Job]:
     if not finding.repeat:
         return []
-    command = finding.repeat["command"]
+    command, library = finding.repeat["command"], finding.repeat.get("library")
     return runs(
         f"finding/{finding.name}",
         command,
-        Cost(20, 45),
-        seeds=5,
+        Cost(20, finding.seconds),
+        seeds=SEEDS,
         expect=finding.repeat["expect"],
-        uses=installed(finding.repeat.get("uses", "")),
+        # A library may have its own Python, which that of the drivers would hide.
+        uses=(library,) if library else installed(finding.repeat.get("uses", "")),
         inputs=plans(root, command),
+        violations=Violations.KEPT,
     )
 
 
+def recurs(results: Results, jobs: Sequence[Job]) -> bool:
+    return any(it.is_expected for it in results.outcomes(jobs))
+
+
 def is_counted(finding: Finding, results: Results, jobs: Sequence[Job]) -> bool:
-    return not finding.must_repeat or any(it.is_expected for it in results.outcomes(jobs))
+    return not finding.must_repeat or recurs(results, jobs)
 
 
 def row(finding: Finding, results: Results, jobs: Sequence[Job]) -> list[str]:
@@ -70,7 +78,9 @@ def row(finding: Finding, results: Results, jobs: Sequence[Job]) -> list[str]:
     if jobs:
         rate = fraction(it.is_expected for it in results.outcomes(jobs))
         version = versioned(finding.system.split()[0], results, jobs)
-        description.append(f"`ordeal {finding.repeat['command']}`: {rate} seeds on {version}")
+        command = finding.repeat["command"]
+        command = command.replace("{uses}", f"results/systems/{jobs[0].uses[-1]}")
+        description.append(f"`ordeal {command}`: {rate} seeds on {version}")
     status = [finding.status, finding.note, "minor" * finding.minor]
     status.append("" if is_counted(finding, results, jobs) else "not counted")
     return [finding.system, *("; ".join(filter(None, it)) for it in (description, status))]
@@ -87,11 +97,12 @@ def measurement(root: Path, findings: Sequence[Finding]) -> Measurement:
         lines = (row(finding, results, seeds) for finding, seeds in series)
         text = table(["system", "finding", "status"], lines)
         new = [it for it in counted if it.status == UNREPORTED]
+        recurred = sum(recurs(results, seeds) for finding, seeds in series if finding in new)
         summary = (
             f"{len(new)} of its {len(counted)} findings in third-party systems are apparently "
-            f"unreported (commit {results.product.commit}). Of these, "
-            f"{sum(it.minor for it in new)} are minor, and "
-            f"{sum(it.no_promise for it in new)} violate no stated promise."
+            f"unreported. Of these, {recurred} recur in at least one of {SEEDS} runs of a stored "
+            f"plan (commit {results.product.commit}), and "
+            f"{sum(it.minor or it.no_promise for it in new)} are minor or violate no promise."
         )
         return [
             section(TRACK_RECORD, "findings", totals, text, results.provenance(jobs)),

@@ -169,12 +169,15 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
         flagged = sum(outcome.is_violation for outcome in controls.values())
         recurred = {it.control.key for it in controlled if it.control in it.hits(results)}
         attributed = f", and a language model attributes {len(recurred)} of those to such a bug"
+        found = [it for it in experiments if it.is_found(results)]
+        at_once = sum(it.campaigns[0] in it.hits(results) for it in found)
         summary = (
-            f"ordeal finds {fraction(it.is_found(results) for it in experiments)} bugs that "
+            f"ordeal finds {len(found)} of {len(experiments)} bugs that "
             f"{len({bug.library for bug in bugs})} libraries have released, each in at least "
-            f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches of 15 minutes (commit "
-            f"{results.product.commit}). With the bugs fixed, {flagged} of {len(controls)} "
-            f"searches report a violation{attributed if flagged else ''}."
+            f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches with a budget of 15 minutes, and "
+            f"{at_once} of them in the first (commit {results.product.commit}). With the bugs "
+            f"fixed or disabled, {flagged} of {len(controls)} searches report a "
+            f"violation{attributed if flagged else ''}."
         )
         head = ["library", "bug", "campaigns", "median length", "runs", "control"]
         text = table(head, (it.row(results, causes) for it in experiments))
@@ -207,7 +210,7 @@ def added_themes(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -
         return [f"{bug.library}: {bug.cause.link()}", f"`{bug.theme}`", *cells]
 
     def blocks(results: Results) -> list[Block]:
-        head = ["bug", "added theme", "runs before", "runs after"]
+        head = ["bug", "added theme", "one campaign without the themes", "all campaigns with them"]
         text = table(head, (row(results, *it) for it in pairs))
         provenance = f"{results.provenance(jobs(results))} {LABELS}"
         return [section(TRACK_RECORD, "added-themes", text, provenance)]

@@ -71,7 +71,7 @@ class Reproduction:
         return [
             finding.system,
             f"[{finding.title}]({finding.source})",
-            finding.kind,
+            finding.kind + ", which ordeal had found before the selection" * finding.found_first,
             f"`ordeal {finding.command}`" + " (scripted)" * finding.scripted,
             f"{len(seconds)} of {len(self.runs)}" + ", not counted" * bool(self.shortfall(results)),
             f"{statistics.median(seconds):.0f} s" if seconds else "–",
@@ -103,7 +103,7 @@ def summary(reproduced: Sequence[Finding], tested: int, untested: int, commit: s
         f"{len(systems)} third-party systems, each in at least {SEEDS_MIN} of {SEEDS} seeds "
         f"(commit {commit}). {len(bugs)} are bugs, and {len(reproduced) - len(bugs)} are "
         f"documented behavior. Of those bugs, {sum(it.scripted for it in bugs)} need a "
-        f"hand-written plan, and ordeal had itself found {sum(it.found_first for it in bugs)} "
+        f"scripted plan, and ordeal had itself found {sum(it.found_first for it in bugs)} "
         f"before they were selected. Of the {tested + untested - len(reproduced)} that are not "
         f"reproduced, {untested} have no targeted command."
     )

@@ -21,8 +21,8 @@ def installed(version: str = "") -> tuple[str, ...]:
 
 
 def plans(root: Path, command: str) -> str:
-    """Returns `Job.inputs` for the plan files in a command."""
-    return digest(root, *(word for word in shlex.split(command) if word.endswith(".toml")))
+    """Returns `Job.inputs` for the plans and target directories in a command."""
+    return digest(root, *(word for word in shlex.split(command) if word.startswith("results/")))
 
 
 def runs(

@@ -19,6 +19,7 @@ COPIED = (
     "results/findings",
     "results/findings.toml",
     "results/libraries/before.toml",
+    "results/libraries/pysyncobj",
     "results/measure.py",
     "results/plans",
     "target-node/src/defect/catalogue.rs",

@@ -88,6 +88,19 @@ class Command(Repository):
         runs_cell = "1 of 6 valid; 3: this bug; 1: an unknown cause; 1: errors without a verdict"
         self.assertRegex(self.read("results/README.md"), rf"\| 3 of 5 \| \d+ s \| {runs_cell} \|")
 
+    def test_finding_is_repeated_on_its_library_and_its_runs_are_kept(self) -> None:
+        self.write(
+            "results/findings.toml",
+            '[[finding]]\nname = "a"\nsystem = "Paxlib 1.0"\ntitle = "a"\nstatus = "known bug"\n'
+            'repeat = { command = "run --target {uses}", expect = "lost", library = "paxlib-1.0" }',
+        )
+        code, calls = self.call("findings", 1, 1, 1, 1, 1)
+        self.assertEqual(code, 0)
+        self.assertIn(f"--target {self.root}/results/systems/paxlib-1.0 --seed 1", calls[0])
+        row = "`ordeal run --target results/systems/paxlib-1.0`: 5 of 5 seeds on Paxlib 1.2.3"
+        self.assertIn(row, self.read("results/README.md"))
+        self.assertEqual(len([*(self.root / "results/campaigns/measure").glob("finding-*")]), 5)
+
     def test_defect_runs_extend_the_default_plan_until_one_finds_it(self) -> None:
         _, calls = self.call("defects --only defect/no_jitter/*", 0, 3)
         self.assertEqual(len(calls), 2)

@@ -77,11 +77,12 @@ class Measurements(Repository):
             "(scripted) | 6 of 10, not counted | 30 s | none |",
             "| 10 of 10, not counted | 30 s | `flush=1`: 1 of 10 flagged |",
             "| 0 of 10 seeds find it. Jepsen tested 12.1 |",
+            "issues/4320) | bug, which ordeal had found before the selection |",
         )
         self.assert_says(
             "README.md",
             "reproduces 15 of a selection of 21, in 9 third-party systems",
-            "6 are bugs, and 9 are documented behavior. Of those bugs, 3 need a hand-written plan",
+            "6 are bugs, and 9 are documented behavior. Of those bugs, 3 need a scripted plan",
         )
 
     def test_finding_that_must_be_repeated_is_otherwise_not_counted(self) -> None:
@@ -95,7 +96,7 @@ class Measurements(Repository):
             + 'minor = true\nmust_repeat = true\nrepeat = { command = "run", expect = "lost" }\n',
         )
         self.measure("findings", lambda job: VIOLATED if job.name.endswith("/2") else VALID)
-        self.assert_says("README.md", "1 of its 2 findings", "Of these, 1 are minor")
+        self.assert_says("README.md", "1 of its 2 findings", "Of these, 1 recur", "1 are minor")
         self.measure("findings", lambda _: replace(VIOLATED, is_expected=False))
         self.assert_says("README.md", "0 of its 1 findings")
         row = (
@@ -117,6 +118,7 @@ class Measurements(Repository):
             "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
         )
         self.assert_says("README.md", "0 in 50 default runs of the bundled node, and 0 in 120")
+        self.assert_says("README.md", "2 with a true violation")
         self.measure("false-alarms", outcome, "false-alarm")
         self.assert_says("README.md", "and 2 in 120", "Of these 170 runs, 1 ended undecided")
 
@@ -140,6 +142,16 @@ class Measurements(Repository):
         self.measure("libraries", lambda _: replace(VIOLATED, runs={"a": 1}), "lost")
         self.assert_says("README.md", "finds 0 of 1 bugs", "1 of 1 searches report a violation")
         self.assert_says("results/README.md", "| 5 of 5, not counted |")
+
+    def test_bug_that_the_first_campaign_misses_is_counted_separately(self) -> None:
+        for missed, at_once in [("library/lost/1", 0), ("library/lost/2", 1)]:
+
+            def outcome(job: Job, missed: str = missed) -> Outcome:
+                is_valid = job.name.startswith(("control/", missed))
+                return replace(VALID if is_valid else VIOLATED, runs={"a": int(not is_valid)})
+
+            self.measure("libraries", outcome, "lost")
+            self.assert_says("README.md", "finds 1 of 1 bugs", f"{at_once} of them in the first")
 
     def test_added_theme_is_compared_with_a_campaign_without_it(self) -> None:
         def outcome(job: Job) -> Outcome:
