@@ -8,6 +8,7 @@ from ..attributions import Cause
 from ..declarations import rows
 from ..job import Cost, Job, Violations
 from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
+from ..outcome import UNDECIDED
 from ..results import Block, Measurement, Results
 from .defaults import versioned
 from .seeds import installed, plans, runs
@@ -81,6 +82,8 @@ def row(finding: Finding, results: Results, jobs: Sequence[Job]) -> list[str]:
         command = finding.repeat["command"]
         command = command.replace("{uses}", f"results/systems/{jobs[0].uses[-1]}")
         description.append(f"`ordeal {command}`: {rate} seeds on {version}")
+        if undecided := sum(it.exit == UNDECIDED for it in results.outcomes(jobs)):
+            description[-1] += f", and {undecided} undecided"
     status = [finding.status, finding.note, "minor" * finding.minor]
     status.append("" if is_counted(finding, results, jobs) else "not counted")
     return [finding.system, *("; ".join(filter(None, it)) for it in (description, status))]

@@ -103,6 +103,8 @@ class Measurements(Repository):
             "| b; `ordeal run`: 0 of 5 seeds on S 1.2.3 | apparently unreported; minor; not counted"
         )
         self.assert_says("results/README.md", row)
+        self.measure("findings", lambda _: replace(VALID, exit=2))
+        self.assert_says("results/README.md", "0 of 5 seeds on S 1.2.3, and 5 undecided")
 
     def test_default_runs_are_shared_and_listed_by_cause(self) -> None:
         exits = {"default/consul/1": 1, "default/consul/3": 3, "default/consul/4": 2}
