@@ -79,9 +79,11 @@ def row(finding: Finding, results: Results, jobs: Sequence[Job]) -> list[str]:
     if jobs:
         rate = fraction(it.is_expected for it in results.outcomes(jobs))
         version = versioned(finding.system.split()[0], results, jobs)
-        command = finding.repeat["command"]
-        command = command.replace("{uses}", f"results/systems/{jobs[0].uses[-1]}")
-        description.append(f"`ordeal {command}`: {rate} seeds on {version}")
+        command = f"`ordeal {finding.repeat['command']}`"
+        if "{uses}" in command:
+            directory = f"results/systems/{jobs[0].uses[-1]}"
+            command = f"{command.replace('{uses}', 'NAME')} with `{directory}` as NAME"
+        description.append(f"{command}: {rate} seeds on {version}")
         if undecided := sum(it.exit == UNDECIDED for it in results.outcomes(jobs)):
             description[-1] += f", and {undecided} undecided"
     status = [finding.status, finding.note, "minor" * finding.minor]

@@ -97,7 +97,7 @@ class Command(Repository):
         code, calls = self.call("findings", 1, 1, 1, 1, 1)
         self.assertEqual(code, 0)
         self.assertIn(f"--target {self.root}/results/systems/paxlib-1.0 --seed 1", calls[0])
-        row = "`ordeal run --target results/systems/paxlib-1.0`: 5 of 5 seeds on Paxlib 1.2.3"
+        row = "`ordeal run --target NAME` with `results/systems/paxlib-1.0` as NAME: 5 of 5 seeds"
         self.assertIn(row, self.read("results/README.md"))
         self.assertEqual(len([*(self.root / "results/campaigns/measure").glob("finding-*")]), 5)
 
