@@ -1,4 +1,4 @@
-//! Groups the anomalies of a run by their kind and their likely cause.
+//! Groups the anomalies of a run by their workload, their kind and their likely cause.
 //!
 //! ```text
 //!   anomaly ──its operations──▶ Scene ──the faults' evidence──▶ Cause ──▶ Group
@@ -11,15 +11,17 @@ mod evidence;
 mod scene;
 #[cfg(test)]
 mod tests;
+mod witnesses;
 
-pub(crate) use scene::{Witnesses, is_loss};
+pub(crate) use witnesses::Witnesses;
 
+use crate::anomaly_kind::AnomalyKind;
+use crate::diagnosis::Diagnosis;
 use crate::evidence::Observation;
 use crate::facts::Group;
 use crate::fault_view::FaultView;
 use crate::verdict::{Exit, RECOVERY, Verdict};
 use ordeal_checker::history::Time;
-use ordeal_checker::verdict::Validity;
 use scene::Scene;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -32,47 +34,57 @@ pub(crate) struct Course<'a> {
     pub(crate) nodes: usize,
 }
 
-/// Returns the groups of the anomalies of `verdict`, in reporting order.
+/// Returns the groups of the anomalies of `verdict`, given their `diagnoses`, in reporting order.
 ///
-/// Violations precede undecided results, and those that decide the exit code precede symptoms. The
-/// others are in order of time. Anomalies of valid findings are omitted.
-pub(crate) fn groups(verdict: &Verdict, witnesses: &Witnesses, course: &Course<'_>) -> Vec<Group> {
+/// Violations precede undecided results, and those that decide the exit code precede their
+/// consequences. The others are in order of time.
+pub(crate) fn groups(
+    verdict: &Verdict,
+    diagnoses: &[Diagnosis<'_>],
+    witnesses: &Witnesses,
+    course: &Course<'_>,
+) -> Vec<Group> {
     let mut groups = BTreeMap::new();
     let is_violated = verdict.exit() == Exit::Violated;
-    let findings = verdict.all_axes().flat_map(|(name, axis)| {
-        let numbered = axis.findings.iter().enumerate();
-        numbered.map(move |(index, finding)| (name, index, finding))
-    });
-    let failed = findings.filter(|(.., finding)| finding.validity > Validity::Valid);
-    for (position, (axis, index, finding)) in failed.enumerate() {
+    for (position, diagnosis) in diagnoses.iter().enumerate() {
+        // A consequence has the kind, the time and the cause of the anomaly that it follows from.
+        let root = diagnosis.root.map_or(diagnosis, |index| &diagnoses[index]);
+        let scene = Scene::of(root, witnesses, course, verdict.knows_responders());
+        let cause = scene
+            .as_ref()
+            .and_then(|scene| evidence::cause(scene, course));
+        let time = scene.map(|scene| match cause {
+            Some((_, began)) => began.max(scene.from),
+            None => scene.time,
+        });
+        let (axis, finding) = (diagnosis.axis, diagnosis.finding);
+        let group = Group {
+            axis: axis.to_owned(),
+            kind: diagnosis.anomaly.kind.clone(),
+            symptom: Some(root.kind.clone()),
+            workload: finding.workload.clone(),
+            is_consequence: diagnosis.root.is_some(),
+            count: 0,
+            example: diagnosis.position,
+            write: root.writes.first().copied(),
+            time,
+            cause: cause.map(|(cause, _)| cause),
+        };
         let is_secondary = axis == "coverage" || axis == "progress" && is_violated;
-        for (number, anomaly) in finding.anomalies.iter().enumerate() {
-            let scene = Scene::of(anomaly, witnesses, course, verdict.knows_responders());
-            let cause = scene.as_ref().and_then(|it| evidence::cause(it, course));
-            let time = scene.map(|scene| match cause {
-                Some((_, began)) => began.max(scene.from),
-                None => scene.time,
-            });
-            // A crash explains a failure to recover, and an unseen message may only be late.
-            let is_weak = finding.check == RECOVERY || anomaly.kind == "unseen";
-            let rank = (Reverse(finding.validity), is_secondary, is_weak);
-            let order = (rank, time.unwrap_or(Time(u64::MAX)), position, number);
-            let group = Group {
-                axis: axis.to_owned(),
-                kind: anomaly.kind.clone(),
-                count: 0,
-                example: (index, number),
-                time,
-                cause: cause.map(|(cause, _)| cause),
-            };
-            let key = (rank, axis, &anomaly.kind, group.cause.map(|it| it.fault));
-            let first = groups.entry(key).or_insert_with(|| (order, group.clone()));
-            if order < first.0 {
-                let count = first.1.count;
-                *first = (order, Group { count, ..group });
-            }
-            first.1.count += 1;
+        // A crash explains a failure to recover, and an unseen message may only be late.
+        let is_weak = group.is_consequence
+            || finding.check == RECOVERY
+            || root.kind == AnomalyKind::UnseenMessage;
+        let rank = (Reverse(finding.validity), is_secondary, is_weak);
+        let order = (rank, time.unwrap_or(Time(u64::MAX)), position);
+        let fault = group.cause.map(|cause| cause.fault);
+        let key = (rank, axis, diagnosis.position.0, &root.kind, fault);
+        let (first_order, first) = groups.entry(key).or_insert_with(|| (order, group.clone()));
+        if order < *first_order {
+            let count = first.count;
+            (*first_order, *first) = (order, Group { count, ..group });
         }
+        first.count += 1;
     }
     let mut groups = Vec::from_iter(groups.into_values());
     groups.sort_by_key(|(order, _)| *order);

@@ -36,6 +36,7 @@ pub(crate) use witness::{attach_operations, restore_values};
 
 use crate::cause::{self, Course, Witnesses};
 use crate::clock::millis;
+use crate::diagnosis::diagnose;
 use crate::evidence::Evidence;
 use crate::facts::Group;
 use crate::failure::Failure;
@@ -135,7 +136,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
 pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     verdict: &Verdict,
     evidence: &Evidence,
-    history: impl FnOnce() -> Result<I, E>,
+    history: impl Fn() -> Result<I, E>,
     workload: Option<&dyn Workload>,
 ) -> Result<Vec<Group>, E> {
     let kinds = evidence.plan.kinds();
@@ -149,8 +150,10 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
         observations: &evidence.cluster,
         nodes: evidence.plan.nodes.into(),
     };
-    let witnesses = Witnesses::of(verdict, history, &class)?;
-    Ok(cause::groups(verdict, &witnesses, &course))
+    let has_built_in_operations = evidence.plan.capabilities().has_built_in_operations;
+    let diagnoses = diagnose(verdict, has_built_in_operations, &history)?;
+    let witnesses = Witnesses::of(&diagnoses, &history, &class)?;
+    Ok(cause::groups(verdict, &diagnoses, &witnesses, &course))
 }
 
 /// Adds the operations, nodes and active faults to the anomalies of `verdict`, and the files that

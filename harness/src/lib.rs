@@ -9,6 +9,7 @@
 //! [`target::Target`] and call it from your own binary.
 
 mod alias;
+mod anomaly_kind;
 mod args;
 mod campaign;
 mod capacity;
@@ -20,6 +21,7 @@ mod compat;
 mod compose;
 mod console;
 mod custom;
+mod diagnosis;
 mod evidence;
 mod external;
 mod facts;

@@ -17,7 +17,6 @@ pub(crate) mod campaign;
 mod clients;
 mod clock;
 mod cycle;
-mod diagnosis;
 mod figure;
 mod html;
 mod junit;

@@ -1,5 +1,9 @@
 //! Builders of the plans, faults, events and evidence that the tests of several modules use.
 
+mod script;
+
+pub(crate) use script::{completion, events_of, invocation, operations, verdict_of};
+
 use crate::evidence::{Evidence, Observation, RECORD_FILE};
 use crate::plan::{Draft, Plan, PlanError};
 use crate::target::Targets;

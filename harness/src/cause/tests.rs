@@ -2,8 +2,9 @@
 
 use super::evidence::leaves_majority;
 use super::*;
+use crate::diagnosis::diagnose;
 use crate::facts::Link::{self, *};
-use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Event;
 use serde_json::{from_value, json};
 use std::convert::Infallible;
@@ -44,7 +45,9 @@ fn causes(
     finding.anomalies = anomalies.iter().map(anomaly).collect();
     verdict.consistency.findings = vec![finding];
     let class = |event: &Event| (event.f == "write").then_some("");
-    let Ok(witnesses) = Witnesses::of(&verdict, || Ok(events), &class);
+    let history = || Ok(events.clone());
+    let Ok(diagnoses) = diagnose(&verdict, true, history);
+    let Ok(witnesses) = Witnesses::of(&diagnoses, history, &class);
     let faults = faults.iter().map(|(what, nodes, from, to)| {
         let nodes = Vec::from_iter(nodes.split(' '));
         FaultView::sample(what, &nodes, (ms(*from), ms(*to)))
@@ -54,7 +57,7 @@ fn causes(
         observations: &[],
         nodes: 5,
     };
-    let groups = groups(&verdict, &witnesses, &course).into_iter();
+    let groups = groups(&verdict, &diagnoses, &witnesses, &course).into_iter();
     Vec::from_iter(groups.map(|it| (it.count, it.cause.map(|it| (it.fault, it.link)))))
 }
 
@@ -117,6 +120,18 @@ fn surviving_writes_bound_the_cause_of_a_loss() {
     operations[1].1 = "n2";
     let found = causes(&operations, &[all[0], all[2]], &faults);
     assert_eq!(found, [(2, blackout)]);
+}
+
+#[test]
+fn loss_is_blamed_on_destroyed_data_and_not_on_a_harmless_fault() {
+    let write = |at| ("write", "n1", at);
+    let operations = [write(1_000), write(5_000), ("final", "n1", 30_000)];
+    let blackout = ("power-loss all", "n1 n2 n3 n4 n5", 9_000, 10_000);
+    for harmless in ["clients n1", "slow-cpu n1: 10%"] {
+        let faults = [(harmless, "n1", 1_005, 2_000), blackout];
+        let found = causes(&operations, &[("lost_write", &[2, 0])], &faults);
+        assert_eq!(found, [(1, Some((9_000, Destroyed)))], "{harmless}");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Reports a possible cause of missing writes or of a crash: data that a failed fsync left only in
 //! the page cache.
 
+use crate::anomaly_kind::AnomalyKind;
 use crate::evidence::NodeDeath;
 use crate::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use crate::failure::Failure;
@@ -39,7 +40,7 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
         if axis == Axis::Durability {
             // A lost write is invoked before the operations that show its loss.
             suspects.extend(anomaly.events.iter().min());
-        } else if anomaly.kind == "nonlinearizable" {
+        } else if AnomalyKind::named(&anomaly.kind) == AnomalyKind::NotLinearizable {
             suspects.extend(&anomaly.events);
         }
     }

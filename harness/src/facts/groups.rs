@@ -1,23 +1,45 @@
 //! Anomalies that share a kind and a cause, and the outcomes of a run's operations.
 
+use crate::anomaly_kind::AnomalyKind;
 use ordeal_checker::history::{EventKind, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The anomalies of one axis that have the same kind and the same likely cause.
+/// The anomalies of one axis and workload that have the same symptom and the same likely cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub(crate) axis: String,
+    /// The name under which the check stored the earliest member.
     pub(crate) kind: String,
+    /// What went wrong. Older versions did not store it, so use [`Group::anomaly_kind`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) symptom: Option<AnomalyKind>,
+    /// The workload whose check found the anomalies. In a mix, that is a component.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<String>,
+    /// Whether the members only follow from the lost or duplicated writes of another group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_consequence: bool,
     pub(crate) count: usize,
     /// The earliest member: the index of its finding in the axis, and its index in that finding.
     pub(crate) example: (usize, usize),
+    /// The invocation of the write that was lost or duplicated in that member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) write: Option<u64>,
     /// The best estimate of when that member came about, which may be long before it was noticed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<Time>,
     /// The fault that stands out, if one does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<Cause>,
+}
+
+impl Group {
+    /// Returns what went wrong.
+    pub(crate) fn anomaly_kind(&self) -> AnomalyKind {
+        let stored = || AnomalyKind::named(&self.kind);
+        self.symptom.clone().unwrap_or_else(stored)
+    }
 }
 
 /// The fault that most likely caused an anomaly.
@@ -40,6 +62,8 @@ pub(crate) enum Link {
     Active,
     /// It stopped a node involved, or cut it off.
     Removed,
+    /// It began to do so while the duplicated write was in progress.
+    Interrupted,
     /// It made the node whose answer shows the anomaly rebuild its state.
     Restarted,
     /// It stopped a majority of the nodes.

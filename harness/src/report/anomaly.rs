@@ -6,7 +6,6 @@ use super::linearizable_prefix::LinearizablePrefix;
 use super::story::{Entry, Source, cause_sentence, sequence};
 use super::summary::AnomalyText;
 use super::term::term;
-use crate::cause::is_loss;
 use crate::facts::Group;
 use crate::fault_view::FaultView;
 use crate::verdict::Verdict;
@@ -142,7 +141,9 @@ impl<'a> ExplainedAnomaly<'a> {
         text.count = group.count;
         text.brief = match group.count {
             1 => format!("{name}.{cause}"),
-            count if is_loss(&group.kind) => format!("{} lost.{cause}", counted(count, "write")),
+            count if group.anomaly_kind().is_loss() && !group.is_consequence => {
+                format!("{} lost.{cause}", counted(count, "write"))
+            }
             count => format!("{name}, {} times.{cause}", grouped(count)),
         };
         text.sentence = match group.count {

@@ -2,10 +2,10 @@
 //!
 //! The sentence is built from the anomaly's kind and operations, and claims only what they show.
 
-use super::diagnosis::{Diagnosis, diagnose, written};
 use super::figure::at;
 use super::operation::{brief, completion_text, end, invocation_text, result_text};
 use super::term::{phenomenon, term};
+use crate::diagnosis::{Proof, prove, written};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::render::counted;
@@ -65,11 +65,10 @@ pub(super) fn claim<'a>(
     let (statement, count) = (response(observer, voice), witnesses.len());
     let clause = match (kind, phenomenon(kind)) {
         ("nonlinearizable", _) => {
-            let diagnosed = |one: &&'a Operation| {
-                Some(diagnosed(one, diagnose(one, witnesses, history)?, voice))
-            };
-            let diagnosed = witnesses.iter().find_map(diagnosed);
-            return diagnosed.or_else(|| Some(unexplained(observer, voice)));
+            return Some(match prove(anomaly, witnesses, history) {
+                Some((observer, proof)) => diagnosed(observer, proof, voice),
+                None => unexplained(observer, voice),
+            });
         }
         ("lost_write" | "lost_lock" | "lost_release" | "forgotten_id" | "stale_read", _) => {
             return missing_write(&name, witnesses, kind != "stale_read", voice);
@@ -114,13 +113,13 @@ fn unexplained(observer: &Operation, voice: Voice) -> Claim<'_> {
     Claim::new(&term("", "nonlinearizable"), &text, observer, None)
 }
 
-fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice) -> Claim<'a> {
+fn diagnosed<'a>(observer: &'a Operation, diagnosis: Proof<'a>, voice: Voice) -> Claim<'a> {
     let claim = |name: &str, clause: &str, contradicted| {
         let text = format!("{}, {clause}", response(observer, voice));
         Claim::new(name, &text, observer, contradicted)
     };
     match diagnosis {
-        Diagnosis::Stale(newer) => {
+        Proof::Stale(newer) => {
             let name = match observer.invocation.f.as_str() {
                 "read" => "Stale read",
                 _ => "Stale compare-and-set",
@@ -135,17 +134,21 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice
             };
             claim(name, &format!("after {earlier}"), Some(newer))
         }
-        Diagnosis::Unwritten => claim("Read of an unwritten value", "which no client wrote", None),
-        Diagnosis::FailedWrite(write) => {
+        Proof::Unwritten => claim("Read of an unwritten value", "which no client wrote", None),
+        Proof::FailedWrite(write) => {
             let clause = format!("but the write of that value failed at {}", time(write));
             claim("Read of a failed write", &clause, Some(write))
         }
-        Diagnosis::FutureWrite(write) => {
+        Proof::FutureWrite(write) => {
             let invoked = at(write.invoked());
             let clause = format!("before the write of that value began at {invoked}");
             claim("Future read", &clause, Some(write))
         }
-        Diagnosis::HeldTwice(first) => {
+        Proof::AppliedTwice(write) => {
+            let clause = format!("which includes {} twice", invocation_text(write));
+            claim("Duplicated write", &clause, Some(write))
+        }
+        Proof::HeldTwice(first) => {
             let (holder, since) = (brief(&first.invocation.value), time(first));
             let clause = format!("while {holder} had held it since {since}");
             claim("Lock held twice", &clause, Some(first))

@@ -12,6 +12,7 @@
 
 use super::operation::{attributed, key_text, timing, with_result, with_term};
 use super::table::{TableRow, cells, figure, table};
+use crate::anomaly_kind::AnomalyKind;
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Anomaly;
@@ -44,7 +45,7 @@ impl<'a> LinearizablePrefix<'a> {
     /// Searches the key of `anomaly` again. Returns `None` unless it is a non-linearizable register
     /// whose search fits the limits. `all` must be in order of invocation.
     pub(super) fn of(anomaly: &Anomaly, all: &'a [Operation]) -> Option<Self> {
-        if anomaly.kind != "nonlinearizable" {
+        if AnomalyKind::named(&anomaly.kind) != AnomalyKind::NotLinearizable {
             return None;
         }
         let is_witness = |one: &&Operation| anomaly.events.contains(&one.invocation.index);

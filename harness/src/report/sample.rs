@@ -2,79 +2,25 @@
 
 mod markup;
 
+pub(super) use crate::tests::{completion, invocation, operations};
 pub(super) use markup::assert_well_formed;
 
 use super::{HistoryView, NodeView, Report, RunView, last_instant};
 use crate::cause::{Course, Witnesses, groups};
+use crate::diagnosis::diagnose;
 use crate::evidence::{ClockReading, Observation};
 use crate::fault_view::FaultView;
 use crate::node_names::NodeNames;
 use crate::store::NodeLogs;
-use crate::tests::{MS, error, event, observation, stored_verdict};
+use crate::tests::{MS, observation, stored_verdict};
 use crate::verdict::{AxisVerdict, OperationCounts, Timing, Verdict};
 use ordeal_checker::finding::{Anomaly, Details, Finding};
-use ordeal_checker::history::{Event, EventKind, Process, Time};
+use ordeal_checker::history::{Event, EventKind, Time};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::scenario::StepEvent;
-use ordeal_workloads::pairing::Operation;
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 use serde_json::json;
 use std::convert::Infallible;
-
-pub(super) fn invocation(index: u64, process: u64, f: &str, time: u64) -> Event {
-    Event {
-        index,
-        process: Process(process),
-        key: Some(json!(3)),
-        node: Some(format!("n{}", process % 3 + 1)),
-        ..event(EventKind::Invoke, f, time)
-    }
-}
-
-pub(super) fn completion(index: u64, process: u64, kind: EventKind, time: u64) -> Event {
-    let code = |code| error(code, "no response within 1 s");
-    Event {
-        kind,
-        key: None,
-        term: (kind == EventKind::Ok).then_some(1),
-        error: match kind {
-            EventKind::Fail => Some(code("NOT_LEADER")),
-            EventKind::Info => Some(code("TIMEOUT")),
-            EventKind::Ok | EventKind::Invoke => None,
-        },
-        ..invocation(index, process, "read", time)
-    }
-}
-
-/// Parses sequential operations on one key, one second apart: `write 1 ok; read null 1`.
-///
-/// Each operation is a function, a JSON argument, and `ok`, `fail`, `info` or a JSON result.
-pub(super) fn operations(script: &str) -> Vec<Operation> {
-    let parse = |(number, text): (u64, &str)| {
-        let [f, argument, result] = text.split_whitespace().collect::<Vec<_>>()[..] else {
-            panic!("invalid operation: {text}");
-        };
-        let (kind, result) = match result {
-            "ok" => (EventKind::Ok, "null"),
-            "fail" => (EventKind::Fail, "null"),
-            "info" => (EventKind::Info, "null"),
-            value => (EventKind::Ok, value),
-        };
-        let time = (number + 1) * 1_000 * MS;
-        let mut request = invocation(2 * number, number, f, time);
-        request.value = argument.parse().unwrap();
-        if ["txn", "add", "remove", "read-set", "generate"].contains(&f) {
-            request.key = None;
-        }
-        let mut response = completion(2 * number + 1, number, kind, time + 10 * MS);
-        response.value = result.parse().unwrap();
-        Operation {
-            invocation: request,
-            completion: Some(response),
-        }
-    };
-    (0..).zip(script.split(';')).map(parse).collect()
-}
 
 /// A synthetic run, which owns the data that a [`RunView`] borrows.
 pub(super) struct Sample {
@@ -108,14 +54,16 @@ impl Sample {
 
     /// Returns the verdict with its groups.
     fn grouped(&self) -> Verdict {
-        let Ok(witnesses) = Witnesses::of(&self.verdict, || Ok(self.events()), &|_| None);
+        let history = || Ok(self.events());
+        let Ok(diagnoses) = diagnose(&self.verdict, true, history);
+        let Ok(witnesses) = Witnesses::of(&diagnoses, history, &|_| None);
         let course = Course {
             faults: &self.faults,
             observations: &self.observations,
             nodes: self.nodes.len(),
         };
         Verdict {
-            groups: groups(&self.verdict, &witnesses, &course),
+            groups: groups(&self.verdict, &diagnoses, &witnesses, &course),
             ..self.verdict.clone()
         }
     }

@@ -195,6 +195,7 @@ pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView
         Link::Destroyed => format!(", which destroyed data on {}", listed(&fault.lost_data)),
         Link::Restarted => ", which restarted the node that shows it".to_owned(),
         Link::StoppedMajority => ", which stopped a majority".to_owned(),
+        Link::Interrupted => ", while the write was in progress".to_owned(),
         Link::Removed | Link::Active => String::new(),
         Link::Preceded => ", which had just ended".to_owned(),
         Link::Elsewhere => ", the only fault at the time".to_owned(),

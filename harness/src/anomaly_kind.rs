@@ -1,0 +1,272 @@
+//! The kinds of anomalies, in the words of a user.
+//!
+//! Each check stores its anomalies under a name of its own, so one symptom has several: a duplicate
+//! is `duplicate_element` in a set and `duplicate-elements` in a list. This is the only place in
+//! the harness that knows those names. `docs/verdicts.md` defines the kinds.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
+
+/// What went wrong, independent of the check that noticed it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum AnomalyKind {
+    LostWrite,
+    ResurrectedValue,
+    DuplicatedWrite,
+    StaleRead,
+    StaleCompareAndSet,
+    ReadOfFailedWrite,
+    ReadOfUnwrittenValue,
+    FutureRead,
+    NotLinearizable,
+
+    WriteCycle,
+    IntermediateRead,
+    CircularInformationFlow,
+    ReadSkew,
+    LongFork,
+    WriteSkew,
+    LostUpdate,
+    FracturedRead,
+    InternalInconsistency,
+    IncompatibleOrder,
+    NotSerializable,
+
+    NotSequential,
+    CausalityViolation,
+    MissedOwnWrite,
+    NonmonotonicRead,
+    NonmonotonicWrite,
+    DivergentReads,
+    WrongFinalValue,
+
+    WrongSum,
+    WrongTotal,
+    InvalidBalance,
+    LockHeldTwice,
+    DeniedRelease,
+    DuplicateId,
+    ReissuedId,
+    MissingWatchEvent,
+    DuplicateWatchEvent,
+    ReorderedWatchEvent,
+    SkippedMessage,
+    UnseenMessage,
+    WrongEcho,
+
+    Crash,
+    NoRecovery,
+    Outage,
+    FailedExpectation,
+    FailedAssertion,
+    FailedCommand,
+    ErrorInLog,
+    SanitizerReport,
+    DivergedState,
+    Undecided,
+
+    /// The words of any other name: one from a custom workload, a trace invariant or a gap in
+    /// coverage. Create it with [`AnomalyKind::named`].
+    Other(String),
+}
+
+/// A built-in kind, its words, and the other names under which checks store it.
+type Row = (AnomalyKind, &'static str, &'static [&'static str]);
+
+#[rustfmt::skip]
+static KINDS: &[Row] = {
+    use AnomalyKind as Kind;
+    &[
+        (Kind::LostWrite, "lost write", &["lost-element", "lost_lock", "lost_release"]),
+        (Kind::ResurrectedValue, "resurrected value", &["resurrected"]),
+        (Kind::DuplicatedWrite, "duplicated write",
+            &["duplicate_element", "duplicate-elements", "duplicate"]),
+        (Kind::StaleRead, "stale read", &["G-single-realtime", "G-single-process"]),
+        (Kind::StaleCompareAndSet, "stale compare-and-set", &[]),
+        (Kind::ReadOfFailedWrite, "read of a failed write",
+            &["G1a", "dirty-update", "failed_change"]),
+        (Kind::ReadOfUnwrittenValue, "read of an unwritten value",
+            &["invented_value", "invented_change", "garbage-read", "unwritten-value",
+              "unexpected_element", "unexpected-message", "unexpected-offset"]),
+        (Kind::FutureRead, "future read", &["precommitted-read"]),
+        (Kind::NotLinearizable, "not linearizable", &["nonlinearizable"]),
+
+        (Kind::WriteCycle, "write cycle", &["G0"]),
+        (Kind::IntermediateRead, "intermediate read", &["G1b"]),
+        (Kind::CircularInformationFlow, "circular information flow", &["G1c"]),
+        (Kind::ReadSkew, "read skew", &["G-single"]),
+        (Kind::LongFork, "long fork", &["G-nonadjacent"]),
+        (Kind::WriteSkew, "write skew", &["G2-item"]),
+        (Kind::LostUpdate, "lost update", &[]),
+        (Kind::FracturedRead, "fractured read", &[]),
+        (Kind::InternalInconsistency, "internal inconsistency", &["internal"]),
+        (Kind::IncompatibleOrder, "incompatible order", &["two_orders", "inconsistent-offsets"]),
+        (Kind::NotSerializable, "not serializable", &[]),
+
+        (Kind::NotSequential, "not sequentially consistent", &["nonsequential"]),
+        (Kind::CausalityViolation, "causality violation",
+            &["causal-violation", "causality-cycle", "missed-dependency"]),
+        (Kind::MissedOwnWrite, "missed own write", &[]),
+        (Kind::NonmonotonicRead, "nonmonotonic read",
+            &["nonmonotonic-poll", "int-nonmonotonic-poll"]),
+        (Kind::NonmonotonicWrite, "nonmonotonic write",
+            &["nonmonotonic-send", "int-nonmonotonic-send"]),
+        (Kind::DivergentReads, "divergent final reads", &[]),
+        (Kind::WrongFinalValue, "wrong final value", &["unexplained-final-value"]),
+
+        (Kind::WrongSum, "wrong sum", &[]),
+        (Kind::WrongTotal, "wrong total", &[]),
+        (Kind::InvalidBalance, "invalid balance", &["negative-balance", "nil-balance"]),
+        (Kind::LockHeldTwice, "lock held twice", &[]),
+        (Kind::DeniedRelease, "denied release", &["denied_lock"]),
+        (Kind::DuplicateId, "duplicate id", &[]),
+        (Kind::ReissuedId, "reissued id", &["forgotten_id"]),
+        (Kind::MissingWatchEvent, "missing watch event", &["missed_change"]),
+        (Kind::DuplicateWatchEvent, "duplicate watch event", &["repeated_change"]),
+        (Kind::ReorderedWatchEvent, "reordered watch event", &["reordered_change"]),
+        (Kind::SkippedMessage, "skipped message", &["poll-skip", "int-poll-skip"]),
+        (Kind::UnseenMessage, "unseen message", &["unseen"]),
+        (Kind::WrongEcho, "wrong echo", &[]),
+
+        (Kind::Crash, "crash", &["unplanned_death"]),
+        (Kind::NoRecovery, "no recovery", &["stalled_group"]),
+        (Kind::Outage, "outage", &["unavailable"]),
+        (Kind::FailedExpectation, "failed expectation", &["expectation_failed"]),
+        (Kind::FailedAssertion, "failed assertion", &[]),
+        (Kind::FailedCommand, "failed command", &[]),
+        (Kind::ErrorInLog, "error in log", &[]),
+        (Kind::SanitizerReport, "sanitizer report", &[]),
+        (Kind::DivergedState, "diverged state", &[]),
+        (Kind::Undecided, "undecided", &[]),
+    ]
+};
+
+/// The suffixes with which Elle's names state the order that a cycle needs.
+const ORDER_SUFFIXES: [&str; 2] = ["-process", "-realtime"];
+
+impl AnomalyKind {
+    /// Returns the kind that has these words, or that a check stores under this name. Hyphens,
+    /// underscores and spaces are interchangeable, and built-in names ignore case.
+    pub(crate) fn named(name: &str) -> Self {
+        let without_order = || {
+            let mut suffixes = ORDER_SUFFIXES.iter();
+            suffixes.find_map(|suffix| name.strip_suffix(suffix))
+        };
+        built_in(name)
+            .or_else(|| built_in(without_order()?))
+            .unwrap_or_else(|| AnomalyKind::Other(name.replace(['_', '-'], " ")))
+    }
+
+    /// Returns the words of all built-in kinds.
+    #[cfg_attr(not(test), allow(dead_code))]
+    pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+        KINDS.iter().map(|(_, words, _)| *words)
+    }
+
+    /// Returns true if an acknowledged write is missing for good.
+    pub(crate) fn is_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::LostWrite | Self::ResurrectedValue | Self::ReissuedId
+        )
+    }
+
+    /// Returns true if an acknowledged write is missing, permanently or temporarily. The final
+    /// reads decide as which of these kinds one bug is reported.
+    #[cfg_attr(not(test), allow(dead_code))]
+    pub(crate) fn is_missing_write(&self) -> bool {
+        let may_be_temporary = matches!(
+            self,
+            Self::StaleRead | Self::StaleCompareAndSet | Self::WrongSum
+        );
+        self.is_loss() || may_be_temporary
+    }
+}
+
+fn built_in(name: &str) -> Option<AnomalyKind> {
+    let is_name = |known: &&str| letters(known).eq(letters(name));
+    let mut rows = KINDS.iter();
+    let row = rows.find(|(_, words, stored)| is_name(words) || stored.iter().any(is_name));
+    row.map(|(kind, ..)| kind.clone())
+}
+
+/// Returns the bytes of `name` in lower case, with a space for each separator.
+fn letters(name: &str) -> impl Iterator<Item = u8> {
+    name.bytes().map(|byte| match byte {
+        b'_' | b'-' => b' ',
+        other => other.to_ascii_lowercase(),
+    })
+}
+
+impl fmt::Display for AnomalyKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let AnomalyKind::Other(words) = self {
+            return f.pad(words);
+        }
+        let row = KINDS.iter().find(|(kind, ..)| kind == self);
+        let (_, words, _) = row.expect("every built-in kind has a row");
+        f.pad(words)
+    }
+}
+
+impl Serialize for AnomalyKind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for AnomalyKind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(AnomalyKind::named(&String::deserialize(deserializer)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn every_name_has_one_kind_that_round_trips() {
+        for (kind, words, stored) in KINDS {
+            for name in stored.iter().chain([words]) {
+                assert_eq!(AnomalyKind::named(name), *kind, "{name}");
+            }
+            assert_eq!(json!(kind), *words);
+            assert_eq!(from_value::<AnomalyKind>(json!(words)).unwrap(), *kind);
+        }
+    }
+
+    #[test]
+    fn spellings_of_one_symptom_are_one_kind() {
+        for (name, words) in [
+            ("duplicate-element", "duplicated write"),
+            ("lost_write", "lost write"),
+            ("Lost Write", "lost write"),
+            ("G-single", "read skew"),
+            ("G-single-realtime", "stale read"),
+            ("G1c-process", "circular information flow"),
+            ("election_safety", "election safety"),
+        ] {
+            let kind = AnomalyKind::named(name);
+            assert_eq!(kind.to_string(), words);
+            assert_eq!(AnomalyKind::named(words), kind);
+        }
+    }
+
+    #[test]
+    fn duplicate_is_not_a_missing_write() {
+        let is_missing = |name| AnomalyKind::named(name).is_missing_write();
+        let missing = ["lost_write", "resurrected", "stale_read", "wrong_sum"];
+        assert_eq!(missing.map(is_missing), [true; 4]);
+        assert!(!is_missing("duplicate_element"));
+    }
+
+    #[test]
+    fn manual_defines_every_kind() {
+        let manual = include_str!("../../docs/verdicts.md");
+        let is_undefined = |words: &&str| !manual.contains(&format!("`{words}`"));
+        let undefined = Vec::from_iter(AnomalyKind::names().filter(is_undefined));
+        assert!(undefined.is_empty(), "verdicts.md lacks {undefined:?}");
+    }
+}
