@@ -204,6 +204,14 @@ pub(crate) struct SumChange {
     pub(crate) write: Acknowledged,
 }
 
+/// An addition or a transfer whose outcome is indeterminate, with its delta for each sum.
+#[derive(Serialize)]
+pub(crate) struct IndeterminateChange {
+    pub(crate) deltas: Vec<(SumName, i64)>,
+    pub(crate) process: Process,
+    pub(crate) invoked: Time,
+}
+
 /// A final read that returned impossible sums, and the number of other reads that agreed with it.
 #[derive(Serialize)]
 pub(crate) struct WrongRead {
@@ -244,6 +252,9 @@ pub(crate) enum Suspects {
     Candidates {
         missing: Candidates,
         duplicated: Candidates,
+        /// The indeterminate changes that each account for the sum if they were applied twice.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        duplicated_indeterminate: Vec<IndeterminateChange>,
     },
     /// `count` consecutive changes from one node and term, of which `first` lists the earliest.
     Consecutive {

@@ -23,9 +23,7 @@ use super::facts::UnexpectedCause;
 use crate::finding::{Anomaly, Finding, Validity};
 use crate::history::{Process, Time};
 use crate::indirect::SortIndirectly;
-use facts::{
-    DuplicateElements, LossGroup, MissingElement, Presence, SetSummary, UnexpectedElement,
-};
+use facts::{DuplicateElement, LossGroup, MissingElement, Presence, SetSummary, UnexpectedElement};
 
 #[allow(deprecated)]
 pub use crate::compat::lost_write::check;
@@ -93,7 +91,7 @@ pub struct SetRead {
 /// | `duplicate_element` | a read returned an element more than once | contents |
 ///
 /// The `events` of the first two kinds start with the add, followed by the reads that lack its
-/// element.
+/// element. Those of the other two start with the read, followed by the adds of the element.
 ///
 /// If there is no anomaly in any scope, and no successful final read began after an
 /// acknowledgement, nothing was tested and the result is unknown.
@@ -116,7 +114,8 @@ struct SetCheck<'a> {
     lost_by: BTreeMap<Acknowledger, Vec<i64>>,
     stale: Vec<Anomaly>,
     unexpected: Vec<Anomaly>,
-    duplicates: BTreeSet<i64>,
+    /// The elements that a read returned more than once, each with the first such read.
+    duplicates: BTreeMap<i64, &'a SetRead>,
     /// The number of indeterminate adds whose element is in a final read.
     recovered: usize,
     /// The number of adds that were acknowledged before a successful final read began. Only their
@@ -144,7 +143,7 @@ impl<'a> SetCheck<'a> {
     fn new(adds: &'a [Add], reads: &'a [SetRead]) -> Self {
         let mut attempts: Vec<&Add> = adds.iter().collect();
         attempts.sort_indirectly(|add| add.element);
-        let mut duplicates = BTreeSet::new();
+        let mut duplicates: BTreeMap<i64, &SetRead> = BTreeMap::new();
         let mut complete: Vec<CompleteRead<'a>> = Vec::new();
         for read in reads {
             let Some(listed) = &read.elements else {
@@ -153,7 +152,12 @@ impl<'a> SetCheck<'a> {
             let mut elements = listed.clone();
             elements.sort_unstable();
             let repeated = elements.array_windows().filter(|[one, next]| one == next);
-            duplicates.extend(repeated.map(|[element, _]| *element));
+            for [element, _] in repeated {
+                let first = duplicates.entry(*element).or_insert(read);
+                if read.invoked < first.invoked {
+                    *first = read;
+                }
+            }
             elements.dedup();
             complete.push(CompleteRead { read, elements });
         }
@@ -266,6 +270,26 @@ impl<'a> SetCheck<'a> {
         }
     }
 
+    /// Returns one anomaly for each duplicated element.
+    fn duplicate_anomalies(&self) -> Vec<Anomaly> {
+        let Some((&lowest, _)) = self.duplicates.first_key_value() else {
+            return Vec::new();
+        };
+        let anomalies = self.duplicates.iter().map(|(&element, &read)| {
+            let facts = DuplicateElement {
+                element,
+                read: read.into(),
+                count: self.duplicates.len(),
+                lowest,
+            };
+            let adds = self.attempts(element).iter().map(|add| add.event);
+            Anomaly::new("duplicate_element", &facts)
+                .with_key(element.to_string())
+                .with_events(std::iter::once(read.event).chain(adds))
+        });
+        anomalies.collect()
+    }
+
     fn attempts(&self, element: i64) -> &[&'a Add] {
         let attempts = &self.attempts;
         let from = attempts.partition_point(|add| add.element < element);
@@ -317,6 +341,7 @@ impl<'a> SetCheck<'a> {
             .map(|(name, count)| (name.to_owned(), json!(count)))
             .into();
         finding.counts.lost = Some(summary.lost as u64);
+        let duplicates = self.duplicate_anomalies();
         if scope != Scope::Contents {
             finding.counts.acknowledged = Some(summary.tested as u64);
             finding.anomalies = self.lost;
@@ -325,7 +350,6 @@ impl<'a> SetCheck<'a> {
             finding.counts.operations = Some((adds.len() + reads.len()) as u64);
             finding.counts.unexpected = Some(summary.unexpected as u64);
             finding.counts.duplicated = Some(summary.duplicated as u64);
-            let duplicates = duplicate_anomaly(&self.duplicates, &self.reads);
             let others = self.stale.into_iter().chain(self.unexpected);
             finding.anomalies.extend(others.chain(duplicates));
         }
@@ -365,17 +389,6 @@ fn loss_groups(lost: &BTreeMap<Acknowledger, Vec<i64>>) -> Vec<LossGroup> {
     let mut groups: Vec<LossGroup> = groups.collect();
     groups.sort_indirectly(|group| std::cmp::Reverse(group.count));
     groups
-}
-
-/// Returns one anomaly that covers all duplicated `elements`, or `None` if there are none.
-fn duplicate_anomaly(elements: &BTreeSet<i64>, reads: &[CompleteRead]) -> Option<Anomaly> {
-    let facts = DuplicateElements {
-        count: elements.len(),
-        lowest: *elements.first()?,
-    };
-    let containing = reads.iter().filter(|complete| complete.has(facts.lowest));
-    let events = containing.map(|complete| complete.read.event);
-    Some(Anomaly::new("duplicate_element", &facts).with_events(events))
 }
 
 #[cfg(test)]
@@ -463,6 +476,15 @@ mod tests {
         );
         assert_eq!(finding.anomalies[0].details["reads_missing"], 2);
         assert_eq!(finding.anomalies[0].events, [4, 100, 100]);
+    }
+
+    #[test]
+    fn each_duplicate_names_its_read_and_its_add() {
+        let reads = [final_read("n1", Some(&[1, 2, 2, 3, 3]))];
+        let finding = check(&[1, 2, 3].map(acknowledged), &reads);
+        let events = finding.anomalies.iter().map(|anomaly| &anomaly.events[..]);
+        assert_eq!(Vec::from_iter(events), [[100, 4], [100, 6]]);
+        assert_eq!(finding.anomalies[1].details["element"], 3);
     }
 
     #[test]

@@ -6,8 +6,7 @@ use super::{counted, grouped};
 use crate::anomaly::Scope;
 use crate::anomaly::facts::UnexpectedCause;
 use crate::anomaly::lost_write::facts::{
-    DuplicateElements, LossGroup, MissingElement, Presence, ReadFacts, SetSummary,
-    UnexpectedElement,
+    DuplicateElement, LossGroup, MissingElement, Presence, ReadFacts, SetSummary, UnexpectedElement,
 };
 use crate::finding::Validity;
 
@@ -142,12 +141,12 @@ impl Display for UnexpectedElement {
     }
 }
 
-impl Display for DuplicateElements {
+impl Display for DuplicateElement {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let element = self.lowest;
+        let (read, element) = (&self.read, self.element);
         write!(
             f,
-            "Duplicate element: a single read of the set returned {element} more than once."
+            "Duplicate element: {read} returned {element} more than once."
         )?;
         if self.count > 1 {
             write!(

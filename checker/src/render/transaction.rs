@@ -213,8 +213,11 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
             "{t1} read {second} before {first} in key {key}, but {t2} appended them in the \
              opposite order"
         ),
-        KeyAnomaly::DuplicateElement { value, read } => {
-            format!("{t1} read {read} from key {key}, in which {value} appears more than once")
+        KeyAnomaly::DuplicateElement {
+            value, positions, ..
+        } => {
+            let [first, second] = positions.map(grouped);
+            format!("{t1} read {value} twice from key {key}, at positions {first} and {second}")
         }
         KeyAnomaly::GarbageRead { value, read } => {
             format!("{t1} read {read} from key {key}, but no transaction appended {value}")

@@ -204,8 +204,13 @@ pub(crate) enum KeyAnomaly {
     },
     /// T1 read `second` before `first`, but T2 appended them in the opposite order.
     ReorderedAppends { first: Value, second: Value },
-    /// T1's `read` contains `value` twice.
-    DuplicateElement { value: Value, read: Contents },
+    /// T1's `read` contains `value` at both `positions`, which start at 1. T2 appended it, unless
+    /// T1 did or no transaction did.
+    DuplicateElement {
+        value: Value,
+        read: Contents,
+        positions: [usize; 2],
+    },
     /// T1's `read` contains `value`, which no transaction appended.
     GarbageRead { value: Value, read: Contents },
     /// T1's `read` contradicts the declared `initial` value.

@@ -22,7 +22,7 @@ use crate::window::RESERVED_KEYS;
 use explain::TOTAL_STEPS;
 use indeterminate::{IndeterminateChanges, IndeterminateTotals};
 use ordeal_checker::finding::{Anomaly, Finding};
-use ordeal_checker::history::{Event, Time};
+use ordeal_checker::history::{Event, Process, Time};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +49,7 @@ impl SumDurability {
             sums: Vec::new(),
             changes: Vec::new(),
             indeterminate: IndeterminateTotals::default(),
+            unacknowledged: Vec::new(),
             final_reads: Vec::new(),
         })
     }
@@ -74,6 +75,14 @@ struct Change {
     acknowledgement: Acknowledgement,
 }
 
+/// An indeterminate operation and its delta for each sum that it may have changed.
+struct UnacknowledgedChange {
+    added: Vec<(SumIndex, i64)>,
+    process: Process,
+    invoked: Time,
+    event: u64,
+}
+
 /// A final read of one or more sums.
 struct SumRead {
     seen: Vec<(SumIndex, i64)>,
@@ -91,6 +100,7 @@ struct SumDurabilityChecker {
     sums: Vec<Sum>,
     changes: Vec<Change>,
     indeterminate: IndeterminateTotals,
+    unacknowledged: Vec<UnacknowledgedChange>,
     final_reads: Vec<SumRead>,
 }
 
@@ -111,11 +121,17 @@ impl OperationChecker for SumDurabilityChecker {
                     acknowledgement,
                 });
             }
-        } else if !operation.has_failed() {
+        } else if !operation.has_failed() && !added.is_empty() {
             self.indeterminate.add(&added);
-            for (index, delta) in added {
-                self.sums[index].indeterminate.add(delta);
+            for (index, delta) in &added {
+                self.sums[*index].indeterminate.add(*delta);
             }
+            self.unacknowledged.push(UnacknowledgedChange {
+                added,
+                process: invocation.process,
+                invoked: invocation.time,
+                event: invocation.index,
+            });
         }
         if let Some(completion) = operation.success().filter(|_| operation.is_final()) {
             self.placeholders.observe(completion);
@@ -239,13 +255,16 @@ impl SumDurabilityChecker {
     /// Returns the facts of the acknowledged change at `index`.
     fn change_facts(&self, index: usize) -> SumChange {
         let change = &self.changes[index];
-        let deltas = change.added.iter();
         SumChange {
-            deltas: deltas
-                .map(|(sum, delta)| (self.sums[*sum].name.clone(), *delta))
-                .collect(),
+            deltas: self.named(&change.added),
             write: (&change.acknowledgement).into(),
         }
+    }
+
+    /// Replaces the index of each sum in `added` with its name.
+    fn named(&self, added: &[(SumIndex, i64)]) -> Vec<(SumName, i64)> {
+        let name = |(sum, delta): &(SumIndex, i64)| (self.sums[*sum].name.clone(), *delta);
+        added.iter().map(name).collect()
     }
 }
 
@@ -345,6 +364,16 @@ mod tests {
                 .map(rendered)
                 .join("\n\n")
         );
+    }
+
+    #[test]
+    fn indeterminate_addition_that_is_applied_twice_is_not_a_loss() {
+        // Either 30 was applied twice, or 62 was applied and 2 is lost.
+        let found = check_counter("100, 2, 30 ?, 62 ?", 162);
+        assert_eq!(anomalies(&found), [("wrong_sum", &[8, 10, 2, 4][..])]);
+        assert_eq!(found.counts.lost, Some(0));
+        let suspects = &found.anomalies[0].details["suspects"];
+        assert_eq!(suspects["duplicated_indeterminate"][0]["deltas"][0][1], 30);
     }
 
     #[test]

@@ -1,7 +1,10 @@
 //! The messages for anomalies of counters and accounts.
 
 use super::join;
-use crate::facts::{Candidates, SumAnomaly, SumChange, SumStep, Suspects, WrongRead, WrongSum};
+use crate::facts::{
+    Candidates, IndeterminateChange, SumAnomaly, SumChange, SumName, SumStep, Suspects, WrongRead,
+    WrongSum,
+};
 use ordeal_checker::render::{counted, grouped};
 use std::fmt::{self, Display, Formatter};
 
@@ -12,7 +15,7 @@ impl Display for SumAnomaly {
                 write!(
                     f,
                     "Lost write: {} was {}, but {read}.",
-                    describe(change),
+                    describe(&change.deltas),
                     change.write
                 )
             }
@@ -70,9 +73,9 @@ impl Display for WrongSum {
     }
 }
 
-/// Describes the operation of `change`, without its acknowledgement.
-fn describe(change: &SumChange) -> String {
-    match &change.deltas[..] {
+/// Describes the operation that makes these `deltas`.
+fn describe(deltas: &[(SumName, i64)]) -> String {
+    match deltas {
         [(from, _), (to, amount)] => {
             format!(
                 "the transfer of {amount} from {} to {}",
@@ -91,7 +94,14 @@ fn describe(change: &SumChange) -> String {
 
 impl Display for SumChange {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, {}", describe(self), self.write)
+        write!(f, "{}, {}", describe(&self.deltas), self.write)
+    }
+}
+
+impl Display for IndeterminateChange {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let (change, process, invoked) = (describe(&self.deltas), self.process, self.invoked);
+        write!(f, "{change}, which {process} invoked at {invoked}")
     }
 }
 
@@ -102,9 +112,18 @@ impl Display for Suspects {
             Self::Candidates {
                 missing,
                 duplicated,
+                duplicated_indeterminate,
             } => {
                 write_candidates(f, missing, "Possibly lost")?;
-                write_candidates(f, duplicated, "Possibly applied twice")
+                write_candidates(f, duplicated, "Possibly applied twice")?;
+                if !duplicated_indeterminate.is_empty() {
+                    let changes = join(duplicated_indeterminate, "\n  or ");
+                    write!(
+                        f,
+                        "\nIndeterminate, and possibly applied twice:\n  {changes}"
+                    )?;
+                }
+                Ok(())
             }
             Self::Consecutive {
                 count,

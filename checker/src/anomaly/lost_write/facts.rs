@@ -97,9 +97,13 @@ pub(crate) struct UnexpectedElement {
     pub(crate) cause: UnexpectedCause,
 }
 
-/// The elements that appeared more than once in a single read.
+/// An element that appeared more than once in a single read.
 #[derive(Serialize)]
-pub(crate) struct DuplicateElements {
+pub(crate) struct DuplicateElement {
+    pub(crate) element: i64,
+    /// The first read that returned it more than once.
+    pub(crate) read: ReadFacts,
+    /// The number of duplicated elements in the set, and the lowest of them.
     pub(crate) count: usize,
     pub(crate) lowest: i64,
 }

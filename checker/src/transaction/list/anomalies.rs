@@ -67,7 +67,7 @@ impl<'h> ListAnomalies<'_, 'h> {
                     committed[object.writer(write) as usize] = true;
                 }
             }
-            self.duplicate(&seen, read.reader, violations);
+            self.duplicates(&seen, |_| read, violations);
         }
     }
 
@@ -143,8 +143,7 @@ impl<'h> ListAnomalies<'_, 'h> {
             }
         }
         if object.has_duplicate {
-            let last = self.longest.len() - 1;
-            self.duplicate(self.longest, self.reader(last), violations);
+            self.duplicates(self.longest, |at| self.read_at(at), violations);
         }
     }
 
@@ -198,17 +197,29 @@ impl<'h> ListAnomalies<'_, 'h> {
         }
     }
 
-    fn duplicate(&self, seen: &Elements, reader: u32, violations: &mut Violations) {
-        let Some(value) = find_duplicate(seen) else {
-            return;
-        };
-        violations.push("duplicate-elements", |describer| {
-            let anomaly = KeyAnomaly::DuplicateElement {
-                value: describer.value(value),
-                read: describer.list(seen),
-            };
-            (vec![reader], self.object.evidence(anomaly))
-        });
+    /// Reports each element that `seen` has more than once. `read_at` returns the first read that
+    /// contains a position of `seen`.
+    fn duplicates<'r>(
+        &self,
+        seen: &Elements,
+        read_at: impl Fn(usize) -> &'r ExternalRead,
+        violations: &mut Violations,
+    ) {
+        let object = self.object;
+        for (value, positions) in repetitions(seen) {
+            violations.push("duplicate-elements", |describer| {
+                let read = read_at(positions[1]);
+                let anomaly = KeyAnomaly::DuplicateElement {
+                    value: describer.value(value),
+                    read: self.contents(describer, read),
+                    positions: positions.map(|at| at + 1),
+                };
+                let mut transactions = vec![read.reader];
+                transactions.extend(object.write_of(value).map(|write| object.writer(write)));
+                transactions.dedup();
+                (transactions, object.evidence(anomaly))
+            });
+        }
     }
 
     /// Reports the appends of one transaction that were read in the opposite order.
@@ -289,6 +300,18 @@ impl<'h> ListAnomalies<'_, 'h> {
             });
         }
     }
+}
+
+/// Returns each element that appears more than once, with its first two positions.
+fn repetitions(elements: &Elements) -> Vec<(i64, [usize; 2])> {
+    let mut sorted: Vec<(i64, usize)> = elements.iter().zip(0..).collect();
+    sorted.sort_unstable();
+    let copies = sorted.chunk_by(|one, next| one.0 == next.0);
+    let repeated = copies.filter_map(|copies| match *copies {
+        [(value, first), (_, second), ..] => Some((value, [first, second])),
+        _ => None,
+    });
+    repeated.collect()
 }
 
 /// Returns the smallest element that appears more than once, if any.

@@ -8,9 +8,11 @@
 //! If exactly one set of missing changes fits, they are reported as lost. If several sets fit, for
 //! example because the same amount was added repeatedly, they are reported as candidates. If no
 //! small set fits, [`consecutive`](super::consecutive) looks for a longer sequence.
+//!
+//! An indeterminate change cannot be lost, but it can be applied twice. It counts as a set of one.
 
 use super::{SumDurabilityChecker, SumIndex, SumRead};
-use crate::facts::{Candidates, SumAnomaly, Suspects, WrongRead, WrongSum};
+use crate::facts::{Candidates, IndeterminateChange, SumAnomaly, Suspects, WrongRead, WrongSum};
 use ordeal_checker::finding::Anomaly;
 
 /// The maximum number of changes in one explanation.
@@ -40,6 +42,8 @@ type Explanation = Vec<usize>;
 struct Explanations {
     missing: Vec<Explanation>,
     duplicated: Vec<Explanation>,
+    /// The indices of the unacknowledged changes that account for the read if applied twice.
+    duplicated_indeterminate: Vec<usize>,
     /// Whether the search finished within its budget.
     is_exhaustive: bool,
 }
@@ -76,6 +80,7 @@ impl SumDurabilityChecker {
         let found = self.explanations(&excess, &wrong, steps_left);
         if let Some(found) = &found
             && found.is_exhaustive
+            && found.duplicated_indeterminate.is_empty()
             && let ([lost], []) = (&found.missing[..], &found.duplicated[..])
         {
             let lost = lost.iter().map(|index| {
@@ -144,13 +149,45 @@ impl SumDurabilityChecker {
                 has_more: explanations.len() > LISTED_MAX || !found.is_exhaustive,
             }
         });
-        (
-            Suspects::Candidates {
-                missing,
-                duplicated,
-            },
-            events,
-        )
+        let mut duplicated_indeterminate = Vec::new();
+        for index in &found.duplicated_indeterminate {
+            let change = &self.unacknowledged[*index];
+            events.push(change.event);
+            duplicated_indeterminate.push(IndeterminateChange {
+                deltas: self.named(&change.added),
+                process: change.process,
+                invoked: change.invoked,
+            });
+        }
+        let suspects = Suspects::Candidates {
+            missing,
+            duplicated,
+            duplicated_indeterminate,
+        };
+        (suspects, events)
+    }
+
+    /// Returns the newest indeterminate changes to the `wrong` sums that account for `excess` if
+    /// they were applied twice. No subset adds up to `excess`, so a subset that does so together
+    /// with one more change must already contain that change.
+    fn duplicated_indeterminate(
+        &self,
+        excess: &[(SumIndex, i64)],
+        wrong: &[SumIndex],
+    ) -> Vec<usize> {
+        let accounts_for_excess = |index: &usize| {
+            let added = &self.unacknowledged[*index].added;
+            if !added.iter().any(|(sum, _)| wrong.contains(sum)) {
+                return false;
+            }
+            let rest = corrected(excess, added, ChangeAnomaly::Duplicated);
+            self.is_each_possible(&rest) && self.indeterminate.has(&rest)
+        };
+        let newest_first = (0..self.unacknowledged.len()).rev();
+        newest_first
+            .filter(accounts_for_excess)
+            .take(LISTED_MAX)
+            .collect()
     }
 
     /// Returns the smallest sets of changes that account for `excess`, the observed minus the
@@ -178,19 +215,40 @@ impl SumDurabilityChecker {
             *steps = search.steps;
             search.found
         };
+        let duplicated_indeterminate = self.duplicated_indeterminate(excess, wrong);
         let found = (1..=EXPLANATION_SIZE_MAX).find_map(|count| {
             let missing = all(count, ChangeAnomaly::Missing, &mut steps);
             let duplicated = all(count, ChangeAnomaly::Duplicated, &mut duplicate_steps);
-            let is_found = !missing.is_empty() || !duplicated.is_empty();
-            is_found.then_some(Explanations {
+            let has_none =
+                missing.is_empty() && duplicated.is_empty() && duplicated_indeterminate.is_empty();
+            (!has_none).then(|| Explanations {
                 missing,
                 duplicated,
+                duplicated_indeterminate: duplicated_indeterminate.clone(),
                 is_exhaustive: steps > 0 && duplicate_steps > 0,
             })
         });
         *steps_left = steps_left.saturating_sub(2 * granted - steps - duplicate_steps);
         found
     }
+}
+
+/// Returns the part of `excess` that remains if the change `added` had this `anomaly`.
+fn corrected(
+    excess: &[(SumIndex, i64)],
+    added: &[(SumIndex, i64)],
+    anomaly: ChangeAnomaly,
+) -> Vec<(SumIndex, i64)> {
+    let mut excess = excess.to_vec();
+    for (sum, delta) in added {
+        if let Some((_, excess)) = excess.iter_mut().find(|(index, _)| index == sum) {
+            *excess = match anomaly {
+                ChangeAnomaly::Missing => excess.saturating_add(*delta),
+                ChangeAnomaly::Duplicated => excess.saturating_sub(*delta),
+            };
+        }
+    }
+    excess
 }
 
 struct Search<'a> {
@@ -222,16 +280,7 @@ impl Search<'_> {
             }
             self.steps -= 1;
             let change = self.changes[index];
-            let mut excess = excess.to_vec();
-            for (sum, added) in &self.checker.changes[change].added {
-                let entry = excess.iter_mut().find(|(index, _)| index == sum);
-                if let Some((_, excess)) = entry {
-                    *excess = match self.anomaly {
-                        ChangeAnomaly::Missing => excess.saturating_add(*added),
-                        ChangeAnomaly::Duplicated => excess.saturating_sub(*added),
-                    };
-                }
-            }
+            let excess = corrected(excess, &self.checker.changes[change].added, self.anomaly);
             self.chosen.push(change);
             self.choose(count - 1, index + 1, &excess);
             self.chosen.pop();
