@@ -13,6 +13,7 @@ mod scene;
 mod tests;
 mod witnesses;
 
+pub(crate) use evidence::is_background;
 pub(crate) use witnesses::Witnesses;
 
 use crate::anomaly_kind::AnomalyKind;
@@ -24,7 +25,7 @@ use crate::verdict::{Exit, RECOVERY, Verdict};
 use ordeal_checker::history::Time;
 use scene::Scene;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The faults and status changes of a run.
 pub(crate) struct Course<'a> {
@@ -37,7 +38,8 @@ pub(crate) struct Course<'a> {
 /// Returns the groups of the anomalies of `verdict`, given their `diagnoses`, in reporting order.
 ///
 /// Violations precede undecided results, and those that decide the exit code precede their
-/// consequences. The others are in order of time.
+/// consequences. The first group of each kind precedes the others, so that a hundred stale reads do
+/// not hide one lost write. Otherwise, the groups are in order of time.
 pub(crate) fn groups(
     verdict: &Verdict,
     diagnoses: &[Diagnosis<'_>],
@@ -88,5 +90,12 @@ pub(crate) fn groups(
     }
     let mut groups = Vec::from_iter(groups.into_values());
     groups.sort_by_key(|(order, _)| *order);
-    groups.into_iter().map(|(_, group)| group).collect()
+    let mut kinds = BTreeSet::new();
+    let ranked = groups.into_iter().map(|((rank, ..), group)| {
+        let is_repeated = !kinds.insert((rank, group.anomaly_kind()));
+        ((rank, is_repeated), group)
+    });
+    let mut ranked = Vec::from_iter(ranked);
+    ranked.sort_by_key(|(order, _)| *order);
+    ranked.into_iter().map(|(_, group)| group).collect()
 }

@@ -17,6 +17,7 @@ mod register;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod wrong_sum;
 
 pub(crate) use proof::Proof;
 pub(crate) use register::written;
@@ -26,10 +27,9 @@ use crate::anomaly_kind::AnomalyKind;
 use crate::verdict::Verdict;
 use excerpt::Excerpt;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_checker::history::Event;
+use ordeal_checker::history::{Event, Time};
 use ordeal_workloads::pairing::Operation;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
 /// The number of an anomaly's operations for which a proof is sought.
 const WITNESSES_MAX: usize = 16;
@@ -47,6 +47,8 @@ pub(crate) struct Diagnosis<'a> {
     pub(crate) writes: Vec<u64>,
     /// The invocation of the write that a stale operation missed, or of the lock's first grant.
     missed: Option<u64>,
+    /// The time of that write, if a register's operations are also consistent with its loss.
+    possibly_lost_at: Option<Time>,
     /// The index of the diagnosis of the loss or the duplicate from which this anomaly follows.
     pub(crate) root: Option<usize>,
 }
@@ -90,6 +92,7 @@ fn as_stored(verdict: &Verdict) -> Vec<Diagnosis<'_>> {
                 kind: AnomalyKind::named(&anomaly.kind),
                 writes: Vec::new(),
                 missed: None,
+                possibly_lost_at: None,
                 root: None,
             }));
         }
@@ -106,15 +109,19 @@ pub(crate) fn prove<'a>(
     witnesses: &[&'a Operation],
     history: &'a [Operation],
 ) -> Option<(&'a Operation, Proof<'a>)> {
-    // If the checker blames one operation, the proof must be about it, or about a result that
-    // contradicts it.
-    let has_blame = !anomaly.details["repair"].is_null();
-    let blamed = anomaly.events.first().filter(|_| has_blame);
-    let is_blamed = |operation: &Operation| Some(&operation.invocation.index) == blamed;
+    // If the checker blames some operations, the proof must be about one of them, or about a result
+    // that contradicts one. They come first in the anomaly.
+    let blamed_count = anomaly.details["repair"]["operations"]
+        .as_array()
+        .map_or(0, Vec::len);
+    let is_blamed = |operation: &Operation| {
+        let mut blamed = anomaly.events.iter().take(blamed_count);
+        blamed.any(|index| *index == operation.invocation.index)
+    };
     witnesses.iter().take(WITNESSES_MAX).find_map(|&witness| {
         let proof = prove_one(witness, witnesses, history)?;
         let write = proof.other().filter(|other| other.invocation.f != "read");
-        let fits = blamed.is_none() || is_blamed(witness) || write.is_some_and(is_blamed);
+        let fits = blamed_count == 0 || is_blamed(witness) || write.is_some_and(is_blamed);
         fits.then_some((witness, proof))
     })
 }
@@ -153,22 +160,6 @@ fn prove_one<'a>(
 enum Unexpected {
     AllAttemptsFailed,
     AttemptedLater,
-}
-
-/// The writes in the details of a wrong sum that would account for it.
-#[derive(Deserialize)]
-#[serde(tag = "type", rename_all = "snake_case")]
-enum Suspects {
-    Candidates {
-        missing: Candidates,
-        duplicated: Candidates,
-    },
-    Consecutive,
-}
-
-#[derive(Deserialize)]
-struct Candidates {
-    sets: Vec<IgnoredAny>,
 }
 
 impl Diagnosis<'_> {
@@ -210,23 +201,21 @@ impl Diagnosis<'_> {
             Proof::AppliedTwice(write) => self.writes.push(write.invocation.index),
             Proof::Stale(missed) | Proof::HeldTwice(missed) => {
                 self.missed = Some(missed.invocation.index);
+                // The final reads of a counter show every loss.
+                let is_counter = on_key.iter().any(|one| one.invocation.f == "add");
+                if !is_counter && register::fits_rollback(observer, missed, on_key) {
+                    self.possibly_lost_at = Some(missed.invoked());
+                }
             }
             Proof::Unwritten | Proof::FailedWrite(_) | Proof::FutureWrite(_) => {}
         }
     }
 
-    /// Decides whether a wrong sum is a loss or a duplicate, unless both would account for it.
     fn refine_by_suspects(&mut self, excerpt: &Excerpt) {
-        self.kind = match Suspects::deserialize(&self.anomaly.details["suspects"]) {
-            Ok(Suspects::Consecutive) => AnomalyKind::LostWrite,
-            Ok(Suspects::Candidates { duplicated, .. }) if duplicated.sets.is_empty() => {
-                AnomalyKind::LostWrite
-            }
-            Ok(Suspects::Candidates { missing, .. }) if missing.sets.is_empty() => {
-                AnomalyKind::DuplicatedWrite
-            }
-            Ok(Suspects::Candidates { .. }) | Err(_) => return,
+        let Some(kind) = wrong_sum::kind(self.anomaly) else {
+            return;
         };
+        self.kind = kind;
         let invocations = excerpt.invocations(self.anomaly);
         let writes = invocations.filter(|invocation| invocation.f != "read");
         self.writes = writes.map(|invocation| invocation.index).collect();

@@ -31,6 +31,7 @@ mod operation_diagram;
 mod outcomes;
 mod plot;
 mod record;
+mod response;
 mod row;
 mod run_list;
 #[cfg(test)]
@@ -44,6 +45,8 @@ mod term;
 mod tests;
 mod text;
 mod timeline;
+mod transaction;
+mod value;
 
 pub(crate) use clients::HistoryView;
 pub(crate) use cycle::graphs;

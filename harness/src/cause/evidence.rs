@@ -97,7 +97,7 @@ fn best(
 
 /// Returns true if `fault` only adds latency to the whole network. That widens races, but a network
 /// without faults has latency too.
-fn is_background(fault: &FaultView) -> bool {
+pub(crate) fn is_background(fault: &FaultView) -> bool {
     matches!(&fault.what.action, FaultAction::Packets(packets)
         if packets.scope == Scope::Around(Targets::All)
             && packets.shaping.effects().eq([PacketEffect::Delay]))

@@ -10,6 +10,9 @@ use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 use std::collections::BTreeSet;
 
+/// The time after a timeout in which a write is assumed to be still pending, in nanoseconds.
+const PENDING_NS: u64 = 3_000_000_000;
+
 /// The way in which an anomaly shows, which determines the faults that can explain it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
@@ -122,12 +125,16 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// Returns the scene of a duplicate, which most likely came about while the write was pending.
+    /// Returns the scene of a duplicate, which came about while the write was pending.
     fn of_duplicate(write: &'a Witness, operations: &[&'a Witness], course: &Course<'a>) -> Self {
         let noticed = last_answered(operations).map(|read| read.completed);
-        let to = noticed.unwrap_or(write.completed).max(write.completed);
+        // A node may still hold a write whose client has given up.
+        let given_up = Time(write.completed.0.saturating_add(PENDING_NS));
+        let to = match noticed {
+            Some(noticed) if !write.is_ok => noticed.clamp(write.completed, given_up),
+            _ => write.completed,
+        };
         Scene {
-            until: write.completed,
             time: write.invoked,
             effect: Effect::Duplicate,
             ..Scene::between(write, to, &[write], course)

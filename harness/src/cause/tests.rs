@@ -36,9 +36,9 @@ fn causes(
     let mut verdict = crate::tests::stored_verdict();
     let mut finding = Finding::new("check", Validity::Invalid, &"");
     let anomaly = |(kind, events): &(&str, &[u64])| {
-        // Without operations, it is an exit of n1.
-        let exit = json!({ "time": ms(20_000) });
-        let mut anomaly = Anomaly::new(kind, &exit).with_events(events.iter().copied());
+        // Without operations, it is an exit of n1. A duplicate is one of the value n1.
+        let details = json!({ "time": ms(20_000), "element": "n1" });
+        let mut anomaly = Anomaly::new(kind, &details).with_events(events.iter().copied());
         anomaly.nodes = vec!["n1".to_owned()];
         anomaly
     };
@@ -132,6 +132,20 @@ fn loss_is_blamed_on_destroyed_data_and_not_on_a_harmless_fault() {
         let found = causes(&operations, &[("lost_write", &[2, 0])], &faults);
         assert_eq!(found, [(1, Some((9_000, Destroyed)))], "{harmless}");
     }
+}
+
+#[test]
+fn duplicate_is_blamed_on_the_fault_that_interrupted_its_write() {
+    let operations = [("write", "n1", 1_000), ("read", "n2", 20_000)];
+    let faults = [
+        ("one-way n1 -> n2 n3", "n1", 500, 1_500),
+        ("isolate n1", "n1", 1_005, 3_000),
+        ("power-loss all", "n1 n2 n3 n4 n5", 19_000, 19_500),
+    ];
+    let found = causes(&operations, &[("duplicate_element", &[1, 0])], &faults);
+    assert_eq!(found, [(1, Some((1_005, Interrupted)))]);
+    let found = causes(&operations, &[("duplicate_element", &[1, 0])], &faults[2..]);
+    assert_eq!(found, [(1, None)], "it began after the acknowledgement");
 }
 
 #[test]

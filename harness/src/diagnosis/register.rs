@@ -76,16 +76,49 @@ pub(super) fn prove<'a>(
             && !had_no_effect(one)
             && (is_newer(one) || has_observed(one))
     };
+    let first_source = sources.iter().map(|source| source.invoked()).min();
     let saw_newer = |one: &&Operation| {
-        let writes = observed(one).filter(|seen| !seen.is_null()).map(writes_of);
-        let mut writes = writes.unwrap_or_default();
+        let other = observed(one).filter(|seen| !seen.is_null() && *seen != value);
+        let mut writes = other.map(writes_of).unwrap_or_default();
         writes.retain(|write| !had_no_effect(write));
         let had_begun = |write: &&Operation| Some(write.invoked()) <= one.completed();
-        writes.iter().any(had_begun) && writes.iter().all(|write| is_newer(write))
+        let is_older =
+            |write: &&Operation| acknowledged(write).is_some_and(|at| Some(at) < first_source);
+        // Concurrent writes are ordered by the reads: the value that is seen later is the newer.
+        let is_seen_later = is_newer(one) && !writes.iter().all(is_older);
+        writes.iter().any(had_begun)
+            && (is_seen_later || writes.iter().all(|write| is_newer(write)))
     };
     let write = earlier()
         .filter(overwrites)
         .min_by_key(|one| !witnesses.contains(one));
     let newer = write.or_else(|| earlier().find(saw_newer));
-    newer.map(Proof::Stale)
+    let is_held_once = sources.len() + usize::from(value.is_null()) == 1;
+    let rival = || earlier_swap(read, on_key).filter(|_| is_held_once);
+    newer.or_else(rival).map(Proof::Stale)
+}
+
+/// Returns a compare-and-set that replaced the same value as `swap`, and completed first. A value
+/// that the register held only once can be replaced only once.
+fn earlier_swap<'a>(swap: &Operation, on_key: &[&'a Operation]) -> Option<&'a Operation> {
+    let replaced = |one: &Operation| {
+        let is_change = function(one) == "cas" && written(one) != observed(one);
+        observed(one).filter(|_| is_change).cloned()
+    };
+    let value = replaced(swap)?;
+    let mut earlier = on_key
+        .iter()
+        .copied()
+        .filter(|one| one.completed() < swap.completed());
+    earlier.find(|one| replaced(one).as_ref() == Some(&value))
+}
+
+/// Returns true if a rollback would fully explain that `stale` missed the value of `newer`: it
+/// replaced the older value, or nothing observed the newer one again.
+pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Operation]) -> bool {
+    let Some(value) = written(newer).or_else(|| observed(newer)) else {
+        return false;
+    };
+    let mut later = on_key.iter().filter(|one| one.invoked() > stale.invoked());
+    function(stale) == "cas" || later.all(|one| observed(one) != Some(value))
 }

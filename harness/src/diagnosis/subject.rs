@@ -21,8 +21,6 @@ struct Fields {
     observed_key: Value,
     element: Value,
     value: Value,
-    /// The duplicated element of a set.
-    lowest: Value,
     /// The duplicated message of a log.
     message: Value,
     /// The write that a transaction missed.
@@ -55,7 +53,6 @@ impl Subject {
         let named = [
             fields.element,
             fields.value,
-            fields.lowest,
             fields.message,
             fields.missed,
             fields.other,
@@ -66,6 +63,15 @@ impl Subject {
         self.elements.extend(elements.filter(is_scalar));
         for edge in fields.edges {
             self.add(edge);
+        }
+    }
+
+    /// Adds the keys to which `invocation` writes the elements. Some checks do not name them.
+    pub(crate) fn add_keys_of(&mut self, invocation: &Event) {
+        for (key, element) in written_elements(invocation) {
+            if self.keys.is_empty() && !key.is_null() && self.elements.contains(element) {
+                self.keys.push(key.clone());
+            }
         }
     }
 

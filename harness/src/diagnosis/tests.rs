@@ -69,6 +69,16 @@ fn overlapping_writes_are_not_ordered() {
 }
 
 #[test]
+fn concurrent_operations_can_prove_a_value_stale() {
+    let script = "write 1 info; write 2 ok; read null 1; read null 2";
+    assert_proof(script, |all| Some(Proof::Stale(&all[2])));
+    let mut history = operations("write 1 ok; cas [1,2] true; cas [1,3] true");
+    history[2].invocation.time = history[1].invoked();
+    let expected = Proof::Stale(&history[1]);
+    assert_eq!(prove_one(&history[2], &[], &history), Some(expected));
+}
+
+#[test]
 fn wrong_read_of_a_counter_is_classified() {
     for script in [
         "add 500 ok; add 30 ok; read null 560",
@@ -93,8 +103,11 @@ fn wrong_read_of_a_counter_is_classified() {
 /// Checks `script` as a history of `workload`. Returns the distinct kinds of its anomalies, in
 /// which a consequence counts as its root.
 fn kinds(workload: &str, script: &str) -> Vec<String> {
-    let events = events_of(script);
-    let verdict = verdict_of(workload, &events);
+    kinds_in(workload, &events_of(script))
+}
+
+fn kinds_in(workload: &str, events: &[Event]) -> Vec<String> {
+    let verdict = verdict_of(workload, events);
     let history = || Ok::<_, Infallible>(events.iter().cloned().map(Ok));
     let Ok(diagnoses) = diagnose(&verdict, true, history);
     let kinds = diagnoses.iter().map(|diagnosis| {
@@ -159,10 +172,44 @@ fn loss_does_not_hide_an_unrelated_stale_read() {
 }
 
 #[test]
+fn overwritten_loss_is_recognized_only_next_to_another_loss() {
+    // The first write is to a key of its own, and is lost.
+    let kinds_with = |read_again: &str| {
+        let script = format!(
+            "write 9 ok; write 2 ok; read null null; {read_again} write 3 ok; final read null 3;
+             final read null null"
+        );
+        let mut events = events_of(&script);
+        let last = events.len() - 1;
+        for index in [0, 1, last - 1, last] {
+            events[index].key = Some(4.into());
+        }
+        kinds_in("register", &events)
+    };
+    assert_eq!(kinds_with(""), ["lost write"]);
+    assert_eq!(kinds_with("read null 2;"), ["lost write", "stale read"]);
+    let alone = "write 2 ok; read null null; write 3 ok; final read null 3";
+    assert_eq!(kinds("register", alone), ["stale read"]);
+}
+
+#[test]
+fn counter_that_is_too_low_has_lost_a_write() {
+    let script = "add 1000 ok; read null 7; final read null 7";
+    assert_eq!(kinds("counter", script), ["lost write"]);
+}
+
+#[test]
 fn write_that_is_applied_twice_is_a_duplicated_write() {
     for (workload, script) in [
         ("counter", "add 10 ok; add 2 ok; final read null 14"),
+        ("counter", "add 10 ok; add 3 info; final read null 16"),
         ("set", "add 1 ok; final read-set null [1,1]"),
+        // The second execution reads the element that the first one appended.
+        (
+            "append",
+            r#"txn [["r",1,null],["append",1,5]] [["r",1,[5]],["append",1,5]];
+               final txn [["r",1,null]] [["r",1,[5,5]]]"#,
+        ),
     ] {
         assert_eq!(kinds(workload, script), ["duplicated write"], "{script}");
     }

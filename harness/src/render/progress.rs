@@ -124,7 +124,7 @@ impl Display for NodeReport {
             return f.write_str("no response");
         };
         f.write_str(role)?;
-        if let Some(term) = self.term {
+        if let Some(term) = self.term.filter(|term| *term > 0) {
             write!(f, " in term {term}")?;
         }
         let Some((applied, last)) = self.applied.zip(self.last) else {

@@ -1,12 +1,15 @@
 //! Explains one example of each group of anomalies: its statement, its cause and its sequence.
 
 use super::RunView;
-use super::lead::{Claim, Voice, claim, custom_claim};
+use super::lead::{Claim, Narrator};
 use super::linearizable_prefix::LinearizablePrefix;
+use super::response::Voice;
 use super::story::{Entry, Source, cause_sentence, sequence};
 use super::summary::AnomalyText;
-use super::term::term;
-use crate::facts::Group;
+use super::term::title;
+use crate::anomaly_kind::AnomalyKind;
+use crate::diagnosis::Subject;
+use crate::facts::{Group, Link};
 use crate::fault_view::FaultView;
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
@@ -32,9 +35,13 @@ pub(super) struct ExplainedAnomaly<'a> {
     pub(super) steps: Vec<&'a Operation>,
     /// The operation whose result shows the anomaly, if that is known.
     pub(super) observer: Option<&'a Operation>,
+    /// The write that was lost or duplicated, if one was.
+    pub(super) write: Option<&'a Operation>,
+    pub(super) subject: Subject,
     /// The longest linearizable prefix of the key's operations, if `observer` cannot follow it.
     pub(super) prefix: Option<LinearizablePrefix<'a>>,
     pub(super) cycle: Option<Cycle>,
+    /// The likely cause. A fault that affected only other nodes is not shown as one.
     pub(super) cause: Option<FaultView>,
 }
 
@@ -64,44 +71,54 @@ impl<'a> ExplainedAnomaly<'a> {
         let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
         let has_repair = !anomaly.details["repair"].is_null();
         let repair = witnesses.first().copied().filter(|_| has_repair);
-        witnesses.sort_by_key(|one| Some(*one) != repair.or(blocked));
-        let voice = Voice::of(run.verdict);
-        let claim = |anomaly, witnesses: &[_], history, voice| {
-            if !run.has_built_in_operations {
-                return custom_claim(anomaly, witnesses, voice);
-            }
-            claim(anomaly, witnesses, history, voice)
+        // The operation that explains the anomaly comes first.
+        let key_operation = repair.or(blocked);
+        witnesses.sort_by_key(|witness| Some(*witness) != key_operation);
+        let write = group
+            .write
+            .as_ref()
+            .filter(|_| !group.is_consequence)
+            .and_then(find);
+        let mut subject = Subject::of(anomaly);
+        if let Some(write) = write {
+            subject.add_keys_of(&write.invocation);
+        }
+        let narrator = Narrator {
+            anomaly,
+            witnesses: &witnesses,
+            subject: &subject,
+            voice: Voice::of(run.verdict),
         };
-        // The claim must be about the blamed operation, or about a result that contradicts it.
-        let claim = claim(anomaly, &witnesses, history, voice)
-            .filter(|claim| {
-                let write = claim.contradicted.filter(|one| one.invocation.f != "read");
-                repair.is_none_or(|repair| claim.observer == repair || write == Some(repair))
-            })
-            .or_else(|| claim(anomaly, &[repair?], history, voice));
+        let claim = if run.has_built_in_operations {
+            narrator.claim(&own_kind(group), write, history)
+        } else {
+            narrator.custom_claim()
+        };
         let observer = claim.as_ref().map(|claim| claim.observer);
         let contradicted = claim.as_ref().and_then(|claim| claim.contradicted);
         witnesses.extend(contradicted);
         witnesses.sort_by_key(|one| (one.invoked(), one.invocation.index));
         witnesses.dedup();
-        let mut steps = witnesses.clone();
-        steps.retain(|it| contradicted.is_none() || [contradicted, observer].contains(&Some(*it)));
-        steps.drain(..steps.len().saturating_sub(STEPS_MAX));
+        let steps = told_steps(&witnesses, observer.zip(contradicted));
+        if write.is_some() && contradicted.is_some() {
+            // The other final reads only repeat what the first one shows.
+            witnesses.retain(|witness| !witness.is_final() || steps.contains(witness));
+        }
         // Older verdicts list the operations in no particular order.
         let is_ordered = !anomaly.details.fields().is_null();
-        let mut faults = FaultView::joined(run.faults).into_iter();
-        let cause = faults.find(|fault| group.cause.is_some_and(|it| it.fault == fault.id));
+        let first = anomaly.events.first().filter(|_| is_ordered).and_then(find);
         let mut explained = ExplainedAnomaly {
             validity: finding.validity,
             anomaly,
-            text: AnomalyText::titled(axis, anomaly),
+            text: checker_text(run, axis, anomaly, first),
             witnesses,
             steps,
-            observer: observer
-                .or_else(|| anomaly.events.first().filter(|_| is_ordered).and_then(find)),
+            observer: observer.or(first),
+            write,
+            subject,
             prefix: prefix.filter(|_| observer == blocked),
             cycle: Cycle::of(anomaly),
-            cause,
+            cause: None,
         };
         explained.describe(run, group, claim);
         Some(explained)
@@ -110,48 +127,106 @@ impl<'a> ExplainedAnomaly<'a> {
     /// Replaces the checker's sentence by the report's own `claim`, if there is one, and adds the
     /// size of `group`, its cause and its sequence.
     fn describe(&mut self, run: &RunView<'a>, group: &Group, claim: Option<Claim<'a>>) {
-        let (text, details) = (&mut self.text, &self.anomaly.details);
         if let Some(claim) = claim {
             // The checker may cite other operations than `claim`, so its text is attributed.
-            let message = format!("Checker: {details}");
-            text.details = message.lines().map(str::to_owned).collect();
-            (text.sentence, text.is_complete) = (claim.sentence, true);
+            let message = format!("Checker: {}", self.anomaly.details);
+            self.text.details = message.lines().map(str::to_owned).collect();
+            (self.text.sentence, self.text.is_complete) = (claim.sentence, true);
         }
-        let name = term(text.axis, &group.kind);
-        let mut moments = Vec::from_iter(self.steps.iter().map(|it| Entry::of(it)));
+        let mut faults = FaultView::joined(run.faults).into_iter();
+        let fault = faults.find(|fault| group.cause.is_some_and(|cause| cause.fault == fault.id));
+        let is_likely = group
+            .cause
+            .is_some_and(|cause| cause.link > Link::Elsewhere);
+        self.cause = fault.clone().filter(|_| is_likely);
+        let kind = group.anomaly_kind();
+        let name = title(self.text.axis, &kind);
+        self.text.sequence = sequence(run, self.moments(&name, &kind), fault.as_ref(), self.write);
+        // Nothing is known about the circumstances of an anomaly without a time.
+        let has_cause = group.time.is_some() && self.validity == Validity::Invalid;
+        let cause = has_cause.then(|| cause_sentence(run, group.cause.zip(fault.as_ref())));
+        let cause = cause.map_or(String::new(), |cause| format!(" {cause}"));
+        let heading = match group.count {
+            count if group.is_consequence => {
+                format!("{} of a {kind}", counted(count, "consequence"))
+            }
+            1 => name.clone(),
+            count if kind.is_loss() => format!("{} lost", counted(count, "write")),
+            count => format!("{name}, {} times", grouped(count)),
+        };
+        // A run can have the same kind of anomaly in several workloads.
+        let workload = group
+            .workload
+            .as_ref()
+            .filter(|workload| **workload != run.verdict.workload);
+        let place = workload.map_or(String::new(), |workload| format!(" in {workload}"));
+        let text = &mut self.text;
+        let example = text.sentence.trim_end_matches('.');
+        text.count = group.count;
+        text.brief = format!("{heading}{place}.{cause}");
+        text.sentence = if group.count == 1 && !group.is_consequence {
+            format!("{example}.{cause}")
+        } else {
+            let unnamed = example.strip_prefix(&format!("{name}: "));
+            format!("{} The first: {}.", text.brief, unnamed.unwrap_or(example))
+        };
+    }
+
+    /// Returns the moments of the anomaly itself, which has the title `name` and is of `kind`.
+    fn moments(&self, name: &str, kind: &AnomalyKind) -> Vec<Entry> {
+        let completions = self.steps.iter().map(|step| Entry::of(step, &self.subject));
+        let mut moments = Vec::from_iter(completions);
+        // A write is duplicated while it is pending, so its invocation starts the story.
+        let duplicated = self.write.filter(|_| *kind == AnomalyKind::DuplicatedWrite);
+        moments.extend(duplicated.map(|write| Entry::of_invocation(write, &self.subject)));
+        let details = &self.anomaly.details;
         let time = details["time"]
             .as_u64()
             .or(details["last_failure"]["time"].as_u64());
-        let time = time.map(Time);
         if let Some(time) = time.filter(|_| moments.is_empty()) {
             let nodes = self.anomaly.nodes.join(" ");
             let place = if nodes.is_empty() { "" } else { " on " };
-            moments.push(Entry::new(
-                time,
-                Source::Anomaly,
-                format!("{name}{place}{nodes}"),
-            ));
+            let text = format!("{name}{place}{nodes}");
+            moments.push(Entry::new(Time(time), Source::Anomaly, text));
         }
-        text.sequence = sequence(run, moments, self.cause.as_ref());
-        // Nothing is known about the circumstances of an anomaly without a time.
-        let has_cause = group.time.is_some() && self.validity == Validity::Invalid;
-        let cause = has_cause.then(|| cause_sentence(run, group.cause.zip(self.cause.as_ref())));
-        let cause = cause.map_or(String::new(), |cause| format!(" {cause}"));
-        let example = text.sentence.trim_end_matches('.');
-        text.count = group.count;
-        text.brief = match group.count {
-            1 => format!("{name}.{cause}"),
-            count if group.anomaly_kind().is_loss() && !group.is_consequence => {
-                format!("{} lost.{cause}", counted(count, "write"))
-            }
-            count => format!("{name}, {} times.{cause}", grouped(count)),
-        };
-        text.sentence = match group.count {
-            1 => format!("{example}.{cause}"),
-            _ => {
-                let unnamed = example.strip_prefix(&format!("{name}: "));
-                format!("{} The first: {}.", text.brief, unnamed.unwrap_or(example))
-            }
-        };
+        moments
+    }
+}
+
+/// Returns the `witnesses` that a sequence tells: the `conflicting` pair, or else the last ones.
+fn told_steps<'a>(
+    witnesses: &[&'a Operation],
+    conflicting: Option<(&Operation, &Operation)>,
+) -> Vec<&'a Operation> {
+    let mut steps = witnesses.to_vec();
+    if let Some((observer, contradicted)) = conflicting {
+        steps.retain(|step| *step == observer || *step == contradicted);
+    }
+    steps.drain(..steps.len().saturating_sub(STEPS_MAX));
+    steps
+}
+
+/// Returns what the example of `group` shows by itself.
+fn own_kind(group: &Group) -> AnomalyKind {
+    if group.is_consequence {
+        AnomalyKind::named(&group.kind)
+    } else {
+        group.anomaly_kind()
+    }
+}
+
+/// Returns the check's own description of `anomaly`, whose first operation is `observer`.
+fn checker_text(
+    run: &RunView<'_>,
+    axis: &'static str,
+    anomaly: &Anomaly,
+    observer: Option<&Operation>,
+) -> AnomalyText {
+    // The messages about transactions start with a title of their own.
+    let is_transaction = observer.is_some_and(|observer| observer.invocation.f == "txn");
+    if run.has_built_in_operations && is_transaction {
+        AnomalyText::verbatim(axis, anomaly)
+    } else {
+        AnomalyText::titled(axis, anomaly)
     }
 }

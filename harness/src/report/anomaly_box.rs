@@ -5,11 +5,12 @@ use super::cycle::cycle;
 use super::figure::{at, millis};
 use super::logs::logs;
 use super::messages::messages;
-use super::operation::{completion_text, end, invocation_text, key_text};
+use super::operation::{completion_text, end, invocation_text, key_text, known_term};
 use super::operation_diagram::{DiagramOperation, diagram};
 use super::story::Entry;
 use super::table::{TableRow, cells, figure, table};
 use super::{Report, events_of};
+use crate::diagnosis::Subject;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
@@ -59,8 +60,9 @@ fn anomaly_box(
     events: &[Entry],
 ) -> Markup {
     let (validity, text, witnesses) = (explained.validity, &explained.text, &explained.witnesses);
-    let run = &report.run;
-    let around = context(witnesses, &run.clients.operations).into_iter();
+    let (run, subject) = (&report.run, &explained.subject);
+    let center = explained.write.or(witnesses.last().copied());
+    let around = context(center, witnesses, &run.clients.operations).into_iter();
     let mut shown = Vec::from_iter(around.map(|operation| (operation, "around")));
     shown.extend(witnesses.iter().map(|&operation| match explained.observer {
         Some(observer) if observer == operation => (operation, "impossible"),
@@ -86,7 +88,7 @@ fn anomaly_box(
             @if !text.sequence.is_empty() {
                 dl.sequence { @for it in &text.sequence { dt { (at(it.time)) } dd { (it.text) } } }
             }
-            @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause.as_ref())) }
+            @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause.as_ref(), subject)) }
             (timeline_buttons(explained))
             @if let Some(found) = &explained.cycle { (cycle(found, number)) }
             @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
@@ -96,21 +98,25 @@ fn anomaly_box(
                 details { summary { "Longest linearizable prefix" } (prefix.render()) }
             }
             @if !witnesses.is_empty() {
-                (as_table(&shown))
+                (as_table(&shown, subject))
                 details { summary { "How to read the diagram" } p.note { (LEGEND) } }
             }
         }
     }
 }
 
-/// Returns the last other operations on the same key before the last of `witnesses` completed.
-fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<&'a Operation> {
-    let Some(last) = witnesses.last().filter(|it| it.invocation.key.is_some()) else {
+/// Returns the last operations on the key of `center` before it completed, except `witnesses`.
+fn context<'a>(
+    center: Option<&Operation>,
+    witnesses: &[&Operation],
+    operations: &'a [Operation],
+) -> Vec<&'a Operation> {
+    let Some(center) = center.filter(|center| center.invocation.key.is_some()) else {
         return Vec::new();
     };
     let near = operations.iter().rev().filter(|operation| {
-        operation.invocation.key == last.invocation.key
-            && operation.invoked() <= end(last)
+        operation.invocation.key == center.invocation.key
+            && operation.invoked() <= end(center)
             && operation.status() != OperationStatus::Fail
             && !witnesses.contains(operation)
     });
@@ -119,7 +125,7 @@ fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<&'a
 
 /// Renders the buttons that zoom the timeline to an anomaly and mark it, and search for its key.
 ///
-/// The final reads may come long after the loss that they show, so the zoom leaves them out.
+/// A read may come long after the loss or the duplicate that it shows, so the zoom leaves it out.
 fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     let Some(last) = explained.text.sequence.last() else {
         return html! {};
@@ -130,7 +136,11 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     if marks.is_empty() {
         marks.push([last.time; 2]);
     }
-    let early = steps.clone().filter(|it| !it.is_final()).flat_map(interval);
+    let is_early = |step: &&&Operation| match explained.write {
+        Some(write) => **step == write,
+        None => !step.is_final(),
+    };
+    let early = steps.clone().filter(is_early).flat_map(interval);
     let cause = explained.cause.as_ref().and_then(|fault| fault.installed);
     let times = early.chain(marks[0]).chain(cause).map(millis);
     let (first, last) = (
@@ -151,7 +161,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
 }
 
 /// Renders the operations of the diagram as a table, for screen readers and for copying.
-fn as_table(operations: &[DiagramOperation<'_>]) -> Markup {
+fn as_table(operations: &[DiagramOperation<'_>], subject: &Subject) -> Markup {
     let heads = [
         "line",
         "client",
@@ -163,17 +173,17 @@ fn as_table(operations: &[DiagramOperation<'_>]) -> Markup {
         "term",
     ];
     let rows = operations.iter().map(|&(operation, class)| {
-        let completed = operation.completed();
+        let (completed, term) = (operation.completed(), known_term(operation.term()));
         let row = cells![
             // The line number of the invocation in `history.jsonl`.
             figure(operation.invocation.index + 1),
             operation.process(),
             invocation_text(operation),
-            completion_text(operation),
+            completion_text(operation, subject),
             figure(operation.invoked().to_string()),
             figure(completed.map_or("–".into(), |to| to.to_string())),
             operation.node().unwrap_or("–"),
-            figure(operation.term().map_or("–".into(), |term| term.to_string())),
+            figure(term.map_or("–".into(), |term| term.to_string())),
         ];
         TableRow { class, ..row }
     });

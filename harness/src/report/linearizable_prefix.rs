@@ -13,6 +13,7 @@
 use super::operation::{attributed, key_text, timing, with_result, with_term};
 use super::table::{TableRow, cells, figure, table};
 use crate::anomaly_kind::AnomalyKind;
+use crate::diagnosis::Subject;
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Anomaly;
@@ -146,7 +147,7 @@ impl<'a> LinearizablePrefix<'a> {
 
     fn row(&self, rank: &Markup, summary: &OperationSummary, last: &Markup) -> TableRow {
         let one = self.operation(summary);
-        let text = html! { strong { (with_result(one)) } };
+        let text = html! { strong { (with_result(one, &Subject::default())) } };
         let node = with_term(one.node().unwrap_or("–"), one.term());
         cells![rank, text, one.process(), node, figure(timing(one)), last]
     }
@@ -192,7 +193,8 @@ mod tests {
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
         let order =
             LinearizablePrefix::of(anomaly, &clients.operations).expect("the key is a register");
-        assert_eq!(completion_text(order.impossible().unwrap()), "1");
+        let read = order.impossible().unwrap();
+        assert_eq!(completion_text(read, &Subject::default()), "1");
         let page = order.render().into_string();
         assert_well_formed(&page);
         let last = page.rfind("<tr").unwrap();

@@ -1,14 +1,14 @@
 //! Formats operations for display.
 
 use super::figure::{at, length};
+use super::transaction::{steps, steps_text};
+use super::value::{VALUE_CHARS_MAX, brief, brief_with};
+use crate::diagnosis::Subject;
 use ordeal_checker::history::Time;
 use ordeal_workloads::Key;
 use ordeal_workloads::pairing::{Operation, OperationStatus};
 use ordeal_workloads::request::describe_invocation;
 use serde_json::Value;
-
-/// The maximum displayed length of a value, in characters.
-const VALUE_CHARS_MAX: usize = 60;
 
 /// Formats the key of `operation`, such as `k3`, if it has one.
 pub(super) fn key_text(operation: &Operation) -> Option<String> {
@@ -36,9 +36,15 @@ pub(super) fn invocation_text(operation: &Operation) -> String {
 }
 
 /// Formats the result of a successful operation, or returns `None` if it only acknowledges.
-pub(super) fn result_text(operation: &Operation) -> Option<String> {
-    let invocation = &operation.invocation;
-    match &operation.success()?.value {
+/// A long list keeps the elements of `subject`.
+pub(super) fn result_text(operation: &Operation, subject: &Subject) -> Option<String> {
+    let (invocation, completion) = (&operation.invocation, operation.success()?);
+    if let Some(steps) = steps(operation) {
+        let reads = steps.iter().filter(|step| step.is_read());
+        let results = reads.filter_map(|read| Some(brief_with(read.value?, &subject.elements)));
+        return results.reduce(|all, next| format!("{all}, {next}"));
+    }
+    match &completion.value {
         _ if invocation.f == "delete" => None,
         Value::Null if invocation.value.is_null() => Some("nil".into()),
         Value::Bool(false) if invocation.f == "cas" => Some("not swapped".into()),
@@ -46,12 +52,12 @@ pub(super) fn result_text(operation: &Operation) -> Option<String> {
         value if *value == invocation.value => None,
         // Quote a string, so that "7" differs from 7.
         value @ Value::String(_) => Some(brief(&value.to_string().into())),
-        value => Some(brief(value)),
+        value => Some(brief_with(value, &subject.elements)),
     }
 }
 
 /// Formats the completion: `5`, `nil`, `ok`, `fail: NOT_LEADER`, `indeterminate: TIMEOUT`.
-pub(super) fn completion_text(operation: &Operation) -> String {
+pub(super) fn completion_text(operation: &Operation, subject: &Subject) -> String {
     let Some(completion) = &operation.completion else {
         return "no response".into();
     };
@@ -62,7 +68,7 @@ pub(super) fn completion_text(operation: &Operation) -> String {
         code => format!(": {code}"),
     });
     match operation.status() {
-        OperationStatus::Ok => result_text(operation).unwrap_or_else(|| "ok".into()),
+        OperationStatus::Ok => result_text(operation, subject).unwrap_or_else(|| "ok".into()),
         OperationStatus::Fail => format!("fail{code}"),
         OperationStatus::Info => format!("indeterminate{code}"),
     }
@@ -73,15 +79,41 @@ pub(super) fn attributed(operation: &Operation) -> String {
     format!("{}’s {}", operation.process(), invocation_text(operation))
 }
 
-/// Formats the invocation and the completion: `write k3 = 2 → ok`.
-pub(super) fn with_result(operation: &Operation) -> String {
-    let (invocation, completion) = (invocation_text(operation), completion_text(operation));
-    format!("{invocation} → {completion}")
+/// Formats the invocation and the completion: `write k3 = 2 → ok`. Of a transaction, it shows the
+/// steps that concern `subject`: `txn {read k3 → [5]; 2 other steps} → ok`.
+pub(super) fn with_result(operation: &Operation, subject: &Subject) -> String {
+    let completion = match steps(operation) {
+        Some(_) if operation.success().is_some() => "ok".to_owned(),
+        _ => completion_text(operation, subject),
+    };
+    format!("{} → {completion}", request_text(operation, subject))
+}
+
+/// Formats the invocation like [`invocation_text`], and a transaction like [`with_result`].
+fn request_text(operation: &Operation, subject: &Subject) -> String {
+    match steps(operation) {
+        Some(steps) => steps_text(&steps, subject),
+        None => invocation_text(operation),
+    }
+}
+
+/// Formats the step of `operation` that writes an element of `subject`, or else its invocation.
+pub(super) fn write_text(operation: &Operation, subject: &Subject) -> String {
+    let steps = steps(operation).unwrap_or_default();
+    match steps.iter().find(|step| step.writes(subject)) {
+        Some(step) => step.text(subject),
+        None => request_text(operation, subject),
+    }
+}
+
+/// Returns `term` unless it is 0, which stands for a target that reports no terms.
+pub(super) fn known_term(term: Option<u64>) -> Option<u64> {
+    term.filter(|term| *term > 0)
 }
 
 /// Formats a node or a role with its term, if it has one: `n1, term 3`.
 pub(super) fn with_term(name: &str, term: Option<u64>) -> String {
-    term.map_or_else(|| name.to_owned(), |term| format!("{name}, term {term}"))
+    known_term(term).map_or_else(|| name.to_owned(), |term| format!("{name}, term {term}"))
 }
 
 /// Returns the completion time of `operation`, or its invocation time if it never completed.
@@ -98,27 +130,10 @@ pub(super) fn timing(operation: &Operation) -> String {
     }
 }
 
-/// Formats `value` briefly. A long list is reduced to its length and its last elements.
-pub(super) fn brief(value: &Value) -> String {
-    let text = match value {
-        Value::Null => "nil".to_owned(),
-        Value::String(text) => text.clone(),
-        Value::Array(list) if value.to_string().chars().count() > VALUE_CHARS_MAX => {
-            let last: Vec<String> = list.iter().rev().take(3).rev().map(brief).collect();
-            format!("{} elements, … {}", list.len(), last.join(" "))
-        }
-        other => other.to_string(),
-    };
-    if text.chars().count() <= VALUE_CHARS_MAX {
-        return text;
-    }
-    text.chars().take(VALUE_CHARS_MAX).chain(['…']).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample::{completion, invocation};
+    use crate::report::sample::{completion, invocation, operations};
     use ordeal_checker::history::EventKind;
     use serde_json::json;
 
@@ -138,17 +153,26 @@ mod tests {
             request.value = argument;
             let mut response = completion(1, 1, EventKind::Ok, 2);
             response.value = result;
-            with_result(&Operation {
+            let operation = Operation {
                 invocation: request,
                 completion: Some(response),
-            })
+            };
+            with_result(&operation, &Subject::default())
         });
         insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
-    fn long_values_are_truncated() {
-        let text = brief(&json!("é".repeat(100)));
-        assert_eq!(text.chars().count(), VALUE_CHARS_MAX + 1);
+    fn transaction_shows_the_steps_that_an_anomaly_is_about() {
+        let list = json!(Vec::from_iter(1_000..1_020));
+        let request = r#"[["append",1,5],["r",2,null],["r",3,null]]"#;
+        let script = format!(r#"txn {request} [["append",1,5],["r",2,{list}],["r",3,[4]]]"#);
+        let subject = Subject {
+            keys: vec![json!(2)],
+            elements: vec![json!(1_003)],
+        };
+        let transaction = &operations(&script)[0];
+        let texts = [subject, Subject::default()].map(|subject| with_result(transaction, &subject));
+        insta::assert_snapshot!(texts.join("\n"));
     }
 }

@@ -6,7 +6,8 @@
 
 use super::RunView;
 use super::figure::{at, float};
-use super::operation::{timing, with_result};
+use super::operation::{known_term, timing, with_result};
+use crate::diagnosis::Subject;
 use crate::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
@@ -71,6 +72,7 @@ pub(super) fn diagram(
     run: &RunView<'_>,
     operations: &[DiagramOperation<'_>],
     cause: Option<&FaultView>,
+    subject: &Subject,
 ) -> Markup {
     let shown = &operations[..operations.len().min(DIAGRAM_OPERATIONS_MAX)];
     let times = shown
@@ -82,7 +84,7 @@ pub(super) fn diagram(
         div.scroll {
             div.drawing {
                 (faults(run, &moments, cause))
-                @for member in shown { (operation_lane(&moments, *member)) }
+                @for member in shown { (operation_lane(&moments, *member, subject)) }
                 div.lane.moments {
                     div.name {}
                     div.track {
@@ -166,16 +168,20 @@ fn lane(
 ///
 /// An indeterminate operation can take effect at any time after its invocation, even after the
 /// client timed out, so its bar has no end.
-fn operation_lane(moments: &CompressedAxis, (operation, role): DiagramOperation<'_>) -> Markup {
+fn operation_lane(
+    moments: &CompressedAxis,
+    (operation, role): DiagramOperation<'_>,
+    subject: &Subject,
+) -> Markup {
     let is_indeterminate = operation.status() == OperationStatus::Info;
     let to = operation.completed().filter(|_| !is_indeterminate);
     let left = moments.position(operation.invoked());
     let right = moments.position(to.unwrap_or(Time(u64::MAX)));
     let node = operation.node().map(|node| format!(" at {node}"));
     let name = format!("{}{}", operation.process(), node.unwrap_or_default());
-    let term = operation.term().map(|term| format!(" · term {term}"));
+    let term = known_term(operation.term()).map(|term| format!(" · term {term}"));
     let labels = [
-        with_result(operation),
+        with_result(operation, subject),
         timing(operation) + &term.unwrap_or_default(),
     ];
     let bar = (operation.status().as_str(), left, right);

@@ -7,11 +7,25 @@ use crate::facts::{FrequentError, OutcomeCount, Outcomes};
 use maud::{Markup, html};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::render::grouped;
+use ordeal_workloads::Request;
 
 fn outcome(error: &FrequentError) -> &'static str {
     match error.outcome {
         EventKind::Fail => "failed",
         _ => "indeterminate",
+    }
+}
+
+/// Returns true if most operations of the function `f` did not succeed.
+///
+/// A healthy node rejects most conditional operations, and a client may report that as a failure.
+/// Their definite failures therefore count only if none of them succeeded.
+fn is_mostly_failing(f: &str, count: &OutcomeCount) -> bool {
+    let is_conditional = f == "cas" || Request::may_be_declined(f);
+    if is_conditional && count.ok > 0 {
+        count.info > count.ok + count.fail
+    } else {
+        count.fail + count.info > count.ok
     }
 }
 
@@ -21,7 +35,8 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
     let total = |count: &OutcomeCount| count.ok + count.fail + count.info;
     let all: u64 = outcomes.by_operation.values().map(total).sum();
     let counts = outcomes.by_operation.iter();
-    let failing = counts.filter(|(_, it)| it.fail + it.info > it.ok && total(it) * 10 >= all);
+    let failing =
+        counts.filter(|(f, count)| is_mostly_failing(f, count) && total(count) * 10 >= all);
     let parts = failing.map(|(f, count)| {
         let error = outcomes.errors.iter().find(|error| error.f == *f);
         let error = error.map_or(String::new(), |it| {
@@ -67,5 +82,19 @@ pub(super) fn outcomes_section(clients: &HistoryView) -> Markup {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mismatches_of_compare_and_set_are_not_errors() {
+        let count = |ok, fail, info| OutcomeCount { ok, fail, info };
+        assert!(!is_mostly_failing("cas", &count(10, 80, 10)));
+        assert!(is_mostly_failing("write", &count(10, 80, 10)));
+        assert!(is_mostly_failing("cas", &count(0, 80, 10)));
+        assert!(is_mostly_failing("cas", &count(10, 10, 80)));
     }
 }

@@ -9,8 +9,9 @@
 //! If a run has more than [`RECORDED_MAX`] operations, successful and unsuccessful operations are
 //! sampled separately, and the page reports the sampling rates.
 
-use super::operation::{completion_text, invocation_text, key_text};
+use super::operation::{completion_text, invocation_text, key_text, known_term};
 use super::plot::Series;
+use crate::diagnosis::Subject;
 use crate::printable;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -114,15 +115,19 @@ impl RecordedOperations {
             "" => invocation,
             key => invocation.replacen(key, "\t", 1),
         };
+        let completion = fit(&completion_text(operation, &Subject::default()));
         self.0.push(RecordedOperation {
             from: moment(operation.invoked()),
             to: operation.completed().map(moment),
             how: operation.status() as u8 + if is_witness { 4 } else { 0 },
             process: operation.process().0,
-            text: format!("{invocation} → {}", fit(&completion_text(operation))),
+            text: format!("{invocation} → {completion}"),
             f: fit(&operation.invocation.f),
             key,
-            responder: (fit(operation.node().unwrap_or_default()), operation.term()),
+            responder: (
+                fit(operation.node().unwrap_or_default()),
+                known_term(operation.term()),
+            ),
         });
     }
 

@@ -1,6 +1,7 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
 use super::figure::listed;
+use crate::anomaly_kind::AnomalyKind;
 use crate::maelstrom::AVAILABILITY;
 use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, TEST_COMMANDS, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
@@ -66,11 +67,14 @@ pub(super) fn history_headline(
 fn internal_violation(verdict: &Verdict) -> &'static str {
     let findings = verdict.assertions.iter().flat_map(failed);
     let mut anomalies = findings.flat_map(|finding| &finding.anomalies);
-    match anomalies.next().map(|anomaly| anomaly.kind.as_str()) {
+    match anomalies
+        .next()
+        .map(|anomaly| AnomalyKind::named(&anomaly.kind))
+    {
         None => "the nodes' traces violate an invariant",
-        Some("failed_assertion") => "an assertion inside a node failed",
-        Some("failed_command") => "a test command failed",
-        Some("diverged_state") => "the replicas diverged",
+        Some(AnomalyKind::FailedAssertion) => "an assertion inside a node failed",
+        Some(AnomalyKind::FailedCommand) => "a test command failed",
+        Some(AnomalyKind::DivergedState) => "the replicas diverged",
         Some(_) => "a node's log reports an error",
     }
 }

@@ -2,9 +2,11 @@
 
 use super::RunView;
 use super::figure::{at, listed};
-use super::operation::{end, with_result};
+use super::operation::{end, known_term, with_result, write_text};
+use crate::cause::is_background;
+use crate::diagnosis::Subject;
 use crate::facts::{Cause, Link};
-use crate::fault_view::{FaultStatus, FaultView};
+use crate::fault_view::{FaultStatus, FaultView, TimeInterval};
 use crate::node_names::NodeNames;
 use crate::printable;
 use crate::store::LogLine;
@@ -17,12 +19,17 @@ use std::fmt;
 /// The number of files that are named per node of a power loss. `verdict.json` has all of them.
 const FILES_MAX: usize = 3;
 /// The number of characters of an operation with its result.
-const OPERATION_CHARS_MAX: usize = 120;
+const OPERATION_CHARS_MAX: usize = 300;
+/// The number of faults in a sequence besides its cause.
+const OTHER_FAULTS_MAX: usize = 2;
 /// The number of elections in a sequence.
 const ELECTIONS_MAX: usize = 2;
 
 /// The time by which a status poll may trail a new leader's first response, in nanoseconds.
 const POLL_LAG_NS: u64 = 300_000_000;
+
+/// The time in which a cluster elects a leader after a fault has ended, in nanoseconds.
+const REACTION_NS: u64 = 2_000_000_000;
 
 /// One moment of a run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,17 +56,26 @@ impl Entry {
         Entry { time, source, text }
     }
 
-    /// Returns the completion of `operation`.
-    pub(super) fn of(operation: &Operation) -> Self {
+    /// Returns the completion of `operation`, with the parts of it that concern `subject`.
+    pub(super) fn of(operation: &Operation, subject: &Subject) -> Self {
         let node = operation.node().map(|node| format!(" at {node}"));
-        let term = operation.term().map(|term| format!(" (term {term})"));
+        let term = known_term(operation.term()).map(|term| format!(" (term {term})"));
         let [node, term] = [node, term].map(Option::unwrap_or_default);
         let text = format!(
             "{}{node}: {}{term}",
             operation.process(),
-            printable::excerpt(&with_result(operation), OPERATION_CHARS_MAX)
+            printable::excerpt(&with_result(operation, subject), OPERATION_CHARS_MAX)
         );
         Entry::new(end(operation), Source::Anomaly, text)
+    }
+
+    /// Returns the invocation of the `write` of an element of `subject`.
+    pub(super) fn of_invocation(write: &Operation, subject: &Subject) -> Self {
+        let node = write.invocation.node.as_ref();
+        let node = node.map_or(String::new(), |node| format!(" at {node}"));
+        let (process, request) = (write.process(), write_text(write, subject));
+        let text = format!("{process}{node}: {request} begins");
+        Entry::new(write.invoked(), Source::Anomaly, text)
     }
 
     /// Returns the node that printed this line, if one did.
@@ -144,7 +160,7 @@ fn elections(run: &RunView<'_>) -> Vec<Entry> {
         last.insert(&seen.node, status) != Some(status) && seen.role == "leader"
     });
     let entries = changes.map(|seen| {
-        let term = seen.term.filter(|term| *term > 0);
+        let term = known_term(seen.term);
         let term = term.map_or(String::new(), |term| format!(" of term {term}"));
         let text = format!("{} is seen as the leader{term}", seen.node);
         Entry::new(seen.time, Source::Status, text)
@@ -152,22 +168,59 @@ fn elections(run: &RunView<'_>) -> Vec<Entry> {
     entries.collect()
 }
 
-/// Returns the short sequence of an anomaly: its own `moments`, its `cause`, and the first
-/// elections after the cause.
+/// Returns the faults besides `cause` that belong in a sequence: those that were active on its
+/// nodes at the same time, or without a cause those that were active during `write`.
+fn other_faults(
+    run: &RunView<'_>,
+    cause: Option<&FaultView>,
+    write: Option<&Operation>,
+) -> Vec<FaultView> {
+    let window = |fault: &FaultView| fault.window(run.clients.end);
+    let pending = write.map(|write| (write.invoked(), end(write)));
+    let Some((from, to)) = cause.and_then(window).or(pending) else {
+        return Vec::new();
+    };
+    let overlaps = |(start, end): TimeInterval| start <= to && from <= end;
+    let accompanies_cause = |fault: &FaultView| {
+        cause.is_none_or(|cause| {
+            cause.id != fault.id && fault.nodes.iter().any(|node| cause.nodes.contains(node))
+        })
+    };
+    let mut faults = FaultView::joined(run.faults);
+    faults.retain(|fault| fault.status == FaultStatus::Confirmed && !is_background(fault));
+    faults.retain(|fault| window(fault).is_some_and(overlaps) && accompanies_cause(fault));
+    faults.truncate(OTHER_FAULTS_MAX);
+    faults
+}
+
+/// Returns the short sequence of an anomaly: its own `moments`, its `cause`, the start of the
+/// faults that came with it, and the first elections after it. `write` is the write that was lost
+/// or duplicated, if one was.
 pub(super) fn sequence(
     run: &RunView<'_>,
     mut moments: Vec<Entry>,
     cause: Option<&FaultView>,
+    write: Option<&Operation>,
 ) -> Vec<Entry> {
     let times = moments.iter().map(|entry| entry.time);
     let Some((first, last)) = times.clone().min().zip(times.max()) else {
         return moments;
     };
     let faults = cause.into_iter().flat_map(|it| fault_entries(run, it));
-    moments.extend(faults.filter(|entry| entry.time <= last));
+    let others = other_faults(run, cause, write);
+    let starts = others
+        .iter()
+        .filter_map(|fault| fault_entries(run, fault).next());
+    moments.extend(faults.chain(starts).filter(|entry| entry.time <= last));
     let from = cause.and_then(|fault| fault.installed).unwrap_or(first);
+    // A write's fate is decided long before the final reads show it.
+    let decided =
+        write.map(|write| end(write).max(cause.and_then(|fault| fault.healed).unwrap_or(from)));
+    let until = decided.map_or(last.0, |decided| {
+        last.0.min(decided.0.saturating_add(REACTION_NS))
+    });
     let mut between = elections(run);
-    between.retain(|entry| (from.0..=last.0.saturating_add(POLL_LAG_NS)).contains(&entry.time.0));
+    between.retain(|entry| (from.0..=until.saturating_add(POLL_LAG_NS)).contains(&entry.time.0));
     let more = between.len().saturating_sub(ELECTIONS_MAX);
     between.truncate(ELECTIONS_MAX);
     if let Some(entry) = between.last_mut().filter(|_| more > 0) {
@@ -190,6 +243,7 @@ pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView
         return text.to_owned();
     };
     let nodes = listed(&fault.nodes);
+    let (label, time) = (fault.label(), at(fault.installed.unwrap_or(fault.planned)));
     let evidence = match link {
         Link::AnsweredAlone => format!(", which cut {nodes} off from the majority"),
         Link::Destroyed => format!(", which destroyed data on {}", listed(&fault.lost_data)),
@@ -198,8 +252,11 @@ pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView
         Link::Interrupted => ", while the write was in progress".to_owned(),
         Link::Removed | Link::Active => String::new(),
         Link::Preceded => ", which had just ended".to_owned(),
-        Link::Elsewhere => ", the only fault at the time".to_owned(),
+        Link::Elsewhere => {
+            return format!(
+                "No fault stands out as the cause: {label} at {time} affected only other nodes."
+            );
+        }
     };
-    let time = at(fault.installed.unwrap_or(fault.planned));
-    format!("Likely cause: {} at {time}{evidence}.", fault.label())
+    format!("Likely cause: {label} at {time}{evidence}.")
 }

@@ -8,10 +8,11 @@ mod coverage;
 use super::figure::at;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::story::Entry;
-use super::term::term;
+use super::term::title;
+use crate::anomaly_kind::AnomalyKind;
 use crate::facts::{Cause, EpisodeRef};
 use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, Verdict};
-use coverage::coverage_line;
+use coverage::{coverage_line, crash_points_note};
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
@@ -77,7 +78,7 @@ pub(super) struct AnomalyText {
 
 impl AnomalyText {
     /// Uses the first line of the anomaly's message as the sentence, and the others as details.
-    fn verbatim(axis: &'static str, anomaly: &Anomaly) -> Self {
+    pub(super) fn verbatim(axis: &'static str, anomaly: &Anomaly) -> Self {
         let message = anomaly.details.to_string();
         let mut lines = message.lines().map(str::to_owned);
         AnomalyText {
@@ -94,7 +95,8 @@ impl AnomalyText {
     /// Describes `anomaly` by the name of its kind, followed by its message.
     pub(super) fn titled(axis: &'static str, anomaly: &Anomaly) -> Self {
         let text = AnomalyText::verbatim(axis, anomaly);
-        let sentence = format!("{}: {}", term(axis, &anomaly.kind), text.sentence);
+        let title = title(axis, &AnomalyKind::named(&anomaly.kind));
+        let sentence = format!("{title}: {}", text.sentence);
         AnomalyText { sentence, ..text }
     }
 
@@ -120,6 +122,7 @@ impl Summary {
         let (consistency, durability) = (&verdict.consistency, &verdict.durability);
         let mut notes = notes(verdict);
         notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
+        notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         let mut lines = Vec::new();
         let has_history = consistency.findings.iter().any(|it| it.check != NO_HISTORY);
         if !has_history {

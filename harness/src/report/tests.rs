@@ -1,6 +1,7 @@
 //! Snapshots of every rendering of a few fixed verdicts.
 
 mod reference;
+mod stories;
 
 use super::sample::{Sample, assert_well_formed, completion, consistency, invocation, valid};
 use super::{html, junit, markdown, text};

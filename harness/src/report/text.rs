@@ -29,8 +29,12 @@ struct Layout {
     hides_passed: bool,
     /// Whether the notes on the limits of a failed run's coverage are left out too.
     hides_limits: bool,
+    /// Whether each workload has a status line, which is wider than a cell of the table.
+    flattens_table: bool,
     /// The number of lines of each paragraph about an anomaly, and of its paragraphs of details.
     anomaly_lines: usize,
+    /// The number of lines of each check that failed.
+    failed_lines: usize,
     /// The number of lines of each other paragraph.
     lines: usize,
     /// The number of characters of a word about an anomaly, such as a path in a node's output.
@@ -43,10 +47,22 @@ const FULL: Layout = Layout {
     merges_rows: false,
     hides_passed: false,
     hides_limits: false,
+    flattens_table: false,
     anomaly_lines: usize::MAX,
+    failed_lines: usize::MAX,
     lines: usize::MAX,
     word_chars: usize::MAX,
 };
+
+impl Layout {
+    /// Returns the number of lines of a check that has this result.
+    fn lines_of(self, validity: Validity) -> usize {
+        match validity {
+            Validity::Invalid => self.failed_lines,
+            Validity::Valid | Validity::Unknown => self.lines,
+        }
+    }
+}
 
 /// Renders the verdict of a run in at most [`LINES_MAX`] lines. The last is the command that
 /// repeats the run.
@@ -68,17 +84,20 @@ pub(crate) fn text(report: &Report<'_>) -> String {
     footer.push(("reproduce", run.reproduce.to_owned()));
     let footer = footer_lines(&footer);
     let room = LINES_MAX - 1 - footer.lines().count();
-    let cuts: [fn(&mut Layout); 10] = [
-        |it| it.word_chars = COLUMNS - INDENT - 2,
-        |it| it.merges_rows = true,
-        |it| it.is_brief = true,
-        |it| it.hides_passed = true,
-        |it| it.hides_limits = true,
-        |it| it.lines = 2,
-        |it| it.lines = 1,
-        |it| (it.anomalies, it.anomaly_lines) = (2, 4),
-        |it| (it.anomalies, it.anomaly_lines) = (1, 3),
-        |it| it.anomaly_lines = 1,
+    let cuts: [fn(&mut Layout); 13] = [
+        |layout| layout.word_chars = COLUMNS - INDENT - 2,
+        |layout| layout.merges_rows = true,
+        |layout| layout.is_brief = true,
+        |layout| layout.hides_passed = true,
+        |layout| layout.hides_limits = true,
+        |layout| layout.flattens_table = true,
+        |layout| layout.lines = 2,
+        |layout| layout.lines = 1,
+        |layout| layout.failed_lines = 3,
+        |layout| (layout.anomalies, layout.anomaly_lines) = (2, 4),
+        |layout| (layout.anomalies, layout.anomaly_lines) = (1, 3),
+        |layout| layout.failed_lines = 1,
+        |layout| layout.anomaly_lines = 1,
     ];
     let (mut layout, mut text) = (FULL, String::new());
     for cut in cuts {
@@ -131,13 +150,22 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
         blocks.append(&mut anomalies);
     }
     let hides_limits = layout.hides_limits && summary.lead().is_some();
-    let is_limit = |label| hides_limits && ["early stop", "tested", "not tested"].contains(&label);
+    let is_limit =
+        |label| hides_limits && ["early stop", "tested", "not tested", "points"].contains(&label);
     let notes = summary.notes.iter().filter(|it| !is_limit(it.0));
     let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines.max(2)));
     blocks.push(notes.collect());
     let is_merged = |row: &&Row| layout.merges_rows && row.is_plain && summary.rows.len() > 1;
     let (merged, rows): (Vec<_>, Vec<_>) = summary.rows.iter().partition(is_merged);
-    blocks.push(table(summary, &rows, layout.lines));
+    let mut checks = Vec::new();
+    if layout.flattens_table {
+        checks.extend(rows.iter().map(|row| {
+            let text = row.detail.as_ref().unwrap_or(&row.property);
+            (row.name.as_str(), row.validity, text.as_str())
+        }));
+    } else {
+        blocks.push(table(summary, &rows, layout));
+    }
     let merged = merged_rows(&merged);
     let lines = merged.iter().chain(&summary.lines).filter(|line| {
         let is_essential = ["workloads", "faults"].contains(&line.label);
@@ -147,7 +175,8 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
             Validity::Invalid => true,
         }
     });
-    blocks.push(status_lines(&Vec::from_iter(lines), layout.lines));
+    checks.extend(lines.map(|line| (line.label, line.validity, line.text.as_str())));
+    blocks.push(status_lines(&checks, layout));
     blocks.extend(anomalies);
     joined(blocks)
 }
@@ -228,10 +257,12 @@ fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
     })
 }
 
-fn table(summary: &Summary, rows: &[&Row], lines_max: usize) -> String {
+fn table(summary: &Summary, rows: &[&Row], layout: Layout) -> String {
     if rows.is_empty() {
         return String::new();
     }
+    let limits = rows.iter().map(|row| layout.lines_of(row.validity));
+    let limits = std::iter::once(layout.lines).chain(limits);
     let rows = rows
         .iter()
         .map(|row| row.cells().map(|cell| printable::line(&cell).into_owned()));
@@ -242,20 +273,24 @@ fn table(summary: &Summary, rows: &[&Row], lines_max: usize) -> String {
         widths.max().unwrap_or(0)
     };
     let (first, second, third) = (INDENT.max(width(0) + 2), width(1), width(2));
-    let lines = rows.iter().map(|[name, property, operations, result]| {
+    let lines = rows.iter().zip(limits).map(|(row, lines_max)| {
+        let [name, property, operations, result] = row;
         let cells = format!("{name:<first$}{property:<second$}   {operations:>third$}   ");
         clip(&wrap(&cells, result), lines_max)
     });
     lines.collect()
 }
 
-fn status_lines(lines: &[&StatusLine], lines_max: usize) -> String {
-    let widths = lines.iter().map(|line| status(line.validity).len());
+/// Renders the label, the result and the text of each of `checks`.
+fn status_lines(checks: &[(&str, Validity, &str)], layout: Layout) -> String {
+    let widths = checks
+        .iter()
+        .map(|(_, validity, _)| status(*validity).len());
     let width = widths.max().unwrap_or(0);
-    let lines = lines.iter().map(|line| {
-        let (label, status) = (margin(line.label), status(line.validity));
-        let text = wrap(&format!("{label}{status:<width$}   "), &line.text);
-        clip(&text, lines_max)
+    let lines = checks.iter().map(|&(label, validity, text)| {
+        let label = margin(&format!("{} ", printable::line(label)));
+        let text = wrap(&format!("{label}{:<width$}   ", status(validity)), text);
+        clip(&text, layout.lines_of(validity))
     });
     lines.collect()
 }

@@ -16,7 +16,6 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     let label = match (finding.check.as_str(), finding.validity) {
         ("faults", _) => "faults",
         (EVENTS, _) => "events",
-        (CRASH_POINTS, _) => "points",
         (TEST_COMMANDS, _) => "commands",
         (CLOSING, _) => CLOSING,
         (MESSAGES, _) => MESSAGES,
@@ -35,6 +34,12 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
             _ => finding.details.to_string(),
         },
     })
+}
+
+/// Returns the labeled counts of crash points, if `finding` has them. They have no result, because
+/// no run can know how many points it should have tested.
+pub(super) fn crash_points_note(finding: &Finding) -> Option<(&'static str, String)> {
+    (finding.check == CRASH_POINTS).then(|| ("points", finding.details.to_string()))
 }
 
 /// The statistics of one fault class in the `faults` finding.

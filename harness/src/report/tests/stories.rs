@@ -1,0 +1,93 @@
+//! The stories of anomalies that the real checks found in short histories.
+
+use crate::fault_view::FaultView;
+use crate::report::sample::Sample;
+use crate::report::text;
+use crate::tests::{MS, events_of, verdict_of};
+use crate::verdict::AxisVerdict;
+use ordeal_checker::finding::Details;
+use ordeal_checker::history::Time;
+use serde_json::json;
+
+/// Returns a run of `script`, whose first operation is sent to n1 at 1 s. n1 is isolated 5 ms
+/// later, and n2 is killed before the second operation.
+fn run(workload: &str, script: &str) -> Sample {
+    let mut sample = Sample::small();
+    sample.history = events_of(script);
+    let checked = verdict_of(workload, &sample.history);
+    sample.verdict.workload = workload.to_owned();
+    sample.verdict.consistency = checked.consistency;
+    sample.verdict.durability = checked.durability;
+    let window = |from: u64, to: u64| (Time(from * MS), Time(to * MS));
+    sample.faults = vec![
+        FaultView::sample("isolate n1", &["n1"], window(1_005, 1_500)),
+        FaultView::sample("kill n2", &["n2"], window(1_800, 1_900)),
+    ];
+    sample.observations.clear();
+    sample
+}
+
+/// Returns the sentence and the sequence of each group.
+fn story(sample: &Sample) -> String {
+    sample.render(|report| {
+        let mut lines = Vec::new();
+        for anomaly in &report.anomalies {
+            lines.push(anomaly.text.sentence.clone());
+            lines.extend(anomaly.text.steps().map(|step| format!("  {step}")));
+        }
+        lines.join("\n")
+    })
+}
+
+#[test]
+fn story_of_a_duplicate_starts_at_its_write() {
+    let others = Vec::from_iter((1_000..1_020).map(|element| element.to_string())).join(",");
+    let appends = Vec::from_iter((1_000..1_020).map(|element| json!(["append", 1, element])));
+    let append = format!(
+        r#"txn [["append",1,5],["r",2,null]] info; txn {} ok;
+           final txn [["r",1,null]] [["r",1,[5,5,{others}]]]"#,
+        json!(appends)
+    );
+    let runs = [
+        run("set", "add 5 ok; add 6 ok; final read-set null [5,5,6]"),
+        run("counter", "add 5 ok; add 60 ok; final read null 70"),
+        run("append", &append),
+    ];
+    for sample in &runs {
+        let group = sample.render(|report| report.run.verdict.groups[0].clone());
+        assert_eq!(group.write, Some(0));
+        assert_eq!(group.cause.unwrap().fault, sample.faults[0].id);
+        assert_eq!(group.workload.as_ref(), Some(&sample.verdict.workload));
+    }
+    insta::assert_snapshot!(runs.each_ref().map(story).join("\n\n"));
+}
+
+#[test]
+fn story_of_a_transaction_names_the_write_that_is_missing() {
+    let runs = ["[5]", "[]"].map(|last| {
+        let script = format!(
+            r#"txn [["append",2,4],["append",1,5]] ok;
+               txn [["r",3,null],["r",1,null]] [["r",3,[]],["r",1,[]]];
+               final txn [["r",1,null],["r",2,null]] [["r",1,{last}],["r",2,[4]]]"#
+        );
+        run("append", &script)
+    });
+    insta::assert_snapshot!(runs.each_ref().map(story).join("\n\n"));
+}
+
+#[test]
+fn failed_check_is_not_cut_to_make_room_for_passed_ones() {
+    let mut sample = run("set", "add 5 ok; final read-set null [5,5]");
+    let mut findings = sample.verdict.consistency.findings.clone();
+    findings[0].details = Details::new(&("many words ".repeat(10) + "duplicated"));
+    sample.verdict.consistency = AxisVerdict::of(findings);
+    sample.verdict.interrupted = Some("many words ".repeat(200));
+    let mut passed = crate::report::sample::valid("permitted", &"many words ".repeat(200));
+    passed.property = Some("anything".to_owned());
+    sample.verdict.consistency.findings.extend(vec![passed; 5]);
+    let text = sample.render(text);
+    assert!(
+        text.contains('…') && text.contains(" duplicated\n"),
+        "{text}"
+    );
+}
