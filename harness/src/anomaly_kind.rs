@@ -158,7 +158,6 @@ impl AnomalyKind {
     }
 
     /// Returns the words of all built-in kinds.
-    #[cfg_attr(not(test), allow(dead_code))]
     pub(crate) fn names() -> impl Iterator<Item = &'static str> {
         KINDS.iter().map(|(_, words, _)| *words)
     }
@@ -169,17 +168,6 @@ impl AnomalyKind {
             self,
             Self::LostWrite | Self::ResurrectedValue | Self::ReissuedId
         )
-    }
-
-    /// Returns true if an acknowledged write is missing, permanently or temporarily. The final
-    /// reads decide as which of these kinds one bug is reported.
-    #[cfg_attr(not(test), allow(dead_code))]
-    pub(crate) fn is_missing_write(&self) -> bool {
-        let may_be_temporary = matches!(
-            self,
-            Self::StaleRead | Self::StaleCompareAndSet | Self::WrongSum
-        );
-        self.is_loss() || may_be_temporary
     }
 }
 
@@ -252,14 +240,6 @@ mod tests {
             assert_eq!(kind.to_string(), words);
             assert_eq!(AnomalyKind::named(words), kind);
         }
-    }
-
-    #[test]
-    fn duplicate_is_not_a_missing_write() {
-        let is_missing = |name| AnomalyKind::named(name).is_missing_write();
-        let missing = ["lost_write", "resurrected", "stale_read", "wrong_sum"];
-        assert_eq!(missing.map(is_missing), [true; 4]);
-        assert!(!is_missing("duplicate_element"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The command-line interface. The doc comments on commands and flags are the text of `--help`.
 
+mod accept;
 mod campaign;
 mod check;
 mod clean;
@@ -14,6 +15,7 @@ mod scenario;
 mod serve;
 mod target;
 
+pub(crate) use accept::AcceptArgs;
 pub(crate) use campaign::{CampaignArgs, CampaignOptions, MergeArgs};
 pub(crate) use check::{CheckArgs, Limit};
 pub(crate) use clean::CleanArgs;
@@ -53,7 +55,7 @@ const OLD_FLAG: &str = "patient";
 The name of a target, workload, nemesis or defect may be shortened to any unique prefix.
 
 Exit codes:
-  0    valid: no violations found
+  0    valid: no violations found, or only known findings
   1    violation of consistency or durability, or of an invariant in the nodes' trace
   2    undecided
   3    violation of progress
@@ -78,7 +80,9 @@ pub(crate) enum Command {
     Campaign(CampaignArgs),
     /// Merge the shards of a campaign into one summary
     Merge(MergeArgs),
-    /// Repeat a run's plan to measure how often its violation recurs
+    /// Add a run's findings to a known.toml, so that only other findings fail later runs
+    Accept(AcceptArgs),
+    /// Repeat a run's plan to measure how often its violation recurs, or to confirm a fix
     Replay(ReplayArgs),
     /// Find the smallest plan that still reproduces a run's violation
     Shrink(ShrinkArgs),
@@ -137,6 +141,8 @@ pub(crate) struct LaunchArgs {
 #[command(group = clap::ArgGroup::new("many").args(["runs", "budget"]).multiple(true))]
 #[command(mut_arg("jobs", |flag| flag.requires("many")))]
 #[command(mut_arg("stop_at_first", |flag| flag.requires("many")))]
+#[command(mut_arg("baseline", |flag| flag.requires("many")))]
+#[command(mut_arg("regressions", |flag| flag.requires("many")))]
 #[command(mut_arg("budget", |flag| flag.help(
     "Start no more runs after this time. Without --runs, search with new seeds until then"
 )))]
@@ -158,19 +164,22 @@ pub(crate) struct RunArgs {
     /// Run the plan with N consecutive seeds, and summarize the runs as a campaign
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub(crate) runs: Option<u64>,
-    /// Campaign options, which require `--runs` or `--budget`.
+    /// Campaign options, most of which require `--runs` or `--budget`.
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
     /// Exit when the parent process PID exits
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) with_parent: Option<u32>,
+    /// The target.toml from which the parent process has just read the plan's target
+    #[arg(long, value_name = "PATH", hide = true)]
+    pub(crate) target_file: Option<PathBuf>,
     /// Treat the plan's faults as just generated, so that they may be regenerated for this machine
     #[arg(long = "drawn", hide = true)]
     pub(crate) is_generated: bool,
     /// Results directory
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
-    /// Keep the nodes' data directories even if the run is valid; other runs always keep them
+    /// Keep the nodes' data directories even if the run exits with 0; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
     /// Print each fault with its evidence, and the status every few seconds
@@ -310,6 +319,12 @@ impl Command {
                 }
                 Ok(())
             }
+            Command::Replay(args) => {
+                if let Some(name) = args.target.as_mut().filter(|name| !names::is_path(name)) {
+                    *name = names::target(name, targets.names())?.to_owned();
+                }
+                Ok(())
+            }
             Command::Check(args) => args.complete(),
             Command::Scenario(args) => {
                 if let Some(name) = &mut args.run.plan {
@@ -403,7 +418,7 @@ mod tests {
             let text = std::fs::read_to_string(page).unwrap();
             for line in text.lines().filter(|line| line.starts_with("$ ordeal ")) {
                 let command = line[2..].split(['#', '>', '|']).next().unwrap();
-                let parsed = Cli::try_parse_from(command.split_whitespace());
+                let parsed = Cli::try_parse_from(shlex::split(command).unwrap());
                 parsed.unwrap_or_else(|error| panic!("{line}: {error}"));
             }
         }

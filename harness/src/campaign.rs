@@ -11,6 +11,7 @@
 //! `ordeal mutants`, `replay` and `shrink` use the same components.
 
 mod child;
+mod directory;
 mod journal;
 mod matrix;
 mod outcome;
@@ -18,22 +19,31 @@ mod pairs;
 mod parallelism;
 mod pool;
 mod rate;
+mod regressions;
 mod replay;
 mod shard;
 mod shrink;
 mod summary;
+mod trend;
 
-pub(crate) use child::{ChildRun, claim, earlier_violation, no_verdict, not_started, run};
-pub(crate) use journal::{Journal, lines, to_lines};
+pub(crate) use child::{
+    ChildOptions, ChildRun, claim, earlier_violation, no_verdict, not_started, run,
+};
+pub(crate) use directory::{
+    CASES, FILE, JOURNAL, REPORTS, SKIPPED, STATE, State, StoredCampaign, archive, earlier,
+};
+pub(crate) use journal::{Journal, to_lines};
 pub(crate) use matrix::{Campaign, Case, CaseEntry, absolute};
-pub(crate) use outcome::{CaseOutcome, Signature, violated_at};
+pub(crate) use outcome::{CaseOutcome, problems};
 pub(crate) use pairs::SettingCoverage;
 pub(crate) use parallelism::Parallelism;
 pub(crate) use pool::{JobResult, RunPool};
 pub(crate) use rate::Rate;
-pub(crate) use replay::Replays;
+pub(crate) use regressions::regression_cases;
+pub(crate) use replay::{Replays, Tally};
 pub(crate) use shard::Shard;
-pub(crate) use shrink::Shrink;
+pub(crate) use shrink::{Shrink, Suspect, promising_plans};
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
 pub(crate) use summary::{Combination, Group, Summary};
+pub(crate) use trend::Trend;

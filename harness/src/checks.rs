@@ -11,6 +11,7 @@
 mod assertions;
 mod corrupt_reads;
 mod coverage;
+mod distinct;
 mod episodes;
 mod excuse;
 mod exercised;
@@ -27,9 +28,9 @@ mod tests;
 mod unhealed;
 mod witness;
 
+pub(crate) use distinct::identify_findings;
 pub(crate) use excuse::Symptom;
 pub(crate) use history::{WorkloadResults, check_history};
-pub(crate) use progress::unplanned_deaths;
 pub(crate) use recovery::backoff_ms;
 pub(crate) use unhealed::{has_remaining_fault, member_doubt};
 pub(crate) use witness::{attach_operations, restore_values};
@@ -103,6 +104,10 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         },
         outcomes: Some(survey.by_operation.clone()),
         groups: Vec::new(),
+        findings: Vec::new(),
+        with_known: None,
+        build: record.build.clone(),
+        limit: record.limit,
         episode: None,
         interrupted: record.interrupted.clone(),
         signal: record.signal,

@@ -1,12 +1,15 @@
 //! The subcommands. Each takes its parsed flags and returns an exit code.
 
+mod accept;
 mod approval;
+mod build;
 mod campaign;
 mod check;
 mod clean;
 mod doctor;
 mod export;
 mod heal;
+mod known;
 mod list;
 mod logs;
 mod maelstrom;
@@ -20,6 +23,7 @@ mod run_report;
 mod serve;
 mod set_up;
 mod source;
+mod summary;
 mod target;
 
 use crate::args::{Cli, Command, hide_old_flag};
@@ -42,12 +46,17 @@ pub(crate) fn main(
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
 ) -> ExitCode {
+    // `git bisect run` would take the usual code of a usage error for a bad commit.
+    let rejection = |exit: Exit| match exit {
+        Exit::Usage if args.iter().any(|arg| arg == "--bisect") => replay::ABORT_BISECTION,
+        _ => exit.code(),
+    };
     let mut command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
-        Err(error) => return report_clap_error(&hide_old_flag(error), args).code().into(),
+        Err(error) => return rejection(report_clap_error(&hide_old_flag(error), args)).into(),
     };
     if let Err(failure) = command.complete(targets) {
-        return failure.report().code().into();
+        return rejection(failure.report()).into();
     }
     execute(command, targets, provider)
 }
@@ -81,7 +90,9 @@ fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provid
         }
         Command::Run(args) => Ok(run::run(&args, targets, provider)),
         Command::Campaign(args) => campaign::campaign(&args, targets),
-        Command::Replay(args) => replay::replay(&args),
+        Command::Accept(args) => accept::accept(&args),
+        Command::Replay(args) if args.bisect => return replay::bisect(&args, targets).into(),
+        Command::Replay(args) => replay::replay(&args, targets),
         Command::Shrink(args) => replay::shrink(&args, targets),
         Command::Merge(args) => merge::merge(&args),
         Command::Scenario(args) => Ok(run::scenario(&args, targets, provider)),

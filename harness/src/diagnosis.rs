@@ -172,7 +172,8 @@ impl Diagnosis<'_> {
             AnomalyKind::ReadOfUnwrittenValue => match anomaly.details.get() {
                 Some(Unexpected::AllAttemptsFailed) => self.kind = AnomalyKind::ReadOfFailedWrite,
                 Some(Unexpected::AttemptedLater) => self.kind = AnomalyKind::FutureRead,
-                None => {}
+                // The final read of a register does not say whether a write had failed.
+                None => self.refine_by_proof(excerpt),
             },
             AnomalyKind::DuplicatedWrite => {
                 let subject = Subject::of(anomaly);

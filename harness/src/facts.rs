@@ -26,8 +26,8 @@ pub(crate) use events::{
 pub(crate) use groups::{Cause, FrequentError, Group, Link, OutcomeCount, Outcomes};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
-    NodeOutput, NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,
-    StalledGroup, StalledGroups,
+    NodeOutput, NodeReport, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,
+    ReplicationLag, StalledGroup, StalledGroups,
 };
 pub(crate) use trace::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
 
@@ -128,7 +128,7 @@ impl Unhealed {
 }
 
 /// A scenario step that was missed, or an expectation that failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 pub(crate) struct FailedStep {
     /// The number of the step, starting at 1.
     pub(crate) step: usize,

@@ -2,20 +2,27 @@
 //! reads files, runs the programs of a custom workload, and measures the time.
 
 use crate::checks::{self, Events, History, Input, WorkloadResults};
-use crate::clock::millis;
+use crate::clock::{millis, nanos};
 use crate::custom::{Checks, CustomError};
 use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
+use crate::known::KnownEntry;
 use crate::maelstrom::{MESSAGES_FILE, MessageCounts};
-use crate::store::confined;
+use crate::store::{NodeLogs, confined};
 use crate::verdict::Verdict;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Validity;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
+use std::cell::LazyCell;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The time before and after a finding in which the log pattern of a known finding must match.
+const LOG_WINDOW: Duration = Duration::from_secs(10);
 
 /// The result of checking a run.
 pub(crate) struct CheckedRun {
@@ -60,6 +67,7 @@ pub(crate) fn check_run(
         messages: message_counts(evidence).unwrap_or_default(),
     };
     let mut verdict = checks::verdict(run, &input)?;
+    identify_findings(&mut verdict, evidence, &evidence.record.known);
     // The coverage checks sample the generator.
     generator_status()?;
     verdict.timing.checking_ms = millis(start.elapsed());
@@ -67,6 +75,60 @@ pub(crate) fn check_run(
         verdict,
         explanation: input.results.explanation(),
     })
+}
+
+/// Fills in the distinct findings of `verdict`, and marks those that `known` covers.
+pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, known: &[KnownEntry]) {
+    let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
+    let search = |pattern: &str, time| has_line(&logs, pattern, time);
+    checks::identify_findings(verdict, evidence, known, &search);
+}
+
+/// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`, or
+/// at any time if the finding or the logs have none.
+fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
+    let Ok(pattern) = regex_lite::Regex::new(pattern) else {
+        return false;
+    };
+    let window_ns = nanos(LOG_WINDOW);
+    let during = match time.filter(|_| logs.has_times()) {
+        Some(Time(ns)) => Time(ns.saturating_sub(window_ns))..Time(ns.saturating_add(window_ns)),
+        None => Time(0)..Time(u64::MAX),
+    };
+    logs.nodes().any(|node| {
+        let mut is_found = false;
+        logs.read(node, &during, |line| {
+            is_found = pattern.is_match(&line.text);
+            !is_found
+        });
+        is_found
+    })
+}
+
+/// Like [`open_with_verdict`], and also identifies the findings of a verdict that an older version
+/// stored without them.
+///
+/// # Errors
+/// If `path` is not a finished run, or its history cannot be read.
+pub(crate) fn open_with_findings(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
+    let (opened, mut verdict) = open_with_verdict(path)?;
+    if verdict.findings.is_empty() && verdict.exit().validity() == Validity::Invalid {
+        identify_stored_findings(&mut verdict, &opened.evidence)?;
+    }
+    Ok((opened, verdict))
+}
+
+/// Groups the anomalies of a `verdict` that an older version stored, and identifies its findings.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn identify_stored_findings(
+    verdict: &mut Verdict,
+    evidence: &Evidence,
+) -> Result<(), Failure> {
+    verdict.groups = checks::groups(verdict, evidence, || evidence.history.events(), None)?;
+    identify_findings(verdict, evidence, &evidence.record.known);
+    Ok(())
 }
 
 /// Reads the counts of all nodes, if the plan measures them. The sum over only some nodes would be

@@ -11,6 +11,7 @@
 mod alias;
 mod anomaly_kind;
 mod args;
+mod build;
 mod campaign;
 mod capacity;
 mod cause;
@@ -34,6 +35,7 @@ mod guarantees;
 mod image;
 #[doc(hidden)]
 pub mod internal;
+mod known;
 mod latencies;
 mod level;
 mod maelstrom;
@@ -45,6 +47,7 @@ mod printable;
 mod render;
 mod report;
 mod run;
+mod signature;
 mod span;
 mod store;
 pub mod target;

@@ -10,8 +10,7 @@
 //! A plan lists every fault, so a stored plan injects the same faults even if a later version of
 //! the planner would generate different ones.
 //!
-//! A campaign identifies each run by a hash of its stored plan. Any change to the stored text of an
-//! existing plan therefore makes a resumed campaign repeat finished runs.
+//! A campaign identifies each run by a hash of its stored plan.
 
 mod capabilities;
 mod closing;
@@ -78,7 +77,7 @@ use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The version of the plan format.
@@ -204,9 +203,6 @@ pub(crate) struct Plan {
     pub(crate) options: BTreeMap<String, String>,
     /// The description of an external target, or `None` for a target that is implemented in Rust.
     pub(crate) system: Option<Description>,
-    /// See [`Draft::has_released_defaults`].
-    #[serde(skip)]
-    has_released_defaults: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -278,6 +274,11 @@ impl Plan {
         }
     }
 
+    /// Returns the path of the `target.toml` that the user named, if the target comes from one.
+    pub(crate) fn target_file(&self) -> Option<&Path> {
+        self.system.as_ref()?.source.as_deref()
+    }
+
     /// Returns the roles of the plan's nodes.
     pub(crate) fn topology(&self) -> Topology {
         match &self.system {
@@ -325,6 +326,12 @@ impl Plan {
         plan.schedule.faults = vec![planned];
         (plan.timing.await_elections, plan.timing.await_recovery) = (true, false);
         plan
+    }
+
+    /// Returns true if the plan passes the validation of a plan file.
+    pub(crate) fn can_be_run(&self, targets: &Targets) -> bool {
+        let draft: Result<Draft, _> = toml::from_str(&self.to_toml());
+        draft.is_ok_and(|draft| draft.validate(targets, || self.seed).is_ok())
     }
 
     /// Returns true if any planned fault changes a node's clock.

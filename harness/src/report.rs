@@ -18,6 +18,7 @@ mod clients;
 mod clock;
 mod cycle;
 mod figure;
+mod findings;
 mod html;
 mod junit;
 mod lane;
@@ -53,7 +54,9 @@ pub(crate) use cycle::graphs;
 pub(crate) use html::html;
 pub(crate) use junit::junit;
 pub(crate) use markdown::markdown;
-pub(crate) use run_list::{Filter, ListedRun, Listing, comparison, listing_page, run_list_page};
+pub(crate) use run_list::{
+    Filter, ListedRun, Listing, comparison, history_page, listing_page, run_list_page,
+};
 pub(crate) use story::{Entry, merged};
 pub(crate) use summary::Summary;
 pub(crate) use text::{summary_text, text};

@@ -18,6 +18,7 @@
 mod error;
 mod guard;
 mod interrupt;
+mod limit;
 mod runner;
 mod setting;
 
@@ -35,6 +36,7 @@ mod mortality;
 mod namespace;
 mod observer;
 mod oversleep;
+mod revival;
 mod site;
 mod tasks;
 
@@ -63,6 +65,7 @@ pub(crate) use disks::DiskKind;
 pub(crate) use error::{DeclarationError, RunError};
 pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
 pub(crate) use interrupt::{Interrupt, on_signals};
+pub(crate) use limit::Limit;
 pub(crate) use setting::{RunSetting, Site};
 pub use site::{DeploymentRequest, Provider};
 pub(crate) use site::{ExternalSite, Isolation, LocalSite, ProvidedSite};

@@ -3,14 +3,22 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets that give evidence from inside their nodes, assertions and trace.
 
+mod exit;
+
+pub(crate) use exit::Exit;
+
+use crate::build::Build;
 use crate::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes};
 use crate::guarantees::Guarantees;
+use crate::known::KnownEntry;
 use crate::node_names::NodeNames;
+use crate::signature::Signature;
+use crate::span::Span;
 use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::history::Time;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::internal::FaultKind;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// The result of a run, stored as `verdict.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -62,6 +70,18 @@ pub(crate) struct Verdict {
     /// The anomalies by kind and cause, in reporting order. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) groups: Vec<Group>,
+    /// The distinct violations, new ones first. Older versions did not store them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) findings: Vec<DistinctFinding>,
+    /// The status that remains if all `findings` are known. The axes keep the true result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) with_known: Option<WithKnown>,
+    /// The build that was tested. Older versions did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) build: Option<Build>,
+    /// The limit on the whole run, if it left no time for a part of the plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) limit: Option<Span>,
     /// The episode in which the violation happened, if the run has both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) episode: Option<EpisodeRef>,
@@ -86,6 +106,41 @@ pub(crate) struct Verdict {
     /// What the verdict says nothing about. Older versions did not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_exercised: Option<NotExercised>,
+}
+
+/// The violations of a run that have one signature, and are either all known or all new.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DistinctFinding {
+    #[serde(flatten)]
+    pub(crate) signature: Signature,
+    /// The axis of the first of them.
+    pub(crate) axis: String,
+    /// The number of anomalies.
+    pub(crate) count: usize,
+    /// The time at which the first came about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time: Option<Time>,
+    /// The entry that covers them, if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) known: Option<KnownEntry>,
+}
+
+/// The status of a run apart from its findings, which are all known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum WithKnown {
+    Passed,
+    /// A check was inconclusive, or the run exercised too little.
+    Undecided,
+}
+
+impl From<WithKnown> for Exit {
+    fn from(status: WithKnown) -> Self {
+        match status {
+            WithKnown::Passed => Exit::Known,
+            WithKnown::Undecided => Exit::Undecided,
+        }
+    }
 }
 
 /// The fault classes and workloads that a run did not exercise.
@@ -249,14 +304,19 @@ impl Verdict {
         }
     }
 
-    /// Returns the exit status of the command. It is [`exit`](Self::exit), except that an
+    /// Returns the exit status of the command. It is [`status`](Self::status), except that an
     /// interrupted run that did not fail exits with its signal, so that a shell loop over many runs
     /// stops.
     pub(crate) fn exit_status(&self) -> Exit {
-        self.exit().or_interrupted(self.signal)
+        self.status().or_interrupted(self.signal)
     }
 
-    /// Returns the overall result. A violation takes precedence over a lack of progress, which
+    /// Returns the overall result, in which known findings do not count as violations.
+    pub(crate) fn status(&self) -> Exit {
+        self.with_known.map_or_else(|| self.exit(), Exit::from)
+    }
+
+    /// Returns the true result. A violation takes precedence over a lack of progress, which
     /// takes precedence over an undecided result.
     pub(crate) fn exit(&self) -> Exit {
         let invalid = |axis: &AxisVerdict| axis.validity == Validity::Invalid;
@@ -294,90 +354,6 @@ fn safety_violations(finding: &Finding) -> Option<u64> {
     let untyped = || finding.statistics.get("safety_violations")?.as_u64();
     let typed = finding.details.get::<TraceViolations>();
     typed.map(|trace| trace.safety_violations).or_else(untyped)
-}
-
-/// The exit status of a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Exit {
-    /// All four axes are valid, and the trace has no violation.
-    Valid,
-    /// Consistency, durability, an assertion or a trace invariant is violated.
-    Violated,
-    /// No violation was found, but a check exhausted its budget or the run exercised too little.
-    Undecided,
-    /// The cluster did not recover in time, a node exited, or a scenario expectation failed.
-    NoProgress,
-    /// The signal with this number stopped the command before it found a violation.
-    Interrupted(u8),
-    /// The arguments or the plan are invalid, so nothing was started.
-    Usage,
-    /// The harness itself failed, which implies nothing about the target.
-    Harness,
-}
-
-impl Exit {
-    /// Returns the result for the target that this status implies.
-    pub(crate) fn validity(self) -> Validity {
-        match self {
-            Exit::Valid => Validity::Valid,
-            Exit::Violated | Exit::NoProgress => Validity::Invalid,
-            _ => Validity::Unknown,
-        }
-    }
-
-    /// Returns the process exit code.
-    pub(crate) fn code(self) -> u8 {
-        match self {
-            Exit::Valid => 0,
-            Exit::Violated => 1,
-            Exit::Undecided => 2,
-            Exit::NoProgress => 3,
-            Exit::Usage => 64,
-            Exit::Harness => 70,
-            // The shell convention for a process that a signal terminated.
-            Exit::Interrupted(signal) => 128 | signal,
-        }
-    }
-
-    /// Returns the rank of this status when several are combined. A higher rank takes precedence.
-    pub(crate) fn severity(self) -> u8 {
-        match self {
-            Exit::Violated => 6,
-            Exit::NoProgress => 5,
-            Exit::Harness => 4,
-            Exit::Usage => 3,
-            Exit::Undecided => 2,
-            Exit::Interrupted(_) => 1,
-            Exit::Valid => 0,
-        }
-    }
-
-    /// Returns the more severe of the two statuses, or `self` if they are equally severe.
-    pub(crate) fn worse(self, other: Exit) -> Exit {
-        std::cmp::max_by_key(other, self, |exit| exit.severity())
-    }
-
-    /// Replaces a valid or undecided status by `Interrupted` if there is a `signal`.
-    pub(crate) fn or_interrupted(self, signal: Option<u8>) -> Exit {
-        match (self, signal) {
-            (Exit::Valid | Exit::Undecided, Some(signal)) => Exit::Interrupted(signal),
-            _ => self,
-        }
-    }
-}
-
-impl fmt::Display for Exit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Exit::Valid => "valid",
-            Exit::Violated => "violated",
-            Exit::Undecided => "undecided",
-            Exit::NoProgress => "no progress",
-            Exit::Usage => "usage error",
-            Exit::Harness => "harness error",
-            Exit::Interrupted(_) => "interrupted",
-        })
-    }
 }
 
 #[cfg(test)]

@@ -56,6 +56,10 @@ pub(crate) struct CheckArgs {
     /// strictest]
     #[arg(long, value_parser = LevelParser)]
     pub(crate) level: Option<RequestedLevels>,
+    /// For a run directory: apply the known findings in this file [default: those that applied to
+    /// the run]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) known: Option<PathBuf>,
     /// For a run directory: permit the loss of writes that were acknowledged within this time of a
     /// fault or a change of leader; 0s permits none [default: the window in the run's plan]
     #[arg(long, value_name = "DURATION")]

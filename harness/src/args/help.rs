@@ -8,7 +8,7 @@ const GROUPS: [(&str, &str); 7] = [
         "System",
         "target option nodes defect node-binary node-flag promote-after",
     ),
-    ("Checks", "workload level loss-window recovery-bound"),
+    ("Checks", "workload level loss-window recovery-bound known"),
     (
         "Faults",
         "nemesis time fault-duration fault-interval crash-first-start unsurvivable allow-faults",
@@ -23,9 +23,12 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     (
         "Run",
-        "seed stop-on-violation results keep-data verbose yes dry-run operations",
+        "seed limit stop-on-violation results keep-data verbose yes dry-run operations",
     ),
-    ("Many runs", "runs budget jobs stop-at-first shard"),
+    (
+        "Many runs",
+        "runs budget jobs stop-at-first shard baseline regressions",
+    ),
 ];
 
 /// The flags that most people need. `-h` shows only these.

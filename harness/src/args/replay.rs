@@ -2,6 +2,7 @@
 
 use super::RESULTS;
 use crate::plan::DiskSetting;
+use crate::span::Span;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -11,6 +12,13 @@ pub(crate) struct RerunArgs {
     /// The directory of a run that is not valid
     #[arg(value_name = "RUN")]
     pub(crate) run: PathBuf,
+    /// The finding to look for, by its kind or a part of its message [default: the first that is
+    /// not known]
+    #[arg(long, value_name = "KIND")]
+    pub(crate) finding: Option<String>,
+    /// Stop after this time [default: no limit; 1h with --confirm or --bisect]
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) budget: Option<Span>,
     /// Number of concurrent runs [default: adapts to the machine's load]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) jobs: Option<u16>,
@@ -28,15 +36,21 @@ pub(crate) struct RerunArgs {
 /// Flags of `ordeal replay`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-A violation recurs if the same check reports the same kind of anomaly. The runs in which it recurs \
-are kept in RESULTS/replays.
+A finding recurs if a run has one of the same kind, and with the same message if it has one. Those \
+runs are kept in RESULTS/replays, and so is the rate that --confirm needs.
 
 Exit codes:
-  0   the violation did not recur
-  1   the violation recurred
-  2   every run was undecided
+  0   the finding did not recur; with --confirm, its absence is significant at 99%
+  1   the finding recurred
+  2   every run was undecided; with --confirm, the budget ended first
   64  invalid arguments, or RUN is valid
-  70  a run has no verdict")]
+  70  a run has no verdict
+
+Exit codes with --bisect:
+  0    good: the absence of the finding is significant
+  1    bad: the finding recurred
+  125  this commit cannot be tested, or the budget ended first
+  128  and above: the arguments are invalid, or the command was interrupted")]
 pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) rerun: RerunArgs,
@@ -48,6 +62,16 @@ pub(crate) struct ReplayArgs {
         value_parser = clap::value_parser!(u32).range(1..=10_000)
     )]
     pub(crate) times: u32,
+    /// Run the plan on this target as it is today [default: the copy of the target's files that
+    /// the run stored]
+    #[arg(long, value_name = "NAME|PATH")]
+    pub(crate) target: Option<String>,
+    /// Run until the finding recurs, or until its absence shows a fix
+    #[arg(long, conflicts_with = "times")]
+    pub(crate) confirm: bool,
+    /// Like --confirm, with the exit codes of `git bisect run`
+    #[arg(long, conflicts_with = "times")]
+    pub(crate) bisect: bool,
     /// Use this disk backend instead of the plan's. ext4 or xfs shows whether the violation also
     /// occurs on a real file system
     #[arg(long, value_name = "NAME")]
@@ -57,11 +81,11 @@ pub(crate) struct ReplayArgs {
 /// Flags of `ordeal shrink`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Each smaller plan that reproduces the violation is written to RESULTS/shrinks/RUN/plan.toml.
+The best plan so far is always in RESULTS/shrinks/RUN/plan.toml.
 
 Exit codes:
   0   a plan reproduces the violation at the required rate
-  2   not even the original plan does
+  2   not even the original plan does, or the budget ended before one was found
   64  invalid arguments, or RUN is valid
   70  a run has no verdict")]
 pub(crate) struct ShrinkArgs {

@@ -4,8 +4,9 @@ use super::pool::RunPool;
 use crate::evidence::StoredRun;
 use crate::external::UndoLog;
 use crate::failure::Failure;
-use crate::finished::open_with_verdict;
+use crate::finished::open_with_findings;
 use crate::printable;
+use crate::span::Span;
 use crate::store::{confined, lock_directory};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::internal::log_excerpt;
@@ -13,7 +14,7 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
 /// The result of a child run.
@@ -25,6 +26,20 @@ pub(crate) enum ChildRun {
     Interrupted,
     /// The run has no readable verdict. Holds an error message and the exit code.
     Failed(String, u8),
+}
+
+/// The settings of a child run that its plan does not have.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ChildOptions {
+    /// Whether the child may generate the schedule again, without the faults that this machine
+    /// lacks.
+    pub(crate) is_generated: bool,
+    /// The `target.toml` from which the plan's target was just read.
+    pub(crate) target_file: Option<PathBuf>,
+    /// The file of known findings, instead of the one next to `target_file`.
+    pub(crate) known: Option<PathBuf>,
+    /// The limit on the whole run.
+    pub(crate) limit: Option<Span>,
 }
 
 /// Creates `directory` and locks it until the returned file is dropped, so that two commands do not
@@ -45,15 +60,14 @@ pub(crate) fn claim(directory: &Path) -> Result<File, Failure> {
 }
 
 /// Runs `plan` in `directory`, which receives `plan.toml`, the child's output in `log.txt`, and
-/// `runs`. Replaces the results of an earlier attempt. If `is_generated` is true, the child may
-/// regenerate the schedule without the faults that this machine lacks.
+/// `runs`. Replaces the results of an earlier attempt.
 ///
 /// # Errors
 /// If the child cannot be started.
 pub(crate) fn run(
     pool: &RunPool,
     plan: &str,
-    is_generated: bool,
+    options: &ChildOptions,
     directory: &Path,
 ) -> Result<ChildRun, Failure> {
     let (path, log) = (directory.join("plan.toml"), directory.join("log.txt"));
@@ -75,7 +89,7 @@ pub(crate) fn run(
     };
     let out = write().map_err(Failure::writing(directory))?;
     let again = out.try_clone().map_err(not_started)?;
-    let mut command = command(&path, is_generated, directory);
+    let mut command = command(&path, options, directory);
     command.stdin(Stdio::null()).stdout(out).stderr(again);
     // In its own process group, the child gets Ctrl-C only when this process forwards it.
     let ended = pool.run(command.process_group(0));
@@ -86,14 +100,21 @@ pub(crate) fn run(
     })
 }
 
-fn command(plan: &Path, is_generated: bool, directory: &Path) -> Command {
+fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     // This path stays valid even if the binary has been replaced on disk.
     let mut command = Command::new("/proc/self/exe");
     // The child prints its name in the command that reproduces its run.
     command.arg0(std::env::args_os().next().unwrap_or_default());
     let own = std::process::id().to_string();
     command.args(["run", "--with-parent", &own]).arg(plan);
-    command.args(is_generated.then_some("--drawn"));
+    command.args(options.is_generated.then_some("--drawn"));
+    if let Some(file) = &options.target_file {
+        command.arg("--target-file").arg(file);
+    }
+    if let Some(file) = &options.known {
+        command.arg("--known").arg(file);
+    }
+    command.args(options.limit.map(|limit| format!("--limit={limit}")));
     // This process has already checked the permission.
     command.arg("--allow-faults");
     command.arg("--results").arg(directory);
@@ -102,7 +123,7 @@ fn command(plan: &Path, is_generated: bool, directory: &Path) -> Command {
 
 fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildRun {
     match status.code() {
-        Some(0..=3) => match open_with_verdict(runs) {
+        Some(0..=3) => match open_with_findings(runs) {
             Ok(found) => ChildRun::Checked(Box::new(found)),
             // On a full disk, the exit code may be the only record of a violation.
             Err(why) => ChildRun::Failed(
@@ -132,11 +153,12 @@ fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> C
     }
 }
 
-/// Returns the run in `directory` if it found a violation. A run that is missing from the journal,
-/// for example because the disk was full, must not be repeated: the violation might not recur.
+/// Returns the run in `directory` if it found a new violation. A run that is missing from the
+/// journal, for example because the disk was full, must not be repeated: the violation might not
+/// recur.
 pub(crate) fn earlier_violation(directory: &Path) -> Option<ChildRun> {
-    let found = open_with_verdict(&confined::inside(directory, "runs").ok()?).ok()?;
-    let is_violated = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
+    let found = open_with_findings(&confined::inside(directory, "runs").ok()?).ok()?;
+    let is_violated = matches!(found.1.status(), Exit::Violated | Exit::NoProgress);
     is_violated.then(|| ChildRun::Checked(Box::new(found)))
 }
 
@@ -200,7 +222,11 @@ mod tests {
     #[test]
     fn child_may_regenerate_only_generated_schedules() {
         let has_flag = |is_generated| {
-            let command = command(Path::new("plan.toml"), is_generated, Path::new("x"));
+            let options = ChildOptions {
+                is_generated,
+                ..ChildOptions::default()
+            };
+            let command = command(Path::new("plan.toml"), &options, Path::new("x"));
             command.get_args().any(|arg| arg == "--drawn")
         };
         assert!(has_flag(true) && !has_flag(false));

@@ -13,14 +13,16 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// The contents of a campaign file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Campaign {
-    /// The number of seeds for each combination.
-    pub(crate) seeds: u64,
+    /// The number of seeds for each combination. Without it, the campaign takes new seeds until its
+    /// budget ends.
+    pub(crate) seeds: Option<u64>,
     /// The first seed.
     #[serde(default = "one")]
     pub(crate) first_seed: u64,
@@ -46,6 +48,10 @@ pub(crate) struct Campaign {
     pub(crate) stop_at_first: bool,
     /// A plan file on which all runs are based.
     pub(crate) plan: Option<PathBuf>,
+    /// The file of known findings, instead of the one next to each `target.toml`.
+    pub(crate) known: Option<PathBuf>,
+    /// A directory of plans that run before the seeds.
+    pub(crate) regressions: Option<PathBuf>,
     /// Plan settings that override `plan`.
     #[serde(default)]
     pub(crate) run: Draft,
@@ -77,6 +83,8 @@ pub(crate) struct Case {
     /// Whether the schedule was generated rather than given. If so, a machine that lacks some of
     /// its faults generates it again without them.
     pub(crate) is_generated: bool,
+    /// Whether the plan comes from the directory of regressions.
+    pub(crate) is_regression: bool,
 }
 
 /// The identity of a run, as listed in `cases.jsonl`.
@@ -137,7 +145,14 @@ impl Campaign {
         let malformed = |error| Failure::usage(format!("invalid campaign file {shown}: {error}"));
         let mut campaign: Campaign = toml::from_str(&text).map_err(malformed)?;
         let directory = path.parent().unwrap_or(Path::new(""));
-        campaign.plan = campaign.plan.map(|plan| absolute(&directory.join(plan)));
+        let paths = [
+            &mut campaign.plan,
+            &mut campaign.known,
+            &mut campaign.regressions,
+        ];
+        for path in paths.into_iter().flatten() {
+            *path = absolute(&directory.join(&*path));
+        }
         let targets = campaign.targets.iter_mut().chain(&mut campaign.run.target);
         let workloads = campaign.workloads.iter_mut();
         let workloads = workloads.chain(&mut campaign.run.workload);
@@ -153,36 +168,38 @@ impl Campaign {
         Ok(campaign)
     }
 
-    /// Returns true if the campaign's plans depend on other files: a plan, a target or a mix.
-    pub(crate) fn refers_to_files(&self) -> bool {
-        let lists = self
-            .targets
-            .iter()
-            .chain(&self.workloads)
-            .chain(&self.nemeses)
-            .chain(&self.run.nemesis);
-        let mut names = lists.chain(&self.run.target).chain(&self.run.workload);
-        self.plan.is_some() || names.any(|name| names::is_path(name))
-    }
-
     /// Serializes the campaign as a campaign file.
     pub(crate) fn to_toml(&self) -> String {
         toml::to_string(self).expect("a campaign can be represented as TOML")
     }
 
-    /// Returns all runs, ordered by seed, so that a partial campaign covers every combination.
+    /// Returns the runs of all seeds, in their order, so that a partial campaign covers every
+    /// combination. A search has only those of its first seed.
     ///
     /// # Errors
     /// If the campaign or one of its plans is invalid.
     pub(crate) fn cases(&self, targets: &Targets) -> Result<Vec<Case>, Failure> {
         self.check()?;
+        let end = self.first_seed.saturating_add(self.seeds.unwrap_or(1));
+        self.cases_of(self.first_seed..end, targets)
+    }
+
+    /// Returns the runs with these `seeds`.
+    ///
+    /// # Errors
+    /// If one of their plans is invalid.
+    pub(crate) fn cases_of(
+        &self,
+        seeds: Range<u64>,
+        targets: &Targets,
+    ) -> Result<Vec<Case>, Failure> {
         let file = self.plan.as_deref().map(plan::read).transpose();
         let invalid_run = |name: &str, error| Failure::usage(format!("run {name}: {error}"));
         let file = file
             .map_err(|error| invalid_run("file", error))?
             .unwrap_or_default();
         let mut cases = Vec::new();
-        for seed in self.first_seed..self.first_seed.saturating_add(self.seeds) {
+        for seed in seeds {
             for choice in self.choices() {
                 let name = name_of(&choice, seed);
                 let flags = self.flags(&choice, seed);
@@ -206,6 +223,11 @@ impl Campaign {
         if self.jobs == Some(0) {
             return Err(Failure::usage("`jobs` must be at least 1, got 0"));
         }
+        if self.seeds.is_none() && self.budget.is_none() {
+            let why =
+                "the campaign has no end; add `seeds = N`, or a `budget` to take new seeds for";
+            return Err(Failure::usage(why));
+        }
         if run.seed.is_some() {
             return Err(conflict("seed", "first_seed"));
         }
@@ -221,7 +243,9 @@ impl Campaign {
             }
         }
         let sizes = rows.map(|row| row.len().max(1) as u64);
-        let count = sizes.into_iter().fold(self.seeds, u64::saturating_mul);
+        let count = sizes
+            .into_iter()
+            .fold(self.seeds.unwrap_or(1), u64::saturating_mul);
         if (1..=CASES_MAX).contains(&count) {
             Ok(())
         } else {
@@ -293,6 +317,16 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 }
 
 impl Case {
+    /// Returns attempt `number` of the regression test `name`.
+    pub(super) fn regression(name: &str, number: u32, plan: Plan, targets: &Targets) -> Self {
+        let mut case = Case::new(plan, false, &[None; 4], targets);
+        case.is_regression = true;
+        case.entry.case = format!("regression-{name}-{number}");
+        case.entry.nemesis = format!("regression {name}");
+        (case.entry.themes, case.entry.settings) = Default::default();
+        case
+    }
+
     fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>, targets: &Targets) -> Self {
         // A mix is named after its file.
         let is_built_in = plan.capabilities().has_built_in_operations;
@@ -324,6 +358,7 @@ impl Case {
             },
             plan,
             is_generated,
+            is_regression: false,
         }
     }
 }

@@ -1,25 +1,16 @@
 //! The outcome of one run of a campaign, as stored in its journal.
 
 use super::matrix::CaseEntry;
-use crate::checks::unplanned_deaths;
-use crate::evidence::{Evidence, NodeDeath, StoredRun};
+use crate::anomaly_kind::AnomalyKind;
+use crate::evidence::StoredRun;
 use crate::facts::EpisodeCoverage;
 use crate::plan::SandboxSetting;
-use crate::store::HistoryError;
-use crate::verdict::EPISODES;
-use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
-use ordeal_checker::finding::{Anomaly, Finding};
-use ordeal_checker::history::Time;
-use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::internal::FaultReport;
+use crate::signature::{Signature, masked};
+use crate::verdict::{AxisVerdict, DistinctFinding, EPISODES, EVENTS, Exit, Verdict, WithKnown};
+use ordeal_checker::finding::{Finding, Validity};
 use serde::{Deserialize, Serialize};
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-
-/// The name of the check that reports nodes that exited unexpectedly.
-const UNPLANNED_DEATHS: &str = "unplanned_deaths";
 
 /// One line of a campaign's journal.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -28,15 +19,20 @@ pub(crate) struct CaseOutcome {
     pub(crate) case: String,
     /// A hash of the plan. A changed plan is a different run.
     pub(crate) plan: String,
-    /// The run's exit code.
+    /// The exit code of the run's true result, in which known findings count too.
     pub(crate) exit: u8,
+    /// The status that remains if all `findings` are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) with_known: Option<WithKnown>,
+    /// The distinct findings. Older versions stored only `ground`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) findings: Vec<DistinctFinding>,
     /// A one-line summary of the most severe finding. Empty for a valid run.
     #[serde(rename = "says")]
     pub(crate) summary: String,
-    /// The kind of problem, if the run is not valid.
+    /// The most severe problem, if the run is not valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "ground")]
-    pub(crate) signature: Option<Signature>,
+    pub(crate) ground: Option<Ground>,
     /// The number of operations.
     pub(crate) operations: u64,
     /// The length of the main phase, in milliseconds.
@@ -55,44 +51,112 @@ pub(crate) struct CaseOutcome {
     pub(crate) unprivileged: bool,
 }
 
-/// A description of a run's problem without run-specific details. Runs are grouped by it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Signature {
+/// The reason for a run's status, under the name that its check stores.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Ground {
     /// The check category, such as `consistency`.
     pub(crate) axis: String,
     /// The kind of anomaly, such as `nonlinearizable`.
     pub(crate) kind: String,
-    /// The likely cause, if known: a crash message, or the class of the most recent fault.
+    /// A crash message, the class of the likely cause, or the reason why a check was inconclusive.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) cause: String,
 }
 
+impl Ground {
+    /// Returns the signature of a run that has no stored findings, and whose status is `exit`.
+    pub(super) fn signature(&self, exit: Exit) -> Signature {
+        let kind = AnomalyKind::named(&self.kind);
+        let is_fault_class = exit.validity() == Validity::Invalid
+            && kind != AnomalyKind::Crash
+            && self.axis != "assertions";
+        match self.cause.as_str() {
+            "" => Signature::of_kind(kind),
+            class if is_fault_class => Signature {
+                cause: Some(class.to_owned()),
+                ..Signature::of_kind(kind)
+            },
+            message => Signature::with_message(kind, message),
+        }
+    }
+
+    /// Returns the ground of `verdict` and the axis that has it, or `None` if it is valid.
+    fn of(verdict: &Verdict) -> Option<(Self, &AxisVerdict)> {
+        let Some(first) = verdict.findings.first() else {
+            return Ground::of_undecided(verdict);
+        };
+        if verdict.status() == Exit::Undecided {
+            return Ground::of_undecided(verdict);
+        }
+        let (axis, result) = verdict.all_axes().find(|(axis, _)| *axis == first.axis)?;
+        let signature = &first.signature;
+        let mut groups = verdict.groups.iter();
+        let group =
+            groups.find(|group| group.axis == axis && group.anomaly_kind() == signature.kind);
+        let cause = signature.message.as_ref().or(signature.cause.as_ref());
+        let ground = Ground {
+            axis: axis.to_owned(),
+            kind: group.map_or_else(|| signature.kind.to_string(), |group| group.kind.clone()),
+            cause: cause.cloned().unwrap_or_default(),
+        };
+        Some((ground, result))
+    }
+
+    fn of_undecided(verdict: &Verdict) -> Option<(Self, &AxisVerdict)> {
+        verdict.axes().into_iter().find_map(|(axis, result)| {
+            let is_inconclusive = |check: &&Finding| match check.validity {
+                Validity::Valid => false,
+                Validity::Unknown => true,
+                Validity::Invalid => axis == "coverage",
+            };
+            let inconclusive = result.findings.iter().filter(is_inconclusive);
+            // `max_by_key` returns the last of equal elements.
+            let check = inconclusive.rev().max_by_key(|check| check.validity)?;
+            let anomaly = check.anomalies.first();
+            let reason = check.details["type"].as_str().unwrap_or_default();
+            let ground = Ground {
+                axis: axis.to_owned(),
+                kind: anomaly
+                    .map_or(&check.check, |anomaly| &anomaly.kind)
+                    .clone(),
+                cause: reason.replace('_', " "),
+            };
+            Some((ground, result))
+        })
+    }
+}
+
+/// Returns the signatures of the findings of `verdict`, new ones first. If it has none but is
+/// undecided, returns that of the reason.
+pub(crate) fn problems(verdict: &Verdict) -> Vec<Signature> {
+    if verdict.findings.is_empty() {
+        let ground = Ground::of_undecided(verdict);
+        return Vec::from_iter(ground.map(|(ground, _)| ground.signature(Exit::Undecided)));
+    }
+    let findings = verdict.findings.iter();
+    findings.map(|one| one.signature.clone()).collect()
+}
+
 impl CaseOutcome {
     /// Returns the outcome of a run that has a verdict.
-    ///
-    /// # Errors
-    /// If the run's history cannot be read.
-    pub(crate) fn of(
-        case: &CaseEntry,
-        opened: &StoredRun,
-        verdict: &Verdict,
-    ) -> Result<Self, HistoryError> {
-        let signature = Signature::of(verdict, &opened.evidence)?;
+    pub(crate) fn of(case: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> Self {
         let shown = verdict.with_names(&mut opened.evidence.plan.node_names());
-        let summary = decisive_finding(&shown).map_or("", |worst| worst.summary);
-        Ok(CaseOutcome {
+        let (ground, axis) = Ground::of(&shown).unzip();
+        CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit: verdict.exit().code(),
-            summary: summary.to_owned(),
-            signature,
+            with_known: verdict.with_known,
+            findings: verdict.findings.clone(),
+            summary: axis.map(|axis| axis.summary.clone()).unwrap_or_default(),
+            ground,
             operations: verdict.operations.total(),
             took_ms: verdict.timing.main_ms,
             kept: None,
             events: reached_events(verdict),
             themes: counted_themes(verdict),
             unprivileged: opened.evidence.plan.sandbox == SandboxSetting::Unprivileged,
-        })
+        }
     }
 
     /// Returns the outcome of a run that has no verdict.
@@ -101,7 +165,7 @@ impl CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit,
-            signature: Some(Signature {
+            ground: Some(Ground {
                 axis: "harness".to_owned(),
                 kind: "no_verdict".to_owned(),
                 cause: masked(&summary),
@@ -111,8 +175,11 @@ impl CaseOutcome {
         }
     }
 
-    /// Returns the run's exit status.
+    /// Returns the run's exit status, in which known findings do not count as violations.
     pub(crate) fn ended(&self) -> Exit {
+        if let Some(status) = self.with_known {
+            return status.into();
+        }
         match self.exit {
             0 => Exit::Valid,
             1 => Exit::Violated,
@@ -178,187 +245,25 @@ fn reached_events(verdict: &Verdict) -> BTreeMap<String, bool> {
         .collect()
 }
 
-impl Signature {
-    /// Returns the signature of a run, or `None` if it is valid.
-    ///
-    /// # Errors
-    /// If the run's history cannot be read.
-    pub(crate) fn of(verdict: &Verdict, evidence: &Evidence) -> Result<Option<Self>, HistoryError> {
-        let worst = decisive_finding(verdict);
-        worst.map(|worst| worst.signature(evidence)).transpose()
-    }
-}
-
-/// Returns the time of the violation: the invocation of the last operation involved, the node's
-/// exit, or else the last heal.
-///
-/// # Errors
-/// If the run's history cannot be read.
-pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time, HistoryError> {
-    match decisive_finding(verdict) {
-        Some(finding) => finding.time(evidence),
-        None => Ok(evidence.record.phases.last_heal),
-    }
-}
-
-/// The most severe finding of a verdict.
-struct DecisiveFinding<'a> {
-    axis: &'static str,
-    finding: Option<&'a Finding>,
-    summary: &'a str,
-    validity: Validity,
-}
-
-/// Returns the most severe finding. Violations rank above undecided results, and ties go to the
-/// earlier check category.
-fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
-    let rank = |(axis, result): &(&str, &AxisVerdict)| match (*axis, result.validity) {
-        (_, Validity::Valid) | ("trace", Validity::Unknown) => 0,
-        ("coverage", _) | (_, Validity::Unknown) => 1,
-        ("progress", Validity::Invalid) => 2,
-        (_, Validity::Invalid) => 3,
-    };
-    let wrong = verdict.all_axes().filter(|result| rank(result) > 0);
-    // `min_by_key` returns the first of equal elements.
-    let (axis, result) = wrong.min_by_key(|result| Reverse(rank(result)))?;
-    let findings = result.findings.iter();
-    let findings = findings.filter(|finding| finding.validity == result.validity);
-    // Prefer a crash: that the node did not recover is only its consequence.
-    let finding = findings.min_by_key(|finding| finding.check != UNPLANNED_DEATHS);
-    Some(DecisiveFinding {
-        axis,
-        finding,
-        summary: &result.summary,
-        validity: result.validity,
-    })
-}
-
-impl DecisiveFinding<'_> {
-    fn check(&self) -> &str {
-        self.finding.map_or("", |finding| &finding.check)
-    }
-
-    fn anomaly(&self) -> Option<&Anomaly> {
-        self.finding?.anomalies.first()
-    }
-
-    fn signature(&self, evidence: &Evidence) -> Result<Signature, HistoryError> {
-        let kind = self.anomaly().map_or(self.check(), |anomaly| &anomaly.kind);
-        let cause = match self.death(evidence) {
-            _ if self.validity == Validity::Unknown || self.axis == "coverage" => {
-                let outcome = self
-                    .finding
-                    .and_then(|finding| finding.details["type"].as_str());
-                outcome.unwrap_or_default().replace('_', " ")
-            }
-            Some(death) => masked(death.death.exit_message().unwrap_or_default()),
-            None if self.axis == "trace" => String::new(),
-            None if self.axis == "assertions" => {
-                let line = self.anomaly().and_then(|it| it.details["line"].as_str());
-                let key = self.anomaly().and_then(|it| it.key.clone());
-                key.unwrap_or_else(|| masked(line.unwrap_or_default()))
-            }
-            None => cause(&evidence.record.faults, self.time(evidence)?),
-        };
-        Ok(Signature {
-            axis: self.axis.to_owned(),
-            kind: kind.to_owned(),
-            cause,
-        })
-    }
-
-    /// Returns the node exit that the finding is about, if any. Its first anomaly is the first
-    /// exit.
-    fn death<'e>(&self, evidence: &'e Evidence) -> Option<&'e NodeDeath> {
-        let first = unplanned_deaths(evidence).first().copied();
-        first.filter(|_| self.check() == UNPLANNED_DEATHS)
-    }
-
-    /// See [`violated_at`].
-    fn time(&self, evidence: &Evidence) -> Result<Time, HistoryError> {
-        if let Some(last) = self
-            .anomaly()
-            .and_then(|anomaly| anomaly.events.iter().max())
-        {
-            for event in evidence.history.events()? {
-                let event = event?;
-                if event.index == *last {
-                    return Ok(event.time);
-                }
-            }
-        }
-        let died = self.death(evidence).map(|death| death.time);
-        let asserted = self.anomaly().filter(|_| self.axis == "assertions");
-        let died = died.or_else(|| asserted?.details["time"].as_u64().map(Time));
-        Ok(died.unwrap_or(evidence.record.phases.last_heal))
-    }
-}
-
-/// Returns the class of the last fault that started at or before `at`.
-fn cause(faults: &[FaultReport], at: Time) -> String {
-    let started = faults.iter().filter(|record| record.effect.is_installed());
-    let started = started.filter_map(|record| Some((record.window_ns?.0, record)));
-    let last = started
-        .filter(|(from, _)| *from <= at.0)
-        .max_by_key(|(from, _)| *from);
-    last.map_or(String::new(), |(_, record)| {
-        record.planned.fault.class().to_string()
-    })
-}
-
-/// Replaces numbers by `#` and strips the run directory from paths, since both vary between runs.
-fn masked(words: &str) -> String {
-    let mut masked = String::new();
-    let words = words.split_inclusive(' ');
-    let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
-    for character in words.flat_map(str::chars) {
-        if !character.is_ascii_digit() {
-            masked.push(character);
-        } else if !masked.ends_with('#') {
-            masked.push('#');
-        }
-    }
-    masked
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::{SECOND, evidence, parse, record};
-    use ordeal_workloads::check::DEFAULT_BUDGET;
+    use crate::tests::parse;
+    use serde_json::json;
 
     #[test]
-    fn masking_removes_run_specific_numbers() {
-        assert_eq!(masked("index 12, length 7"), masked("index 3, length 100"));
-        assert_ne!(masked("n1 is down"), masked("n1 is gone"));
-    }
-
-    #[test]
-    fn cause_is_the_most_recent_fault() {
-        let faults = [record("kill n1", (10, 15)), record("isolate n2", (20, 25))];
-        assert_eq!(cause(&faults, Time(30)), "partition");
-        assert_eq!(cause(&faults, Time(19)), "kill");
-        assert_eq!(cause(&faults, Time(9)), "");
-    }
-
-    #[test]
-    fn crash_signature_has_its_message_and_time() {
-        let mut evidence = evidence();
-        let death = serde_json::json!({
-            "time": 3 * SECOND, "node": "n2",
-            "pid": 9, "status": "exit status: 65",
-            "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt; giving up"],
-        });
-        evidence.record.deaths = vec![parse(death)];
-        let load = evidence.plan.load();
-        let checked = crate::finished::check_run("earlier", &evidence, &*load, &DEFAULT_BUDGET);
-        let mut verdict = checked.unwrap().verdict;
-        verdict.consistency.validity = Validity::Valid;
-        verdict.progress.findings[0].validity = Validity::Invalid;
-        let signature = Signature::of(&verdict, &evidence).unwrap().unwrap();
-        assert_eq!(signature.kind, "unplanned_death");
-        assert_eq!(signature.cause, "n#/data/#.wal is corrupt; giving up");
-        let at = violated_at(&verdict, &evidence).unwrap();
-        assert_eq!(at, Time(3 * SECOND));
+    fn ground_of_an_older_journal_becomes_a_signature() {
+        for (axis, kind, cause, expected) in [
+            ("durability", "lost_write", "kill", "lost write after kill"),
+            (
+                "progress",
+                "unplanned_death",
+                "n# is full",
+                "crash: n# is full",
+            ),
+        ] {
+            let ground: Ground = parse(json!({ "axis": axis, "kind": kind, "cause": cause }));
+            assert_eq!(ground.signature(Exit::Violated).to_string(), expected);
+        }
     }
 }

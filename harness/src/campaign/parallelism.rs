@@ -14,7 +14,7 @@ const FULL_ABOVE: f64 = 0.7;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Parallelism {
     /// The current number.
-    pub(super) jobs: u16,
+    pub(crate) jobs: u16,
     /// The lower bound.
     least: u16,
     /// The upper bound.

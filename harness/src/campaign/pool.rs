@@ -10,9 +10,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The result of one job.
 #[derive(Debug)]
@@ -43,6 +43,8 @@ pub(crate) struct RunPool {
     /// child is either signaled or never started.
     is_ended: AtomicBool,
     until: Option<Instant>,
+    /// Whether the runs that are in progress at `until` are stopped.
+    is_strict: bool,
 }
 
 struct Queue<T, E> {
@@ -60,7 +62,21 @@ impl RunPool {
             interrupt: Interrupt::default(),
             is_ended: AtomicBool::new(false),
             until,
+            is_strict: false,
         }
+    }
+
+    /// Creates a pool that also stops its running children at `until`, while it is listening.
+    pub(crate) fn strict(until: Option<Instant>) -> Self {
+        RunPool {
+            is_strict: true,
+            ..RunPool::new(until)
+        }
+    }
+
+    /// Returns the time until no more jobs start, or `None` if there is no such limit.
+    pub(crate) fn time_left(&self) -> Option<Duration> {
+        Some(self.until?.saturating_duration_since(Instant::now()))
     }
 
     /// Returns the signal that interrupted the pool, if any.
@@ -74,7 +90,7 @@ impl RunPool {
     }
 
     /// Returns true if no more jobs may start.
-    fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         let is_late = self.until.is_some_and(|until| Instant::now() >= until);
         self.interrupt.is_requested() || is_late
     }
@@ -190,9 +206,27 @@ impl RunPool {
         thread::scope(|scope| {
             // Dropping the runtime drops the sender, which ends the thread.
             let _runtime = runtime;
-            scope.spawn(move || signals.iter().for_each(|signal| self.forward(signal)));
+            scope.spawn(move || self.watch(&signals));
             Ok(work())
         })
+    }
+
+    /// Forwards `signals` until their sender is dropped, and stops the children of a strict pool
+    /// when its time is up.
+    fn watch(&self, signals: &Receiver<Signal>) {
+        while let Some(left) = self.time_left().filter(|_| self.is_strict) {
+            match signals.recv_timeout(left) {
+                Ok(signal) => self.forward(signal),
+                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Timeout) => {
+                    if !self.has_ended() {
+                        self.end(Signal::SIGINT);
+                    }
+                    break;
+                }
+            }
+        }
+        signals.iter().for_each(|signal| self.forward(signal));
     }
 
     fn forward(&self, signal: Signal) {
@@ -211,7 +245,6 @@ mod tests {
     use super::*;
     use std::sync::Barrier;
     use std::sync::atomic::AtomicU32;
-    use std::time::Duration;
 
     fn done<T>(again: Option<T>, is_last: bool) -> Result<JobResult<T>, &'static str> {
         Ok(JobResult {

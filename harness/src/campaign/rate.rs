@@ -1,9 +1,11 @@
 //! The reproduction rate of a violation, with its confidence interval.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::ops::Add;
 
 /// The number of runs that reproduced a violation, out of all runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rate {
     /// The number of runs that reproduced it.
     pub(crate) hits: u32,
@@ -14,9 +16,33 @@ pub(crate) struct Rate {
 /// The z-score of a two-sided 95% confidence interval.
 const Z: f64 = 1.959_964;
 
+/// The probability with which an absence may be taken for a fix by chance.
+const SIGNIFICANCE: f64 = 0.01;
+/// The most runs that a confirmation asks for.
+const ABSENCES_MAX: u32 = 1_000_000;
+
 impl Rate {
+    /// The number of hits from which more of them would cost more runs than they save in
+    /// [`Rate::absences_needed`].
+    pub(crate) const PRECISE_HITS: u32 = 5;
+
+    /// Returns the number of runs in a row without the violation that show, with 99% confidence,
+    /// that it no longer has this rate. Returns `None` if no number does.
+    ///
+    /// This is Fisher's exact test: if nothing has changed, the hits are equally likely to fall on
+    /// any of the old and new runs. It thus allows for the error of the measured rate.
+    pub(crate) fn absences_needed(self) -> Option<u32> {
+        let (hits, runs) = (f64::from(self.hits), f64::from(self.runs));
+        let mut all_hits_are_old = 1.0;
+        (1..=ABSENCES_MAX).find(|absences| {
+            let total = runs + f64::from(*absences);
+            all_hits_are_old *= (total - hits) / total;
+            all_hits_are_old <= SIGNIFICANCE
+        })
+    }
+
     /// Counts one run. `is_hit` is true if it reproduced the violation.
-    pub(crate) fn add(&mut self, is_hit: bool) {
+    pub(crate) fn count(&mut self, is_hit: bool) {
         self.runs += 1;
         self.hits += u32::from(is_hit);
     }
@@ -49,6 +75,17 @@ impl Rate {
     }
 }
 
+impl Add for Rate {
+    type Output = Rate;
+
+    fn add(self, other: Rate) -> Rate {
+        Rate {
+            hits: self.hits.saturating_add(other.hits),
+            runs: self.runs.saturating_add(other.runs),
+        }
+    }
+}
+
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (least, most) = self.interval();
@@ -76,6 +113,30 @@ mod tests {
         assert_eq!(rounded(20, 20), (84.0, 100.0));
         assert_eq!(rounded(0, 0), (0.0, 100.0));
         insta::assert_snapshot!(Rate { hits: 13, runs: 20 });
+    }
+
+    #[test]
+    fn rarer_or_less_measured_violations_need_more_absences() {
+        let needed = |hits, runs| Rate { hits, runs }.absences_needed();
+        assert_eq!(needed(5, 5), Some(4));
+        assert_eq!(needed(2, 8), Some(68));
+        assert_eq!(needed(5, 20), Some(28));
+        assert_eq!((needed(0, 20), needed(0, 0)), (None, None));
+    }
+
+    /// Sums over the number of runs in which a measurement reaches its hits.
+    #[test]
+    fn unfixed_violation_is_taken_for_fixed_in_at_most_one_percent() {
+        let hits = Rate::PRECISE_HITS;
+        for rate in [0.03_f64, 0.1, 0.25, 0.5, 0.75, 0.95] {
+            let (mut probability, mut error) = (rate.powf(hits.into()), 0.0);
+            for runs in hits..1000 {
+                let needed = Rate { hits, runs }.absences_needed().unwrap();
+                error += probability * (1.0 - rate).powf(needed.into());
+                probability *= (1.0 - rate) * f64::from(runs) / f64::from(runs + 1 - hits);
+            }
+            assert!(error > 0.0 && error <= SIGNIFICANCE, "{error} at {rate}");
+        }
     }
 
     #[test]

@@ -1,131 +1,189 @@
-//! Runs one plan repeatedly to measure how often a violation recurs.
+//! Runs one plan repeatedly to measure how often a finding recurs.
 
-use super::child::{ChildRun, no_verdict, run};
-use super::outcome::Signature;
+use super::child::{ChildOptions, ChildRun, no_verdict, run};
+use super::outcome::problems;
 use super::parallelism::Parallelism;
 use super::pool::{JobResult, RunPool};
 use super::rate::Rate;
-use crate::console::print_error_line;
 use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::signature::Signature;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
-/// A violation to reproduce, and the resources for running its plan.
+/// A finding to reproduce, and the resources for running plans.
 pub(crate) struct Replays<'a> {
     /// The pool that executes the runs.
     pub(crate) pool: &'a RunPool,
     /// The parent directory of the runs.
     pub(crate) directory: PathBuf,
-    /// The violation to look for.
-    pub(crate) signature: Signature,
-    /// The number of concurrent runs.
-    pub(crate) parallelism: Parallelism,
+    /// The symptom to look for.
+    pub(crate) sought: Signature,
+    /// The file of the known findings that must not end a run early.
+    pub(crate) known: PathBuf,
+    /// The number of concurrent runs, which carries over from one measurement to the next.
+    pub(crate) parallelism: Mutex<Parallelism>,
+    /// The number of runs that were started.
+    pub(crate) started: AtomicU32,
+}
+
+/// The results of the runs of one measurement.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tally {
+    /// The runs that either show the finding or could have.
+    pub(crate) rate: Rate,
+    /// The number of other runs.
+    pub(crate) undecided: u32,
+    /// The number of runs that show the finding, but would be undecided without it.
+    pub(crate) thin_hits: u32,
+    /// The symptoms of the other findings that are not known.
+    pub(crate) others: BTreeSet<Signature>,
+    /// The directories of the runs that show the finding.
+    pub(crate) kept: Vec<PathBuf>,
+    /// The sum of the durations of all runs.
+    pub(crate) took: Duration,
+}
+
+impl Tally {
+    /// Returns the number of runs, including the undecided ones.
+    pub(crate) fn runs(&self) -> u32 {
+        self.rate.runs + self.undecided
+    }
+
+    pub(crate) fn mean_duration(&self) -> Duration {
+        self.took / self.runs().max(1)
+    }
+
+    /// Adds the runs of `other`.
+    pub(crate) fn extend(&mut self, other: Tally) {
+        self.rate = self.rate + other.rate;
+        self.undecided += other.undecided;
+        self.thin_hits += other.thin_hits;
+        self.others.extend(other.others);
+        self.kept.extend(other.kept);
+        self.took += other.took;
+    }
+
+    /// Returns the tally of one run with `verdict`, or an empty one if it was interrupted.
+    fn of(verdict: &Verdict, sought: &Signature) -> Self {
+        let is_hit = (problems(verdict).iter()).any(|problem| problem.symptom() == *sought);
+        let mut tally = Tally::default();
+        if !is_hit && verdict.signal.is_some() {
+            return tally;
+        }
+        let is_covered = verdict.coverage.validity == Validity::Valid;
+        // Another violation can end a run, or hide the result of a check.
+        let is_complete = is_covered
+            && verdict.interrupted.is_none()
+            && (verdict.axes().iter()).all(|(_, axis)| axis.validity != Validity::Unknown);
+        if is_hit || is_complete || verdict.status() == Exit::Known {
+            tally.rate.count(is_hit);
+        } else {
+            tally.undecided = 1;
+        }
+        tally.thin_hits = u32::from(is_hit && !is_covered && verdict.interrupted.is_none());
+        let new = verdict.findings.iter().filter(|one| one.known.is_none());
+        tally.others = new.map(|finding| finding.signature.symptom()).collect();
+        tally.others.remove(sought);
+        tally
+    }
 }
 
 impl Replays<'_> {
-    /// Runs `plan` up to `times` times, or until `enough` returns true, and calls `report` after
-    /// each run. If a run has no verdict, returns the error together with the rate so far.
+    /// Runs `plan` up to `times` times, in directories whose names start with `prefix`. Calls
+    /// `is_enough` after each run, and cancels the others if it returns true. If a run has no
+    /// verdict, returns the error together with the tally so far.
     pub(crate) fn measure(
         &self,
-        plan: &str,
+        (plan, prefix): (&Plan, &str),
         times: u32,
-        enough: impl Fn(Rate) -> bool + Sync,
-        report: impl Fn(Rate) + Sync,
-    ) -> (Rate, Result<(), Failure>) {
-        let once = |number: u32| self.once(plan, &self.directory.join(number.to_string()));
-        self.count(times, once, enough, report)
+        is_enough: impl Fn(&Tally) -> bool + Sync,
+    ) -> (Tally, Result<(), Failure>) {
+        // Never regenerate the schedule: that would be a different plan.
+        let options = ChildOptions {
+            target_file: plan.target_file().map(ToOwned::to_owned),
+            known: Some(self.known.clone()),
+            ..ChildOptions::default()
+        };
+        let text = plan.to_toml();
+        self.count(times, || self.once(&text, &options, prefix), is_enough)
     }
 
     /// Implements [`Replays::measure`] for any function `once` that executes one run.
     fn count(
         &self,
         times: u32,
-        once: impl Fn(u32) -> Result<Option<(bool, f64)>, Failure> + Sync,
-        enough: impl Fn(Rate) -> bool + Sync,
-        report: impl Fn(Rate) + Sync,
-    ) -> (Rate, Result<(), Failure>) {
-        let seen = Mutex::new(Rate::default());
-        let work = |number: u32| -> Result<JobResult<u32>, Failure> {
-            let Some(is_hit) = once(number)? else {
-                return Ok(JobResult::default());
-            };
-            let mut seen = seen.lock();
-            if enough(*seen) {
+        once: impl Fn() -> Result<(Tally, Option<f64>), Failure> + Sync,
+        is_enough: impl Fn(&Tally) -> bool + Sync,
+    ) -> (Tally, Result<(), Failure>) {
+        let state = Mutex::new((Tally::default(), false));
+        let work = |()| -> Result<JobResult<()>, Failure> {
+            let (one, load_ratio) = once()?;
+            let (tally, is_decided) = &mut *state.lock();
+            if *is_decided || one.runs() == 0 {
                 // This run was canceled, so its result is meaningless.
+                one.kept
+                    .iter()
+                    .for_each(|run| drop(fs::remove_dir_all(run)));
                 return Ok(JobResult::default());
             }
-            seen.add(is_hit.0);
-            report(*seen);
+            tally.extend(one);
+            *is_decided = is_enough(tally);
+            if let Some(load_ratio) = load_ratio {
+                let mut parallelism = self.parallelism.lock();
+                *parallelism = parallelism.after(load_ratio);
+            }
             Ok(JobResult {
-                load_ratio: Some(is_hit.1),
+                load_ratio,
                 again: None,
-                is_last: enough(*seen),
+                is_last: *is_decided,
             })
         };
-        let worked = self
-            .pool
-            .work((1..=times).collect(), self.parallelism, work);
-        let seen = seen.into_inner();
-        (seen, worked)
+        let parallelism = *self.parallelism.lock();
+        let worked = self.pool.work(vec![(); times as usize], parallelism, work);
+        (state.into_inner().0, worked)
     }
 
-    /// Runs `plan` once. Returns whether the violation recurred and the CPU contention during the
-    /// run, or `None` if the run was interrupted or undecided.
-    fn once(&self, plan: &str, directory: &Path) -> Result<Option<(bool, f64)>, Failure> {
-        // Never regenerate the schedule: that would be a different plan.
-        let checked = match run(self.pool, plan, false, directory)? {
-            ChildRun::Interrupted => return Ok(None),
-            ChildRun::Failed(summary, _) => return Err(no_verdict(&summary, directory)),
-            ChildRun::Checked(checked) => checked,
+    /// Runs `plan` once. Also returns the CPU contention during the run.
+    fn once(
+        &self,
+        plan: &str,
+        options: &ChildOptions,
+        prefix: &str,
+    ) -> Result<(Tally, Option<f64>), Failure> {
+        let (number, start) = (self.started.fetch_add(1, Relaxed) + 1, Instant::now());
+        let directory = self.directory.join(format!("{prefix}{number}"));
+        let (mut tally, load_ratio) = match run(self.pool, plan, options, &directory)? {
+            ChildRun::Interrupted => (Tally::default(), None),
+            ChildRun::Failed(summary, _) => return Err(no_verdict(&summary, &directory)),
+            ChildRun::Checked(checked) => {
+                let (opened, verdict) = &*checked;
+                let load_ratio = opened.evidence.record.load_ratio();
+                (Tally::of(verdict, &self.sought), Some(load_ratio))
+            }
         };
-        let (opened, verdict) = &*checked;
-        let is_hit = self.signature.is_in(verdict);
-        if matches!(verdict.exit_status(), Exit::Interrupted(_)) && !is_hit {
-            return Ok(None);
-        }
-        if verdict.exit() == Exit::Undecided && !is_hit {
-            print_error_line("one run was undecided and is not counted");
-            return Ok(None);
-        }
-        let load_ratio = opened.evidence.record.load_ratio();
-        if !is_hit {
-            // Keep only the runs that reproduce the violation.
+        tally.took = start.elapsed();
+        if tally.rate.hits > 0 {
+            tally.kept.push(directory);
+        } else if tally.undecided == 0 && tally.others.is_empty() {
             drop(fs::remove_dir_all(directory));
         }
-        Ok(Some((is_hit, load_ratio)))
-    }
-}
-
-/// The kinds of anomaly in which an acknowledged write is missing, permanently or temporarily.
-const MISSING: [&str; 4] = ["lost_write", "resurrected", "stale_read", "wrong_sum"];
-
-impl Signature {
-    /// Returns true if `verdict` has the same kind of anomaly in the same check category. The cause
-    /// may differ. The [`MISSING`] kinds all match each other, since the final reads decide which
-    /// of them is reported.
-    pub(crate) fn is_in(&self, verdict: &Verdict) -> bool {
-        let is_missing = |kind: &str| MISSING.contains(&kind);
-        let is_about_missing = is_missing(&self.kind);
-        let is_it = |kind: &str| kind == self.kind || is_about_missing && is_missing(kind);
-        let on_its_axis = |axis: &str| axis == self.axis || is_about_missing;
-        let mut axes = verdict.all_axes().filter(|(axis, _)| on_its_axis(axis));
-        axes.any(|(_, result)| {
-            let findings = result.findings.iter();
-            let mut findings = findings.filter(|finding| finding.validity > Validity::Valid);
-            findings.any(|finding| {
-                let mut anomalies = finding.anomalies.iter();
-                finding.check == self.kind || anomalies.any(|one| is_it(&one.kind))
-            })
-        })
+        Ok((tally, load_ratio))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::anomaly_kind::AnomalyKind;
+    use crate::tests::{parse, stored_verdict};
+    use serde_json::json;
 
     #[test]
     fn rate_survives_a_later_failed_run() {
@@ -133,15 +191,39 @@ mod tests {
         let replays = Replays {
             pool: &pool,
             directory: PathBuf::new(),
-            signature: crate::tests::parse(serde_json::json!({ "axis": "", "kind": "" })),
-            parallelism: Parallelism::new(Some(1)),
+            sought: Signature::of_kind(AnomalyKind::Crash),
+            known: PathBuf::new(),
+            parallelism: Mutex::new(Parallelism::new(Some(1))),
+            started: AtomicU32::new(0),
         };
-        let once = |number| match number {
-            4 => Err(Failure::harness("no room")),
-            _ => Ok(Some((number != 2, 0.0))),
+        let once = || match replays.started.fetch_add(1, Relaxed) {
+            3 => Err(Failure::harness("no room")),
+            number => {
+                let mut tally = Tally::default();
+                tally.rate.count(number != 1);
+                Ok((tally, None))
+            }
         };
-        let (seen, worked) = replays.count(9, once, |_| false, |_| {});
-        assert_eq!(seen, Rate { hits: 2, runs: 3 });
+        let (tally, worked) = replays.count(9, once, |_| false);
+        assert_eq!(tally.rate, Rate { hits: 2, runs: 3 });
         assert_eq!(worked.unwrap_err().to_string(), "no room");
+    }
+
+    #[test]
+    fn run_that_another_violation_ended_is_no_evidence() {
+        let mut verdict = stored_verdict();
+        let stale_read = json!({ "axis": "consistency", "kind": "stale read", "count": 1 });
+        verdict.findings = vec![parse(stale_read)];
+        verdict.interrupted = None;
+        verdict.coverage.validity = Validity::Valid;
+        let tally = |verdict: &Verdict, kind| Tally::of(verdict, &Signature::of_kind(kind));
+        assert_eq!(tally(&verdict, AnomalyKind::StaleRead).rate.hits, 1);
+        let other = tally(&verdict, AnomalyKind::LostWrite);
+        assert_eq!(
+            (other.rate, other.others.len()),
+            (Rate { hits: 0, runs: 1 }, 1)
+        );
+        verdict.interrupted = Some("stopped at the first violation".into());
+        assert_eq!(tally(&verdict, AnomalyKind::LostWrite).undecided, 1);
     }
 }

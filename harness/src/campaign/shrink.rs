@@ -1,22 +1,26 @@
 //! Chooses the next smaller plan to try, given whether the previous one reproduced the violation.
 //!
 //! ```text
-//!   only its cause or the faults before it ─▶ drop groups of faults, then single ones
-//!     ─▶ earlier and shorter faults ─▶ fewer clients ─▶ fewer nodes
+//!   only its cause or the faults before it ─▶ no closing steps ─▶ drop groups of faults or rounds,
+//!     then single ones ─▶ drop steps ─▶ earlier and shorter faults ─▶ fewer clients ─▶ fewer nodes
 //! ```
 //!
 //! This module performs no I/O. The search is greedy, and backtracks only if the smallest plan
 //! fails its final verification.
 
-use super::rate::Rate;
-use crate::plan::{Draft, Plan};
+mod start;
+mod steps;
+
+pub(crate) use start::{Suspect, promising_plans};
+
+use super::replay::Tally;
+use crate::plan::{ClosingSteps, Plan};
 use crate::span::Span;
 use crate::target::Targets;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::internal::ScheduledFault;
 use std::collections::VecDeque;
 use std::fmt;
-use std::ops::RangeInclusive;
 
 /// The time that a shortened plan leaves before its first fault, so that there are writes to lose.
 const BEFORE_MS: u64 = 1_000;
@@ -25,6 +29,9 @@ const BETWEEN_MS: u64 = 1_000;
 /// The time for which a shortened plan continues after its last fault.
 const AFTER_MS: u64 = 3_000;
 
+/// The number of remaining candidates from which an estimate stops counting.
+const REMAINING_MAX: usize = 50;
+
 /// One way to make a plan smaller.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reduction {
@@ -32,8 +39,10 @@ pub(crate) enum Reduction {
     Stop,
     /// Keep only the faults with these ids.
     Only(Vec<u32>),
-    /// Keep only the rounds with these indices.
-    Rounds(RangeInclusive<usize>),
+    /// Remove the change of leaders and the restart before the final reads.
+    NoClosing,
+    /// Remove the step with this index among those of the distinct rounds.
+    WithoutStep(usize),
     /// Remove a range of faults or rounds, given as (count, first index).
     Without(usize, usize),
     /// Shorten the gaps between faults, and end the run soon after the last one.
@@ -53,9 +62,8 @@ impl fmt::Display for Reduction {
         match self {
             Reduction::Stop => f.write_str("stop at the first violation"),
             Reduction::Only(ids) => write!(f, "keep only {}", counted(ids.len(), "fault")),
-            Reduction::Rounds(kept) => {
-                write!(f, "keep only {}", counted(kept.clone().count(), "round"))
-            }
+            Reduction::NoClosing => f.write_str("remove the closing steps"),
+            Reduction::WithoutStep(index) => write!(f, "remove step {}", index + 1),
             Reduction::Without(1, _) => f.write_str("remove 1 fault or round"),
             Reduction::Without(count, _) => write!(f, "remove {count} faults or rounds"),
             Reduction::Earlier => f.write_str("shorten the gaps between faults"),
@@ -69,8 +77,8 @@ impl fmt::Display for Reduction {
 
 /// The state of the search for a minimal plan.
 pub(crate) struct Shrink {
-    /// Each plan that reproduced the violation, with its rate. The last is the smallest.
-    held: Vec<(Plan, Rate)>,
+    /// Each plan that reproduced the violation, with its runs. The last is the smallest.
+    held: Vec<(Plan, Tally)>,
     open: VecDeque<Reduction>,
     tried: Option<(Reduction, Plan)>,
 }
@@ -82,34 +90,29 @@ impl Shrink {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
         let count = parts(&plan);
         let open = VecDeque::from([
-            Reduction::Stop,
             Reduction::Only(last(1)),
             Reduction::Only(last(2)),
+            Reduction::NoClosing,
             Reduction::Without(count.div_ceil(2), 0),
+            Reduction::WithoutStep(0),
             Reduction::Earlier,
             Reduction::Shorter,
             Reduction::NoExtraWorkers,
             Reduction::HalfOfWorkers,
             Reduction::Nodes(3),
             Reduction::Nodes(2),
+            Reduction::Stop,
         ]);
         Shrink {
-            held: vec![(plan, Rate::default())],
+            held: vec![(plan, Tally::default())],
             open,
             tried: None,
         }
     }
 
-    /// Tries the likely cause alone before anything else is removed: the `fault` of a schedule, or
-    /// the `round` with this index, and then with the round that prepared it.
-    pub(crate) fn suspect(&mut self, fault: u32, round: Option<usize>) {
-        let first = match round {
-            Some(last) => vec![last..=last, last.saturating_sub(1)..=last],
-            None => return self.open.insert(1, Reduction::Only(vec![fault])),
-        };
-        for (index, kept) in (1..).zip(first) {
-            self.open.insert(index, Reduction::Rounds(kept));
-        }
+    /// Tries `fault`, the likely cause in a schedule, alone before anything else is removed.
+    pub(crate) fn suspect(&mut self, fault: u32) {
+        self.open.push_front(Reduction::Only(vec![fault]));
     }
 
     /// Disables [`Reduction::Stop`].
@@ -122,26 +125,44 @@ impl Shrink {
         &self.last().0
     }
 
-    /// Returns the reproduction rate of the smallest plan.
-    pub(crate) fn rate(&self) -> Rate {
-        self.last().1
+    /// Returns the runs of the smallest plan.
+    pub(crate) fn tally(&self) -> &Tally {
+        &self.last().1
     }
 
-    fn last(&self) -> &(Plan, Rate) {
+    fn last(&self) -> &(Plan, Tally) {
         self.held.last().expect("the original plan is always kept")
     }
 
-    /// Updates the rate of the smallest plan.
-    pub(crate) fn seen(&mut self, rate: Rate) {
+    /// Replaces the runs of the smallest plan.
+    pub(crate) fn seen(&mut self, tally: Tally) {
         let last = self.held.last_mut();
-        last.expect("the original plan is always kept").1 = rate;
+        last.expect("the original plan is always kept").1 = tally;
+    }
+
+    /// Returns the number of candidates that are left, if none of them reproduces the violation.
+    pub(crate) fn remaining(&self, targets: &Targets) -> usize {
+        let mut rest = Shrink {
+            held: vec![(self.best().clone(), Tally::default())],
+            open: self.open.clone(),
+            tried: None,
+        };
+        if let Some((tried, _)) = &self.tried {
+            rest.enqueue_next(tried, false);
+        }
+        let mut count = 0;
+        while count < REMAINING_MAX && rest.next(targets).is_some() {
+            rest.record_result(None);
+            count += 1;
+        }
+        count
     }
 
     /// Returns the next valid candidate, or `None` if no reduction is left.
     pub(crate) fn next(&mut self, targets: &Targets) -> Option<(Reduction, Plan)> {
         while let Some(one) = self.open.pop_front() {
             let smaller = smaller(self.best(), &one);
-            let smaller = smaller.filter(|plan| plan != self.best() && can_be_run(plan, targets));
+            let smaller = smaller.filter(|plan| plan != self.best() && plan.can_be_run(targets));
             if let Some(plan) = smaller {
                 self.tried = Some((one.clone(), plan.clone()));
                 return Some((one, plan));
@@ -151,14 +172,14 @@ impl Shrink {
         None
     }
 
-    /// Records whether the last candidate reproduced the violation often enough, and its rate.
-    pub(crate) fn record_result(&mut self, is_held: bool, rate: Rate) {
+    /// Records the result of the last candidate: its runs, if it reproduced the violation often
+    /// enough.
+    pub(crate) fn record_result(&mut self, held: Option<Tally>) {
         let Some((one, plan)) = self.tried.take() else {
             return;
         };
-        if is_held {
-            self.held.push((plan, rate));
-        }
+        let is_held = held.is_some();
+        self.held.extend(held.map(|tally| (plan, tally)));
         self.enqueue_next(&one, is_held);
     }
 
@@ -181,9 +202,10 @@ impl Shrink {
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
-            (Reduction::Rounds(_), true) => {
-                self.open.retain(|one| !matches!(one, Reduction::Rounds(_)));
-                None
+            (Reduction::WithoutStep(index), _) => {
+                // If the step was removed, the next one has moved into its position.
+                let next = if is_held { *index } else { index + 1 };
+                (next < steps::count(self.best())).then_some(Reduction::WithoutStep(next))
             }
             (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(one.clone()),
             (Reduction::Without(size, at), _) => {
@@ -216,8 +238,8 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
             plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
                 .ok()?;
         }
-        Reduction::Rounds(kept) if *kept.end() >= rounds => return None,
-        Reduction::Rounds(kept) => plan.retain_rounds(|index, _| kept.contains(&index)).ok()?,
+        Reduction::WithoutStep(index) => return steps::without(&plan, *index),
+        Reduction::NoClosing => plan.closing = ClosingSteps::default(),
         Reduction::Stop => plan.stop_on_violation = true,
         Reduction::Only(ids) => {
             faults.retain(|fault| ids.contains(&fault.id));
@@ -282,15 +304,10 @@ fn closer(faults: &mut [ScheduledFault]) -> u64 {
     moved_end
 }
 
-/// Returns true if `plan` passes the validation of a plan file.
-fn can_be_run(plan: &Plan, targets: &Targets) -> bool {
-    let draft: Result<Draft, _> = toml::from_str(&plan.to_toml());
-    draft.is_ok_and(|draft| draft.validate(targets, || plan.seed).is_ok())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::Rate;
 
     fn plan(faults: &[(&str, u64, u64)]) -> Plan {
         let text = faults.iter().zip(1..).map(|((fault, at_ms, for_ms), id)| {
@@ -307,7 +324,7 @@ mod tests {
         let (mut shrink, mut tried) = (Shrink::of(plan, before), 0);
         while let Some((_, plan)) = shrink.next(&Targets::default()) {
             tried += 1;
-            shrink.record_result(shows(&plan), Rate::default());
+            shrink.record_result(shows(&plan).then(Tally::default));
         }
         (shrink.best().clone(), tried)
     }
@@ -337,15 +354,26 @@ mod tests {
     #[test]
     fn likely_cause_is_tried_alone_first() {
         let mut shrink = Shrink::of(many(), &[1, 2, 3, 4, 5]);
-        shrink.suspect(3, None);
+        shrink.suspect(3);
         shrink.without_stop();
         let (_, first) = shrink.next(&Targets::default()).unwrap();
         assert_eq!(faults(&first), ["isolate n3"]);
-        let mut shrink = Shrink::of(crate::tests::plan("").unwrap(), &[]);
-        shrink.suspect(0, Some(2));
-        shrink.without_stop();
-        let plans = [0, 1].map(|_| shrink.next(&Targets::default()).unwrap().1);
-        assert_eq!(plans.map(|it| it.episodes.rounds()), [1, 2]);
+    }
+
+    #[test]
+    fn unnecessary_steps_leave_every_repetition_of_a_round() {
+        let round = "{ steps = ['let $a = n1', 'inject pause n2', 'inject kill $a', 'heal all'] }";
+        let text = format!("[[episode]]\ntheme = 'a'\nround = [{round}, {round}]");
+        let shrink = Shrink::of(crate::tests::plan(&text).unwrap(), &[]);
+        assert!(shrink.remaining(&Targets::default()) >= 3);
+        let (small, _) = shrunk(shrink.best().clone(), &[], |plan| {
+            let text = plan.to_toml();
+            text.matches("inject kill").count() == 2 && text.contains("heal all")
+        });
+        for round in &small.episodes.list()[0].rounds {
+            let steps = Vec::from_iter(round.steps.iter().map(ToString::to_string));
+            assert_eq!(steps, ["let $a = n1", "inject kill $a", "heal all"]);
+        }
     }
 
     #[test]
@@ -378,11 +406,15 @@ mod tests {
         let mut shrink = Shrink::of(many(), &[5]);
         let first = shrink.best().clone();
         shrink.next(&Targets::default()).unwrap();
-        shrink.seen(Rate { hits: 3, runs: 6 });
-        shrink.record_result(true, Rate { hits: 6, runs: 6 });
-        assert_eq!(shrink.rate().hits, 6);
+        let with_hits = |hits| Tally {
+            rate: Rate { hits, runs: 6 },
+            ..Tally::default()
+        };
+        shrink.seen(with_hits(3));
+        shrink.record_result(Some(with_hits(6)));
+        assert_eq!(shrink.tally().rate.hits, 6);
         assert!(*shrink.best() != first && shrink.give_up());
-        assert_eq!(shrink.rate().hits, 3, "the remaining plan's rate");
+        assert_eq!(shrink.tally().rate.hits, 3, "the remaining plan's rate");
         assert!(*shrink.best() == first && !shrink.give_up());
     }
 }

@@ -2,9 +2,11 @@
 //! place.
 
 use super::matrix::CaseEntry;
-use super::outcome::{CaseOutcome, Signature};
+use super::outcome::CaseOutcome;
 use super::pairs::{self, SettingCoverage};
-use crate::verdict::Exit;
+use crate::known::KnownEntry;
+use crate::signature::Signature;
+use crate::verdict::{DistinctFinding, Exit};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +17,7 @@ pub(crate) struct Summary {
     pub(crate) planned: usize,
     /// The number of runs that merged shards neither finished nor skipped because of their budget.
     pub(crate) missing: usize,
-    /// The runs that are not valid, grouped by signature. The most severe group is first.
+    /// The findings, and the reasons why runs were undecided. The most severe group is first.
     pub(crate) groups: Vec<Group>,
     /// The results per combination, in campaign order.
     pub(crate) rows: Vec<Combination>,
@@ -25,11 +27,18 @@ pub(crate) struct Summary {
     pub(crate) runs: Vec<CaseOutcome>,
 }
 
-/// Runs with the same signature and exit code.
+/// The runs of one target that have the same symptom. A run belongs to one group per finding.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Group {
-    /// The shared signature.
-    pub(crate) signature: Signature,
+    pub(crate) target: String,
+    /// The part of the signatures that they share; see [`Signature::symptom`].
+    pub(crate) symptom: Signature,
+    /// The status that this alone gives a run.
+    pub(crate) exit: Exit,
+    /// The entry that covers the finding, if it is known.
+    pub(crate) known: Option<KnownEntry>,
+    /// The number of runs with each signature.
+    pub(crate) signatures: BTreeMap<Signature, usize>,
     /// The runs, shortest first.
     pub(crate) runs: Vec<CaseOutcome>,
 }
@@ -56,6 +65,7 @@ impl Summary {
             *known = known.or(outcome);
         }
         let (mut rows, mut runs) = (Vec::<Combination>::new(), Vec::new());
+        let mut groups = Vec::new();
         for case in cases {
             let row = Combination {
                 target: case.target.clone(),
@@ -73,17 +83,23 @@ impl Summary {
             });
             if let Some(outcome) = done.get(&case.run()) {
                 rows[index].exits.push(outcome.ended());
+                add_to_groups(&mut groups, &case.target, outcome);
                 runs.push((*outcome).clone());
             }
         }
         Summary {
             planned: cases.len(),
             missing: 0,
-            groups: groups(&runs),
+            groups: sorted(groups),
             settings: pairs::coverage(cases, &runs),
             rows,
             runs,
         }
+    }
+
+    /// Returns the groups that are violations, known or not.
+    pub(crate) fn findings(&self) -> impl Iterator<Item = &Group> {
+        self.groups.iter().filter(|group| group.is_finding())
     }
 
     /// Returns those of `cases` that have no outcome.
@@ -121,23 +137,58 @@ impl Summary {
     }
 }
 
-/// Groups runs by exit code and signature.
-fn groups(runs: &[CaseOutcome]) -> Vec<Group> {
-    let mut alike: BTreeMap<(u8, &Signature), Vec<CaseOutcome>> = BTreeMap::new();
-    for run in runs {
-        if let Some(signature) = &run.signature {
-            let same = alike.entry((run.exit, signature)).or_default();
-            same.push(run.clone());
+impl Group {
+    /// Returns true for a violation, and false for the reason why runs have no definite result.
+    pub(crate) fn is_finding(&self) -> bool {
+        matches!(self.exit, Exit::Known | Exit::Violated | Exit::NoProgress)
+    }
+}
+
+/// Adds `run` to the group of each of its findings, and to that of its ground if the findings do
+/// not explain its status.
+fn add_to_groups(groups: &mut Vec<Group>, target: &str, run: &CaseOutcome) {
+    let of_finding = |finding: &DistinctFinding| {
+        let exit = match (&finding.known, finding.axis.as_str()) {
+            (Some(_), _) => Exit::Known,
+            (None, "progress") => Exit::NoProgress,
+            (None, _) => Exit::Violated,
+        };
+        (finding.signature.clone(), exit, finding.known.clone())
+    };
+    let status = run.ended();
+    let needs_ground = run.findings.is_empty() || status == Exit::Undecided;
+    let ground = run.ground.iter().filter(|_| needs_ground);
+    let ground = ground.map(|ground| (ground.signature(status), status, None));
+    for (signature, exit, known) in run.findings.iter().map(of_finding).chain(ground) {
+        let symptom = signature.symptom();
+        let is_same = |group: &Group| {
+            (&*group.target, &group.symptom) == (target, &symptom)
+                && (group.exit, &group.known) == (exit, &known)
+        };
+        let index = groups.iter().position(is_same).unwrap_or(groups.len());
+        if index == groups.len() {
+            groups.push(Group {
+                target: target.to_owned(),
+                symptom,
+                exit,
+                known,
+                signatures: BTreeMap::new(),
+                runs: Vec::new(),
+            });
+        }
+        let group = &mut groups[index];
+        *group.signatures.entry(signature).or_default() += 1;
+        if group.runs.last() != Some(run) {
+            group.runs.push(run.clone());
         }
     }
-    let mut groups = Vec::new();
-    for ((_, signature), mut runs) in alike {
-        runs.sort_by_key(CaseOutcome::length);
-        let signature = signature.clone();
-        groups.push(Group { signature, runs });
+}
+
+fn sorted(mut groups: Vec<Group>) -> Vec<Group> {
+    for group in &mut groups {
+        group.runs.sort_by_key(CaseOutcome::length);
     }
-    let severity = |group: &Group| group.runs[0].ended().severity();
-    groups.sort_by_key(|group| (Reverse(severity(group)), group.runs[0].length()));
+    groups.sort_by_key(|group| (Reverse(group.exit.severity()), group.runs[0].length()));
     groups
 }
 
@@ -146,6 +197,8 @@ pub(crate) mod tests {
     use super::*;
     use crate::campaign::Campaign;
     use crate::target::Targets;
+    use crate::tests::parse;
+    use serde_json::json;
 
     /// Returns six cases and the outcomes of five of them.
     pub(crate) fn sample() -> (Vec<CaseEntry>, Vec<CaseOutcome>) {
@@ -161,53 +214,54 @@ pub(crate) mod tests {
             case.themes.insert("blackout".into());
         }
         cases[1].themes.insert("leader-churn".into());
-        let signature = |axis: &str, kind: &str| {
-            Some(Signature {
-                axis: axis.into(),
-                kind: kind.into(),
-                cause: "partition".into(),
-            })
+        let finding = |axis: &str, kind: &str, workload: &str| {
+            let finding = json!({
+                "axis": axis, "kind": kind, "workload": workload, "cause": "partition", "count": 1,
+            });
+            parse::<DistinctFinding>(finding)
         };
+        let stale_read = |workload| finding("consistency", "stale read", workload);
+        let lost_write = finding("durability", "lost write", "set");
         let ends = [
-            (0, None, 30),
-            (2, signature("coverage", "faults"), 30),
-            (1, signature("consistency", "nonlinearizable"), 20),
-            (1, signature("durability", "lost_write"), 9),
-            (1, signature("consistency", "nonlinearizable"), 7),
+            (0, vec![], 30),
+            (2, vec![], 30),
+            (1, vec![stale_read("register")], 20),
+            (1, vec![stale_read("set"), lost_write], 9),
+            (1, vec![stale_read("register")], 7),
         ];
-        let outcome =
-            |(case, (exit, signature, took_ms)): (&CaseEntry, (u8, _, u64))| CaseOutcome {
-                case: case.case.clone(),
-                plan: case.plan.clone(),
-                exit,
-                summary: "a sample finding".into(),
-                signature,
-                operations: 100,
-                took_ms,
-                events: BTreeMap::new(),
-                themes: ["blackout".into()].into(),
-                unprivileged: exit == 0,
-                kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
-            };
+        let outcome = |(case, (exit, findings, took_ms)): (&CaseEntry, (u8, _, u64))| CaseOutcome {
+            case: case.case.clone(),
+            plan: case.plan.clone(),
+            exit,
+            summary: "a sample finding".into(),
+            findings,
+            ground: (exit == 2).then(|| parse(json!({ "axis": "coverage", "kind": "faults" }))),
+            operations: 100,
+            took_ms,
+            themes: ["blackout".into()].into(),
+            unprivileged: exit == 0,
+            kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
+            ..CaseOutcome::default()
+        };
         let outcomes = cases.iter().zip(ends).map(outcome).collect();
         (cases, outcomes)
     }
 
     #[test]
-    fn groups_runs_by_signature_shortest_first() {
+    fn every_finding_of_a_run_joins_its_group() {
         let (cases, outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
         assert_eq!((summary.planned, summary.runs.len()), (6, 5));
         assert_eq!(summary.exit(), Exit::Violated);
         let actual = summary.groups.iter().map(|group| {
             let took = group.runs.iter().map(|run| run.took_ms);
-            (group.signature.kind.as_str(), took.collect::<Vec<_>>())
+            (group.symptom.to_string(), took.collect::<Vec<_>>())
         });
 
         let expected = [
-            ("nonlinearizable", vec![7, 20]),
-            ("lost_write", vec![9]),
-            ("faults", vec![30]),
+            ("stale read".to_owned(), vec![7, 9, 20]),
+            ("lost write".to_owned(), vec![9]),
+            ("faults".to_owned(), vec![30]),
         ];
         assert_eq!(Vec::from_iter(actual), expected);
         let rows = summary

@@ -4,6 +4,7 @@ use super::excuse::Symptom;
 use super::survey::Survey;
 use crate::facts::{AssertionSummary, ReachedEvents};
 use crate::facts::{AssertionType, CommandOutcome, NodeEventKind};
+use crate::signature::Signature;
 use crate::verdict::EVENTS;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::collections::BTreeSet;
@@ -21,13 +22,13 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         {
             properties.insert(&assertion.message);
         }
-        let Some((kind, key)) = classify(&event.kind) else {
+        let Some((kind, key)) = event.kind.anomaly() else {
             continue;
         };
         let (error, faults) = (Symptom::Error(event.node), &evidence.record.faults);
         if event.kind.is_excusable() && error.is_excused(faults, event.time) {
             excused += 1;
-        } else if seen.insert((kind, key, event.node)) {
+        } else if seen.insert((Signature::of_event(event), event.node)) {
             violations.push((kind, key, event));
         }
     }
@@ -63,24 +64,6 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         });
     finding.anomalies = anomalies.collect();
     Some(finding)
-}
-
-/// Returns the kind of anomaly that an event is, and the name of its property if it has one.
-fn classify(event: &NodeEventKind) -> Option<(&'static str, Option<&str>)> {
-    Some(match event {
-        NodeEventKind::LogFailure {
-            is_sanitizer: true, ..
-        } => ("sanitizer_report", None),
-        NodeEventKind::LogFailure { .. } => ("error_in_log", None),
-        NodeEventKind::Divergence { .. } => ("diverged_state", None),
-        NodeEventKind::Assertion(one) if one.is_violated() => {
-            ("failed_assertion", Some(&one.message))
-        }
-        NodeEventKind::TestCommand { name, .. } if event.is_violation() => {
-            ("failed_command", Some(name))
-        }
-        _ => return None,
-    })
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.

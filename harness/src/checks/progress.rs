@@ -6,7 +6,8 @@ use super::page_cache;
 use super::survey::Survey;
 use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath, RunRecord};
-use crate::facts::{Crashes, NodeCrash, Overload, StalledGroups};
+use crate::facts::{Crashes, NodeCrash, Overload, ProbeCutShort, StalledGroups};
+use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::Halt;
@@ -14,7 +15,11 @@ use std::time::Duration;
 
 /// Checks that every node served the probe in time.
 pub(super) fn recovery(survey: &Survey<'_>) -> Finding {
-    survey.recovery.finding(overload(survey.evidence))
+    let mut finding = survey.recovery.finding(overload(survey.evidence));
+    if survey.evidence.record.is_probe_cut_short && finding.validity == Validity::Invalid {
+        finding = Finding::new(RECOVERY, Validity::Unknown, &ProbeCutShort {});
+    }
+    finding
 }
 
 fn overload(evidence: &Evidence) -> Option<Overload> {
@@ -45,7 +50,7 @@ fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
 /// Returns a finding if some groups did not recover. It is unknown if the machine was overloaded.
 pub(super) fn groups(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let groups = &evidence.record.stalled_groups;
-    let validity = if overload(evidence).is_some() {
+    let validity = if overload(evidence).is_some() || evidence.record.is_probe_cut_short {
         Validity::Unknown
     } else {
         Validity::Invalid

@@ -122,9 +122,8 @@ impl Commands {
         self.entries().iter().try_for_each(|one| record.add(one))
     }
 
-    /// Lists the embedded files and then the settings, which so stay on the screen. The files'
-    /// contents are omitted if the commands are already known.
-    fn listing(&self, is_known: bool) -> String {
+    /// Lists the embedded files and then the settings, which so stay on the screen.
+    fn listing(&self) -> String {
         let indented = |text: &str| -> String {
             let lines = text.lines().map(|line| format!("  | {line}"));
             lines.map(|line| format!("{}\n", line.trim_end())).collect()
@@ -139,9 +138,7 @@ impl Commands {
         let mut out = "ordeal: this plan executes the following, with your privileges\n".to_owned();
         for (name, text) in files.into_iter().chain(texts).flatten() {
             let _ = writeln!(out, "  file {}", printable::line(&name));
-            if !is_known {
-                out += &indented(&text);
-            }
+            out += &indented(&text);
         }
         out + "  settings\n" + &indented(&settings.to_toml())
     }
@@ -151,8 +148,8 @@ fn record() -> Approvals {
     Approvals::locate(|name| std::env::var_os(name))
 }
 
-/// Prints the commands of `plan` if they come from a plan file, and asks for approval if that is
-/// needed and possible. Returns true if the commands are the user's own or approved.
+/// Prints the commands of `plan` and asks for approval if that is possible, if they come from a
+/// plan file and are new. Returns true if the commands are the user's own or approved.
 ///
 /// # Errors
 /// If the user declines, or cannot be asked about the commands of an external cluster.
@@ -215,11 +212,13 @@ fn confirm(
     record: &Approvals,
     answer: impl FnOnce() -> Option<bool>,
 ) -> Result<bool, Failure> {
-    let is_known = commands.is_in(record);
-    print_error_line(commands.listing(is_known));
-    if is_known {
+    if commands.is_in(record) {
+        print_error_line(
+            "ordeal: this plan executes commands that you have run or approved before",
+        );
         return Ok(true);
     }
+    print_error_line(commands.listing());
     match answer() {
         None => Ok(false),
         Some(false) => Err(Failure::usage(
@@ -334,8 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn listing_shows_files_unless_they_are_known() {
-        let listings = [false, true].map(|is_known| commands(PLAN).listing(is_known));
-        insta::assert_snapshot!(listings.join("\n"));
+    fn listing_shows_the_files_and_the_settings() {
+        insta::assert_snapshot!(commands(PLAN).listing());
     }
 }

@@ -1,80 +1,107 @@
 //! `ordeal merge`: combines the shards of a campaign into one summary.
 
-use super::campaign::{CASES, JOURNAL, SKIPPED, name_of, publish};
+use super::summary::{name_of, publish};
 use crate::args::MergeArgs;
-use crate::campaign::{CaseEntry, CaseOutcome, Summary, absolute, lines, to_lines};
+use crate::campaign::{
+    CASES, CaseEntry, CaseOutcome, JOURNAL, SKIPPED, STATE, State, StoredCampaign, Summary,
+    absolute, to_lines,
+};
+use crate::console::print_error_line;
 use crate::failure::Failure;
 use crate::printable;
+use crate::report::campaign::CampaignView;
 use crate::verdict::Exit;
 use ordeal_checker::render::counted;
-use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
 use std::path::{Component, Path, PathBuf};
 
 /// Merges the shards' journals, and prints and writes the summary.
 pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
-    let (mut cases, mut outcomes) = (None::<Vec<CaseEntry>>, Vec::<CaseOutcome>::new());
-    let (mut parts, mut skipped) = (Vec::new(), Vec::<CaseEntry>::new());
-    for part in &args.parts {
-        let shown = printable::path(part);
-        let no_part =
-            |error| Failure::usage(format!("{shown} is not a campaign directory: {error}"));
-        let own = lines(&part.join(CASES)).map_err(no_part)?;
-        match &cases {
-            _ if own.is_empty() => {
-                let list = printable::path(&part.join(CASES));
-                let why = format!("{list} lists no runs; run that shard again");
-                return Err(Failure::usage(why));
-            }
-            Some(cases) if *cases != own => {
-                let first = printable::path(&args.parts[0]);
-                return Err(Failure::usage(format!(
-                    "{first} and {shown} belong to different campaigns: their lists of runs differ"
-                )));
-            }
-            _ => cases = Some(own),
-        }
-        let done = optional_lines(&part.join(JOURNAL)).map_err(no_part)?;
-        skipped.extend(optional_lines(&part.join(SKIPPED)).map_err(no_part)?);
-        parts.push((part.canonicalize().map_err(no_part)?, done));
+    let parts = args.parts.iter().map(|part| StoredCampaign::read(part));
+    let parts = parts.collect::<Result<Vec<_>, _>>()?;
+    let first = parts.first().expect("clap requires a directory");
+    for (path, part) in args.parts.iter().zip(&parts) {
+        require_same_campaign((&args.parts[0], first), (path, part))?;
     }
+    let baseline = args.baseline.as_deref().map(StoredCampaign::read);
+    let baseline = baseline.transpose()?;
     // If the directory cannot be created, the error is reported after the summary.
     let into = fs::create_dir_all(&args.into).and_then(|()| args.into.canonicalize());
     let into = into.unwrap_or_else(|_| absolute(&args.into));
-    let name = parts
-        .first()
-        .map_or(String::new(), |(part, _)| name_of(part));
-    for (part, done) in parts {
-        let relative_path = relative_path(&into, &part);
-        outcomes.extend(done.into_iter().map(|outcome: CaseOutcome| CaseOutcome {
+    let mut outcomes = Vec::new();
+    for part in &parts {
+        let relative_path = relative_path(&into, &part.directory);
+        outcomes.extend(part.outcomes.iter().map(|outcome| CaseOutcome {
             kept: outcome.kept.as_ref().map(|kept| relative_path.join(kept)),
-            ..outcome
+            ..outcome.clone()
         }));
     }
-    let cases = cases.unwrap_or_default();
-    let mut summary = Summary::of(&cases, &outcomes);
-    let skipped: BTreeSet<_> = skipped.iter().map(CaseEntry::run).collect();
-    let unfinished = summary.unfinished(&cases).into_iter();
+    let mut summary = Summary::of(&first.cases, &outcomes);
+    let skipped = parts.iter().flat_map(|part| &part.skipped);
+    let skipped = BTreeSet::from_iter(skipped.map(CaseEntry::run));
+    let unfinished = summary.unfinished(&first.cases).into_iter();
     let (skipped, missing): (Vec<_>, Vec<_>) =
         unfinished.partition(|case| skipped.contains(&case.run()));
     summary.missing = missing.len();
+    let state = State {
+        known: parts
+            .iter()
+            .flat_map(|part| part.state.known.clone())
+            .collect(),
+        finished: BTreeSet::new(),
+        is_unfinished: !missing.is_empty(),
+        ..first.state.clone()
+    };
     let files = [
         (JOURNAL, to_lines(&summary.runs)),
-        (CASES, to_lines(&cases)),
+        (CASES, to_lines(&first.cases)),
         (SKIPPED, to_lines(&skipped)),
+        (STATE, state.to_json()),
     ];
-    let left = incomplete(missing.len(), skipped.len());
-    Ok(publish(&into, &name, &summary, left.as_deref(), files))
+    let name = name_of(&first.directory);
+    let view = CampaignView::new(&name, &summary, &state, baseline.as_ref());
+    let view = view.incomplete(incomplete(missing.len(), skipped.len()));
+    Ok(publish(&into, &view, files))
 }
 
-/// Reads a JSON Lines file that a shard need not have written.
-fn optional_lines<T: DeserializeOwned>(path: &Path) -> io::Result<Vec<T>> {
-    match lines(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        read => read,
+/// Checks that two shards, each with the path that names it, have the same runs and tested the same
+/// source. They may have compiled it separately, so a different digest only gets a note.
+fn require_same_campaign(
+    (first_path, first): (&Path, &StoredCampaign),
+    (path, part): (&Path, &StoredCampaign),
+) -> Result<(), Failure> {
+    let (first_shown, shown) = (printable::path(first_path), printable::path(path));
+    if part.cases.is_empty() {
+        let list = printable::path(&path.join(CASES));
+        let why = format!("{list} lists no runs; run that shard again");
+        return Err(Failure::usage(why));
     }
+    let (builds, other_builds) = (&first.state.builds, &part.state.builds);
+    if builds.is_empty() != other_builds.is_empty() {
+        return Err(Failure::usage(format!(
+            "only one of {first_shown} and {shown} recorded its build; run all shards with the \
+             same version of ordeal"
+        )));
+    }
+    for (target, build) in builds {
+        let Some(other) = other_builds.get(target).filter(|other| *other != build) else {
+            continue;
+        };
+        let builds =
+            format!("{first_shown} tested {target} with {build}, and {shown} with {other}");
+        if !build.has_source_of(other) {
+            let why = format!("{builds}; run all shards on the same version and commit");
+            return Err(Failure::usage(why));
+        }
+        print_error_line(format_args!("ordeal: note: {builds}"));
+    }
+    if first.cases != part.cases {
+        return Err(Failure::usage(format!(
+            "{first_shown} and {shown} belong to different campaigns: their lists of runs differ"
+        )));
+    }
+    Ok(())
 }
 
 /// Returns the reason why some runs have no outcome, if any have none.
@@ -127,10 +154,39 @@ mod tests {
         let args = MergeArgs {
             parts: vec![part.path().to_owned()],
             into: part.path().join("merged"),
+            baseline: None,
         };
         let error = merge(&args).unwrap_err();
         assert_eq!(error.exit, Exit::Usage);
         assert!(error.to_string().contains(CASES), "{error}");
+    }
+
+    #[test]
+    fn shards_must_agree_on_the_source_but_not_the_digest() {
+        let (cases, outcomes) = crate::campaign::sample();
+        let directory = tempfile::tempdir().unwrap();
+        let shard = |version: &str, commit: &str, digest: &str| {
+            let path = directory.path().join([version, commit, digest].concat());
+            let build =
+                serde_json::json!({ "version": version, "commit": commit, "digest": digest });
+            let state = serde_json::json!({ "builds": { "raft": build } });
+            fs::create_dir_all(&path).unwrap();
+            fs::write(path.join(STATE), state.to_string()).unwrap();
+            fs::write(path.join(CASES), to_lines(&cases[..1])).unwrap();
+            fs::write(path.join(JOURNAL), to_lines(&outcomes[..1])).unwrap();
+            path
+        };
+        let merged = |other| {
+            let args = MergeArgs {
+                parts: vec![shard("1", "c", "d"), other],
+                into: directory.path().join("merged"),
+                baseline: None,
+            };
+            merge(&args).map_err(|failure| failure.exit)
+        };
+        assert_eq!(merged(shard("1", "c", "e")), Ok(Exit::Valid));
+        assert_eq!(merged(shard("2", "c", "d")), Err(Exit::Usage));
+        assert_eq!(merged(shard("1", "x", "d")), Err(Exit::Usage));
     }
 
     #[test]
@@ -153,7 +209,12 @@ mod tests {
         let merged = |shards: &[&str]| {
             let parts = shards.iter().map(|shard| at(shard)).collect();
             let into = at("merged");
-            let exit = merge(&MergeArgs { parts, into }).unwrap();
+            let args = MergeArgs {
+                parts,
+                into,
+                baseline: None,
+            };
+            let exit = merge(&args).unwrap();
             let junit = fs::read_to_string(at("merged/junit.xml")).unwrap();
             (exit, junit.contains("<error "))
         };

@@ -13,7 +13,7 @@
 mod table;
 
 use crate::args::MutantsArgs;
-use crate::campaign::{self, ChildRun, JobResult, Journal, Parallelism, RunPool};
+use crate::campaign::{self, ChildOptions, ChildRun, JobResult, Journal, Parallelism, RunPool};
 use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
@@ -282,7 +282,11 @@ impl MutantRunner<'_> {
         let directory = format!("{name}-{}-{}ms{mode}", run.seed, self.time_ms);
         let directory = self.directory.join(directory);
         let (plan, is_generated) = self.plan(run)?;
-        let verdict = match campaign::run(&self.pool, &plan, is_generated, &directory)? {
+        let options = ChildOptions {
+            is_generated,
+            ..ChildOptions::default()
+        };
+        let verdict = match campaign::run(&self.pool, &plan, &options, &directory)? {
             ChildRun::Checked(checked) => checked.1,
             ChildRun::Interrupted => return Ok(None),
             ChildRun::Failed(summary, _) => return Err(campaign::no_verdict(&summary, &directory)),

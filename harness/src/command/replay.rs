@@ -1,119 +1,133 @@
-//! `ordeal replay` measures how often a violation recurs, and `ordeal shrink` minimizes its plan.
+//! `ordeal replay` measures how often a finding recurs or confirms its fix, and `ordeal shrink`
+//! minimizes its plan.
 
+mod confirm;
+mod rates;
 mod shrink;
+mod subject;
 
 pub(crate) use shrink::shrink;
 
-use super::approval::{self, Origin};
-use crate::args::{ReplayArgs, RerunArgs};
-use crate::campaign::{self, Parallelism, Rate, Replays, RunPool, Signature};
+use crate::args::ReplayArgs;
+use crate::campaign::{Rate, RunPool, Tally};
 use crate::console::{exit_after_printing, print, print_error_line};
-use crate::evidence::StoredRun;
 use crate::failure::Failure;
-use crate::finished::open_with_verdict;
 use crate::plan::DiskSetting;
-use crate::store::confined;
-use crate::verdict::{Exit, Verdict};
-use std::fmt::Display;
-use std::fs::File;
-use std::path::Path;
+use crate::target::Targets;
+use crate::verdict::Exit;
+use confirm::Replay;
+use std::fmt::Write as _;
+use subject::{Subject, deadline, no_signals};
 
-/// Opens `run` and returns it with its verdict and the signature of its violation.
-fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
-    let (mut opened, verdict) = open_with_verdict(run)?;
-    if let Some(system) = &mut opened.evidence.plan.system {
-        system.resolve_programs(opened.directory.path())?;
-    }
-    // Repeat the crash points and files that the run chose, instead of choosing new ones.
-    let (plan, record) = (&mut opened.evidence.plan, &opened.evidence.record);
-    plan.schedule.faults.retain(|planned| {
-        let has_run = record.faults.iter().any(|it| it.planned == *planned);
-        has_run || !planned.fault.is_in_first_start()
-    });
-    for planned in &mut plan.schedule.faults {
-        if let Some(report) = record.faults.iter().find(|it| it.planned == *planned) {
-            planned.fault = report.fault_as_injected();
+/// The exit code that makes `git bisect run` stop. Any code below 128 would judge the commit.
+pub(super) const ABORT_BISECTION: u8 = 128 | 64;
+/// The exit code that makes `git bisect run` skip a commit.
+const SKIP_COMMIT: u8 = 125;
+
+/// An error of a replay, and whether another commit of the target might not have it.
+struct ReplayFailure {
+    failure: Failure,
+    is_about_commit: bool,
+}
+
+impl From<Failure> for ReplayFailure {
+    fn from(failure: Failure) -> Self {
+        ReplayFailure {
+            failure,
+            is_about_commit: false,
         }
     }
-    match Signature::of(&verdict, &opened.evidence)? {
-        None => Err(Failure::usage(format!(
-            "run {} is valid, so there is no violation to reproduce",
-            opened.directory.name()
-        ))),
-        Some(signature) => Ok((opened, verdict, signature)),
+}
+
+/// Executes `ordeal replay`.
+pub(crate) fn replay(args: &ReplayArgs, targets: &Targets) -> Result<Exit, Failure> {
+    execute(args, targets).map_err(|error| error.failure)
+}
+
+/// Executes `ordeal replay --bisect`, and returns the exit code for `git bisect run`.
+pub(crate) fn bisect(args: &ReplayArgs, targets: &Targets) -> u8 {
+    match execute(args, targets) {
+        Ok(Exit::Usage) => ABORT_BISECTION,
+        Ok(Exit::Undecided | Exit::Harness) => SKIP_COMMIT,
+        Ok(exit) => exit.code(),
+        Err(error) => {
+            error.failure.report();
+            if error.is_about_commit {
+                SKIP_COMMIT
+            } else {
+                ABORT_BISECTION
+            }
+        }
     }
 }
 
-/// Prepares to repeat `run` in the subdirectory `kind`, which stays locked while the file is open.
-/// The plan's commands are shown first, and may need approval.
-fn replays<'a>(
-    args: &RerunArgs,
-    kind: &str,
-    run: &StoredRun,
-    signature: Signature,
-    pool: &'a RunPool,
-) -> Result<(Replays<'a>, File), Failure> {
-    approval::permit_faults(&run.evidence.plan, args.allow_faults)?;
-    approval::admit(&run.evidence.plan, Origin::Plan, args.yes)?;
-    let directory = confined::inside(&args.results.join(kind), run.directory.name())?;
-    let held = campaign::claim(&directory)?;
-    let replays = Replays {
-        pool,
-        directory,
-        signature,
-        parallelism: Parallelism::new(args.jobs),
-    };
-    Ok((replays, held))
-}
-
-/// Runs a plan repeatedly, and prints how often the violation recurred.
-pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
-    let (opened, _, signature) = sought(&args.rerun.run)?;
-    let pool = RunPool::new(None);
-    let label = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
-    let (replays, _held) = replays(&args.rerun, "replays", &opened, signature, &pool)?;
-    let plan = opened.evidence.plan;
+fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> {
+    let is_confirming = args.confirm || args.bisect;
+    let budget = (args.rerun.budget).or(is_confirming.then_some(confirm::BUDGET));
+    let pool = RunPool::strict(deadline(budget));
+    let subject = Subject::open(&args.rerun)?;
+    let plan = subject.plan_on(args.target.as_deref(), targets);
+    let plan = plan.map_err(|failure| ReplayFailure {
+        failure,
+        is_about_commit: true,
+    })?;
     let (plan, omitted) = match args.disk {
-        Some(disk) => plan.move_to(disk)?,
+        Some(disk) => plan.move_to(disk).map_err(Failure::from)?,
         None => (plan, None),
     };
-    let plan = plan.to_toml();
-    let report = |rate: Rate| {
-        print_error_line(format_args!(
-            "{label} recurred in {} of {} runs",
-            rate.hits, rate.runs
-        ));
+    let (replays, _held) = subject.replays(&args.rerun, "replays", &plan, &pool)?;
+    let replay = Replay::new(args, &subject, &replays, plan, targets)?;
+    print_error_line(replay.describe_builds().trim_end());
+    let work = || {
+        if is_confirming {
+            replay.confirm(targets)
+        } else {
+            measure(&replay, args)
+        }
     };
-    let measure = || replays.measure(&plan, args.times, |_| false, report);
-    let (rate, worked) = pool.listening(measure).map_err(no_signals)?;
-    let mut text = match args.disk {
-        Some(DiskSetting::Real(real)) => format!("on {real}, {label} recurred in {rate}\n"),
-        _ => format!("{label} recurred in {rate}\n"),
-    };
+    let (mut text, exit) = pool.listening(work).map_err(no_signals)?;
     if let Some(faults) = omitted {
-        text += &format!("left out, because a real file system cannot inject them: {faults}\n");
+        let _ = writeln!(
+            text,
+            "left out, because a real file system cannot inject them: {faults}"
+        );
     }
-    if rate.hits > 0 {
-        text += &format!("those runs are in {}\n", replays.directory.display());
+    text += &replay.describe_builds();
+    let exit = exit.or_interrupted(pool.signal());
+    Ok(exit_after_printing(print(&text), exit))
+}
+
+/// Runs the plan `--times` times. Returns the text that states the rate, and the exit status.
+fn measure(replay: &Replay<'_>, args: &ReplayArgs) -> (String, Exit) {
+    let sought = &replay.replays.sought;
+    let report = |tally: &Tally| {
+        let Rate { hits, runs } = tally.rate;
+        print_error_line(format_args!("{sought} recurred in {hits} of {runs} runs"));
+        false
+    };
+    let (tally, worked) = replay.measure_rate(args.times, report);
+    let rate = tally.rate;
+    let mut text = match args.disk {
+        Some(DiskSetting::Real(real)) => format!("on {real}, {sought} recurred in {rate}\n"),
+        _ => format!("{sought} recurred in {rate}\n"),
+    };
+    if rate.hits == 0 && rate.runs > 0 {
+        text += &replay.describe_absence(rate.runs);
     }
-    let exit = exit_after_printing(print(&text), ended(rate, pool.signal()));
+    text += &replay.describe_runs(&tally);
     let failed = worked.err().map(Failure::report);
-    Ok(failed.map_or(exit, |failed| exit.worse(failed)))
+    let exit = ended(rate);
+    (text, failed.map_or(exit, |failed| exit.worse(failed)))
 }
 
 /// Returns the exit status. A single recurrence is a violation, regardless of the other runs.
-fn ended(rate: Rate, signal: Option<u8>) -> Exit {
-    let exit = match rate {
+fn ended(rate: Rate) -> Exit {
+    match rate {
         Rate { hits: 1.., .. } => Exit::Violated,
         // Undecided runs do not show that the bug is fixed.
         Rate { runs: 0, .. } => Exit::Undecided,
         _ => Exit::Valid,
-    };
-    exit.or_interrupted(signal)
-}
-
-fn no_signals(error: impl Display) -> Failure {
-    Failure::harness(format!("cannot install signal handlers: {error}"))
+    }
 }
 
 #[cfg(test)]
@@ -122,7 +136,7 @@ mod tests {
 
     #[test]
     fn only_undecided_runs_do_not_pass() {
-        assert_eq!(ended(Rate::default(), None), Exit::Undecided);
-        assert_eq!(ended(Rate { hits: 0, runs: 1 }, None), Exit::Valid);
+        assert_eq!(ended(Rate::default()), Exit::Undecided);
+        assert_eq!(ended(Rate { hits: 0, runs: 1 }), Exit::Valid);
     }
 }

@@ -1,6 +1,10 @@
 //! `ordeal run` and `ordeal scenario`: builds a plan, runs it, and reports the verdict.
 
+mod deadline;
+mod dry_run;
+
 use super::approval::{self, Origin};
+use super::known;
 use super::run_report::{publish, rerun};
 use super::set_up::set_up;
 use crate::args::{RunArgs, ScenarioArgs};
@@ -11,18 +15,23 @@ use crate::evidence::{Evidence, RECORD_FILE};
 use crate::failure::Failure;
 use crate::finished::check_run;
 use crate::plan::{self, Plan, PlanError, ResolvedPlan};
-use crate::run::{self, Interrupt, Provider, RunError, RunSetting, on_signals};
+use crate::printable;
+use crate::run::{self, Interrupt, Limit, Provider, RunError, RunSetting, on_signals};
 use crate::store::StoreError;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
+use deadline::Deadline;
+use dry_run::dry_run;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
+use ordeal_checker::budget::Budget;
 use ordeal_checker::render::counted;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
 use rand::TryRng;
 use rand::rngs::SysRng;
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 use std::io;
 use std::sync::Arc;
@@ -122,7 +131,11 @@ fn attempt(
     clock: RunClock,
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
-    let (plan, is_generated, origin) = make(args, targets)?;
+    let (mut plan, is_generated, origin) = make(args, targets)?;
+    if let Some(system) = plan.system.as_mut().filter(|_| args.target_file.is_some()) {
+        system.source.clone_from(&args.target_file);
+    }
+    let known = known::applicable(&plan, args.campaign.known.as_deref())?;
     if args.dry_run {
         if args.operations > 0 && origin == Origin::Plan {
             approval::require_workload(plan.custom.as_ref(), args.yes)?;
@@ -152,11 +165,13 @@ fn attempt(
     }
     plan.plan.custom.iter().try_for_each(custom::try_programs)?;
     (setting.rerun, setting.is_verbose) = (rerun(args, &plan.plan), args.verbose);
-    let path = setting.directory.path().display();
-    print_error_line(format_args!(
-        "ordeal {}\n{plan}  results   {path}\n",
-        setting.directory.name()
-    ));
+    let recovery_bound = plan.plan.recovery_bound;
+    setting.limit = (args.campaign.limit).map(|total| Limit::new(total, recovery_bound));
+    setting.known = known;
+    print_error_line(header(&plan, &setting));
+    // An external cluster must be healed, however long that takes.
+    let can_abort = provider.is_none() && plan.plan.capabilities().needs_sandbox;
+    let deadline = can_abort.then(|| Deadline::enforce(&setting));
     let runtime = match provider {
         None => runtime_with_signals(&setting.interrupt),
         Some(_) => Builder::new_current_thread().enable_time().build(),
@@ -164,12 +179,45 @@ fn attempt(
     let runtime = runtime.map_err(runtime_failure)?;
     let mut evidence = runtime.block_on(run_plan(plan, &setting, args.keep_data))?;
     let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
-    note_unexpected_exit(&evidence.plan, &verdict);
-    let published = publish(&setting.directory, &evidence, &verdict, args.keep_data);
+    drop(deadline);
+    conclude(&setting, &evidence, (&verdict, stored), args.keep_data)
+}
+
+/// Returns the lines that a run prints before it starts.
+fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
+    let known = (!setting.known.is_empty()).then(|| {
+        let kinds = BTreeSet::from_iter(setting.known.iter().map(|one| one.kind.to_string()));
+        Vec::from_iter(kinds).join(", ")
+    });
+    let lines = [
+        ("build", Some(setting.build.to_string())),
+        ("known", known),
+        ("limit", setting.limit.map(|limit| limit.total.to_string())),
+        ("results", Some(printable::path(setting.directory.path()))),
+    ];
+    let mut header = format!("ordeal {}\n{plan}", setting.directory.name());
+    for (label, text) in lines {
+        if let Some(text) = text {
+            let _ = writeln!(header, "  {label:<9} {}", printable::line(&text));
+        }
+    }
+    header
+}
+
+/// Publishes the verdict, and returns the exit status. `stored` is the result of writing the
+/// record.
+fn conclude(
+    setting: &RunSetting,
+    evidence: &Evidence,
+    (verdict, stored): (&Verdict, Result<(), StoreError>),
+    keep_data: bool,
+) -> Result<Exit, Failure> {
+    note_unexpected_exit(&evidence.plan, verdict);
+    let published = publish(&setting.directory, evidence, verdict, keep_data);
     if let Err(error) = stored.map_err(Failure::from).and(published) {
         let failure = Failure::harness(format!("the run finished, but {error}"));
         // A violation takes precedence over any error, including a full disk.
-        if verdict.exit() != Exit::Violated {
+        if verdict.status() != Exit::Violated {
             return Err(failure);
         }
         failure.report();
@@ -246,26 +294,6 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
     error.map_or(Ok(()), |error| Err(CustomError::Program(error)))
 }
 
-/// Returns the plan and the first `operations` requests of each worker. Probes no backend.
-fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations: u32) -> String {
-    if is_generated && plan.nemesis.is_combined() && plan.capabilities().needs_sandbox {
-        print_error_line(format_args!(
-            "ordeal: this plan uses every fault class of {}; a real run generates a new one \
-             without any class that this machine does not support (see `ordeal doctor`)",
-            plan.nemesis
-        ));
-    }
-    let mut text = plan.to_toml();
-    for worker in plan.each_worker().filter(|_| operations > 0) {
-        let (mut requests, worker) = (worker.requests(workload, plan.seed), worker.number);
-        for _ in 0..operations {
-            let next = requests.describe_next();
-            writeln!(text, "# worker {worker}: {next}").expect("writing to a string cannot fail");
-        }
-    }
-    text
-}
-
 /// Creates a runtime that handles signals. The first stops the run gracefully, and the second exits
 /// immediately.
 fn runtime_with_signals(interrupt: &Interrupt) -> io::Result<Runtime> {
@@ -327,7 +355,16 @@ fn store_and_check(
         counted(evidence.history.len(), "event")
     ));
     let (name, workload) = (setting.directory.name(), &*setting.workload);
-    let mut verdict = check_run(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
+    let left = |limit: Limit| limit.total.0.saturating_sub(setting.clock.elapsed());
+    let budget = Budget {
+        // The other half is for the checks that need no search.
+        wall_max: setting
+            .limit
+            .map(|limit| left(limit) / 2)
+            .or(DEFAULT_BUDGET.wall_max),
+        ..DEFAULT_BUDGET
+    };
+    let mut verdict = check_run(&name, evidence, workload, &budget)?.verdict;
     // A signal that arrives during checking must also stop a series of runs.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {

@@ -10,7 +10,8 @@ use crate::plan::Plan;
 use crate::printable;
 use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
 use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
-use crate::verdict::{Exit, Verdict};
+use crate::verdict::Verdict;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Topology;
@@ -21,7 +22,7 @@ use std::path::Path;
 const LOG_LINES: usize = 40;
 
 /// Writes the verdict and the reports to the run directory and prints the verdict. Removes the
-/// nodes' data directories after a valid run, unless `keep_data` is set.
+/// nodes' data directories after a run that passes, unless `keep_data` is set.
 ///
 /// # Errors
 /// If a file cannot be written or the history cannot be read.
@@ -42,7 +43,7 @@ pub(crate) fn publish(
             dir.write("episode.toml", plan.to_toml().as_bytes())
         });
         let stored = store(dir, verdict, view).and(alone);
-        if stored.is_ok() && verdict.exit() == Exit::Valid && !keep_data {
+        if stored.is_ok() && verdict.status().validity() == Validity::Valid && !keep_data {
             dir.remove_node_data()?;
         }
         // Print the verdict even if the files could not be written.

@@ -3,6 +3,7 @@
 //! ```text
 //!   /                     the list of runs; ?verdict=violated&target=raft filters it
 //!   /compare?run=A&run=B  two runs side by side
+//!   /history/NAME         the findings of a campaign, over all the times that it ran
 //!   /archive/RUN          a run as .tar.gz, without the nodes' data directories
 //!   /results/PATH         a file of a run or a campaign, or a list of a run's files
 //! ```
@@ -14,7 +15,7 @@ use crate::args::ServeArgs;
 use crate::console::{print, print_error_line};
 use crate::failure::Failure;
 use crate::printable;
-use crate::report::{Filter, comparison, listing_page, run_list_page};
+use crate::report::{Filter, comparison, history_page, listing_page, run_list_page};
 use crate::verdict::Exit;
 use axum::Router;
 use axum::body::Body;
@@ -68,6 +69,7 @@ fn routes(results: PathBuf, port: u16) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/compare", get(compare))
+        .route("/history/{name}", get(history))
         .route("/archive/{*run}", get(download_archive))
         .route("/results/{*path}", get(file))
         .with_state(Arc::new(ResultsDir::new(results)))
@@ -142,6 +144,13 @@ async fn compare(
         Ok(Html(comparison(&one, &other)))
     })
     .await
+}
+
+async fn history(
+    State(results): State<Arc<ResultsDir>>,
+    At(name): At<String>,
+) -> Result<Html<String>, HttpError> {
+    run_blocking(move || Ok(Html(history_page(&name, &results.history(&name)?)))).await
 }
 
 async fn download_archive(

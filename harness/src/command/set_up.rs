@@ -1,5 +1,6 @@
 //! Binds a plan to the place in which it runs.
 
+use super::build;
 use super::doctor::row_text;
 use crate::clock::RunClock;
 use crate::console::print_error_line;
@@ -10,7 +11,7 @@ use crate::run::{
     DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, LocalSite,
     ProvidedSite, Provider, RunSetting, Site,
 };
-use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses};
+use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Target;
 use crate::target::Targets;
 use ordeal_nemesis::doctor::Row;
@@ -65,6 +66,35 @@ pub(super) fn set_up(
         processes = outer.map(|outer| RunProcesses::inside(outer, site.mark()));
         Box::new(site)
     };
+    let build = build::identify(&plan, &parts);
+    let directory = create_directory(results, &mut plan, processes)?;
+    let resolved = ResolvedPlan { plan, backends };
+    directory.write("plan.toml", resolved.to_toml().as_bytes())?;
+    let setting = RunSetting {
+        parts,
+        declaration_error: DeclarationError::default(),
+        workload: resolved.plan.load().into(),
+        directory,
+        clock,
+        site,
+        interrupt: Interrupt::default(),
+        violation: FirstViolation::default(),
+        build,
+        known: Vec::new(),
+        limit: None,
+        rerun: Rerun::default(),
+        is_verbose: false,
+    };
+    Ok((resolved, setting))
+}
+
+/// Creates the run directory, with the record of the run's `processes` and the target's
+/// executables.
+fn create_directory(
+    results: &Path,
+    plan: &mut Plan,
+    processes: Option<Result<RunProcesses, StoreError>>,
+) -> Result<RunDirectory, Failure> {
     let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
     let directory = RunDirectory::create(results, &name)?;
     if let Some(processes) = processes.transpose()? {
@@ -78,21 +108,7 @@ pub(super) fn set_up(
             directory.error_context("copy the target's executables to", directory.path()),
         )?;
     }
-    let resolved = ResolvedPlan { plan, backends };
-    directory.write("plan.toml", resolved.to_toml().as_bytes())?;
-    let setting = RunSetting {
-        parts,
-        declaration_error: DeclarationError::default(),
-        workload: resolved.plan.load().into(),
-        directory,
-        clock,
-        site,
-        interrupt: Interrupt::default(),
-        violation: FirstViolation::default(),
-        rerun: Rerun::default(),
-        is_verbose: false,
-    };
-    Ok((resolved, setting))
+    Ok(directory)
 }
 
 /// Returns true if the run must do without namespaces. If that is the machine's decision, says so

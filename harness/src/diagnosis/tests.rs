@@ -216,7 +216,11 @@ fn write_that_is_applied_twice_is_a_duplicated_write() {
 }
 
 #[test]
-fn element_of_a_failed_add_is_a_read_of_a_failed_write() {
-    let script = "add 1 ok; add 2 fail; final read-set null [1,2]";
-    assert_eq!(kinds("set", script), ["read of a failed write"]);
+fn failed_write_in_the_final_reads_is_a_read_of_a_failed_write() {
+    for (workload, script) in [
+        ("set", "add 1 ok; add 2 fail; final read-set null [1,2]"),
+        ("register", "write 1 ok; write 2 fail; final read null 2"),
+    ] {
+        assert_eq!(kinds(workload, script), ["read of a failed write"]);
+    }
 }

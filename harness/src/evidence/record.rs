@@ -1,10 +1,13 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
+use crate::build::Build;
 use crate::facts::{
     ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, StalledGroup, Unhealed,
 };
 use crate::failure::Failure;
+use crate::known::KnownEntry;
+use crate::span::Span;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::EpisodeRecord;
@@ -19,10 +22,6 @@ pub(crate) const RECORD_FILE: &str = "course.json";
 
 /// The format version that is written and read.
 const FORMAT: u32 = 1;
-
-/// The environment variables that name the commit under test, in order of precedence: set by the
-/// user, by GitHub Actions and by GitLab.
-const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_SHA"];
 
 /// The contents of `course.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -84,9 +83,24 @@ pub(crate) struct RunRecord {
     /// Names and values that describe the environment in reports: versions, kernel and fault
     /// backends.
     pub(crate) facts: Vec<(String, String)>,
-    /// The commit under test, if an environment variable names it.
+    /// The commit of `build`. Older runs recorded only this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
+    /// The build under test. Use [`RunRecord::tested_build`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) build: Option<Build>,
+    /// The absolute path of the `target.toml`, if the user named one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) target_file: Option<String>,
+    /// The entries of the known findings that applied to the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) known: Vec<KnownEntry>,
+    /// The limit on the whole run, if it left no time for a part of the plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) limit: Option<Span>,
+    /// Whether that limit ended the recovery probe before its bound.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_probe_cut_short: bool,
     pub(crate) rerun: Rerun,
     /// The files that power losses changed, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -161,6 +175,9 @@ pub(crate) struct NodeStatus {
     /// The last lines of the node's log, without stack traces.
     #[serde(default)]
     pub(crate) log_tail: String,
+    /// Whether the node's process had exited by itself. Older runs did not record it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_exited: bool,
     /// The panic message, if the node exited with one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) panic: Option<String>,
@@ -189,16 +206,24 @@ impl RunRecord {
         Some(Unhealed::new(&self.faults, self.still_active.clone()))
     }
 
-    /// Creates a record that holds only the format version and the commit under test.
+    /// Creates a record that holds only the format version.
     pub(crate) fn new() -> Self {
-        let mut commits = COMMIT_VARIABLES
-            .iter()
-            .filter_map(|name| std::env::var(name).ok());
         RunRecord {
             format: FORMAT,
-            commit: commits.find(|commit| !commit.is_empty()),
             ..RunRecord::default()
         }
+    }
+
+    /// Returns the build under test. That of an older run has no digest.
+    pub(crate) fn tested_build(&self) -> Build {
+        self.build.clone().unwrap_or_else(|| {
+            let version = self.facts.iter().find(|(name, _)| name == "version");
+            Build {
+                version: version.map(|(_, version)| version.clone()),
+                commit: self.commit.clone(),
+                digest: String::new(),
+            }
+        })
     }
 
     /// Serializes the record as the contents of `course.json`.

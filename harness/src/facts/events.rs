@@ -155,6 +155,24 @@ impl NodeEventKind {
         }
     }
 
+    /// Returns the kind of anomaly that the event is, and the name of its property if it has one.
+    pub(crate) fn anomaly(&self) -> Option<(&'static str, Option<&str>)> {
+        Some(match self {
+            NodeEventKind::LogFailure {
+                is_sanitizer: true, ..
+            } => ("sanitizer_report", None),
+            NodeEventKind::LogFailure { .. } => ("error_in_log", None),
+            NodeEventKind::Divergence { .. } => ("diverged_state", None),
+            NodeEventKind::Assertion(assertion) if assertion.is_violated() => {
+                ("failed_assertion", Some(&assertion.message))
+            }
+            NodeEventKind::TestCommand { name, .. } if self.is_violation() => {
+                ("failed_command", Some(name))
+            }
+            _ => return None,
+        })
+    }
+
     /// Returns true if a fault that makes a node give up can explain the event.
     pub(crate) fn is_excusable(&self) -> bool {
         matches!(

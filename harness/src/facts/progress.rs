@@ -195,6 +195,10 @@ pub(crate) struct NodeCrash {
     pub(crate) output: NodeOutput,
 }
 
+/// The result of the `recovery` check, if the run's limit ended the probe before its bound.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ProbeCutShort {}
+
 /// The result of the `expectations` check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Expectations {

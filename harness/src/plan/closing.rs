@@ -41,7 +41,7 @@ impl Plan {
         let is_broad = (self.nemesis.is_combined() || self.is_sweep() || !self.episodes.is_empty())
             && self.capabilities().has_history;
         let is_long = self.time.as_millis() >= TIME_MIN_MS;
-        let is_wanted = is_generated && is_broad && is_long && !self.has_released_defaults;
+        let is_wanted = is_generated && is_broad && is_long;
         let (promised, topology) = (&self.guarantees, self.topology());
         let survives = |class: FaultClass| {
             let faults = &promised.loss_faults;

@@ -235,11 +235,6 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(skip)]
     pub(crate) spellings: Spellings,
-    /// Whether the default workload is that of the last release, so that a campaign
-    /// which it started can be resumed.
-    #[arg(skip)]
-    #[serde(skip)]
-    pub(crate) has_released_defaults: bool,
     /// Whether flags changed the target, the options or the workload for which a stored plan
     /// recorded its guarantees.
     #[arg(skip)]

@@ -279,6 +279,12 @@ impl Plan {
         plan.set_episodes(vec![episode]).ok().map(|()| plan)
     }
 
+    /// Returns the plan with the episodes of `list`, or `None` if they are invalid.
+    pub(crate) fn with_episodes(&self, list: Vec<Episode>) -> Option<Plan> {
+        let mut plan = self.clone();
+        plan.set_episodes(list).ok().map(|()| plan)
+    }
+
     /// Keeps the rounds that `keep` accepts, given each round and its index in the whole plan.
     ///
     /// # Errors

@@ -40,7 +40,7 @@ impl Draft {
         let invalid = |key: &str, reason| PlanError::Invalid(format!("invalid {key}: {reason}"));
         let checked = guarantees.check();
         checked.map_err(|reason| invalid("[guarantees]", reason))?;
-        if !is_stored && !self.has_released_defaults {
+        if !is_stored {
             let options = self.options.clone().unwrap_or_default();
             let declared = self.system.as_ref().map(|it| it.guarantees_with(&options));
             guarantees = declared.unwrap_or_default().replaced_by(&[&guarantees]);

@@ -214,7 +214,6 @@ impl Draft {
             scenario,
             system,
             spellings,
-            has_released_defaults: self.has_released_defaults,
             has_outdated_guarantees,
             ..merged.expect("the keys of two drafts form a valid draft")
         }

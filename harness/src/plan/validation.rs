@@ -136,7 +136,6 @@ impl Draft {
             maelstrom: self.maelstrom,
             options: self.options.unwrap_or_default(),
             system: self.system,
-            has_released_defaults: self.has_released_defaults,
         };
         let given = (self.fault, self.excluded_faults);
         with_faults(plan, target, self.scenario, given)

@@ -40,8 +40,7 @@ impl Draft {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
         // A stored plan that names `mixed` without its parts keeps the parts that it had.
-        let is_released =
-            self.has_released_defaults || self.format.is_some() && self.workload.is_some();
+        let is_released = self.format.is_some() && self.workload.is_some();
         let can_mix = if is_released {
             WorkloadName::MIXED.is_served(&served)
         } else {
@@ -104,7 +103,7 @@ impl Draft {
     /// so does a scenario, whose steps may rely on keys that outlive its faults.
     pub(super) fn key_lifetimes(&self) -> KeyLifetimes {
         let is_stored = self.format.is_some() && self.workload.is_some();
-        let is_fixed = is_stored || self.has_released_defaults || self.scenario.is_some();
+        let is_fixed = is_stored || self.scenario.is_some();
         self.key_lifetimes.unwrap_or(if is_fixed {
             KeyLifetimes::Fixed
         } else {

@@ -3,8 +3,8 @@
 use super::{duration, list, timestamp};
 use crate::facts::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeOutput,
-    NodeReport, Overload, Promptness, RecoveryOutcome, RecoverySummary, StalledGroup,
-    StalledGroups,
+    NodeReport, Overload, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,
+    StalledGroup, StalledGroups,
 };
 use ordeal_checker::render::counted;
 use std::fmt::{self, Display};
@@ -12,6 +12,12 @@ use std::fmt::{self, Display};
 /// Appends the reason that a missed deadline is inconclusive, if there is one.
 fn write_overload(f: &mut fmt::Formatter<'_>, overload: Option<Overload>) -> fmt::Result {
     overload.map_or(Ok(()), |overload| write!(f, ", but {overload}"))
+}
+
+impl Display for ProbeCutShort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the run's limit came before every node had recovered; raise --limit")
+    }
 }
 
 impl Display for RecoverySummary {

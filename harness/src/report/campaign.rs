@@ -1,5 +1,5 @@
-//! Renders a campaign as HTML, Markdown, JUnit XML and terminal text. Runs with the same signature
-//! are grouped, shortest first.
+//! Renders a campaign as HTML, Markdown, JUnit XML and terminal text. Each finding lists the runs
+//! that have it, shortest first.
 
 mod junit;
 mod markdown;
@@ -11,28 +11,34 @@ pub(crate) use markdown::markdown;
 pub(crate) use page::page;
 pub(crate) use text::{line, text};
 
+use super::findings::listed;
 use super::sentence::title;
-use crate::campaign::SettingCoverage;
-use crate::campaign::{CaseOutcome, Group, Summary};
+use crate::campaign::{CaseOutcome, Group, SettingCoverage, State, StoredCampaign, Summary, Trend};
+use crate::known::{Date, KnownEntry};
+use crate::signature::Signature;
 use crate::verdict::Exit;
 use ordeal_checker::render::{counted, grouped};
 use std::cmp::Reverse;
 
 /// The input of the campaign renderers.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct CampaignView<'a> {
     /// The campaign's name.
-    pub(crate) name: &'a str,
+    name: &'a str,
     /// The campaign's results.
     pub(crate) summary: &'a Summary,
+    state: &'a State,
+    /// The results and the state of the campaign that the findings are compared with.
+    baseline: Option<(Summary, &'a State)>,
     /// The reason why some runs have not finished, if any have not.
-    pub(crate) left: Option<&'a str>,
+    left: Option<String>,
 }
 
 /// Returns the label for runs with the status `exit`.
 fn word(exit: Exit) -> &'static str {
     match exit {
         Exit::Valid => "valid",
+        Exit::Known => "known",
         Exit::Violated => "violated",
         Exit::NoProgress => "no progress",
         Exit::Undecided | Exit::Interrupted(_) => "undecided",
@@ -40,7 +46,122 @@ fn word(exit: Exit) -> &'static str {
     }
 }
 
-impl CampaignView<'_> {
+impl<'a> CampaignView<'a> {
+    pub(crate) fn new(
+        name: &'a str,
+        summary: &'a Summary,
+        state: &'a State,
+        baseline: Option<&'a StoredCampaign>,
+    ) -> Self {
+        CampaignView {
+            name,
+            summary,
+            state,
+            baseline: baseline.map(|baseline| (baseline.summary(), &baseline.state)),
+            left: None,
+        }
+    }
+
+    /// Sets the `reason` why some runs have not finished.
+    pub(crate) fn incomplete(self, reason: Option<String>) -> Self {
+        CampaignView {
+            left: reason,
+            ..self
+        }
+    }
+
+    /// Returns the labeled lines that say what was tested, and what it is compared with.
+    fn subjects(&self) -> Vec<(&'static str, String)> {
+        let builds = |state: &State| {
+            let each = state.builds.iter();
+            Vec::from_iter(each.map(|(target, build)| format!("{target}: {build}")))
+        };
+        let mut lines = Vec::from_iter(builds(self.state).into_iter().map(|one| ("build", one)));
+        if let Some((summary, state)) = &self.baseline {
+            let mut parts = vec![counted(summary.runs.len(), "run")];
+            parts.extend(state.started.iter().map(|time| format!("started {time}")));
+            parts.extend(builds(state));
+            lines.push(("compared with", parts.join("; ")));
+        }
+        lines
+    }
+
+    /// Returns the heading of a group: `new: lost write`, or `recurring, known: stale read`.
+    fn heading(&self, group: &Group) -> String {
+        let baseline = self.baseline.iter().filter(|_| group.is_finding());
+        let mut labels = Vec::from_iter(baseline.map(|(old, _)| group.trend(old).to_string()));
+        if group.known.is_some() || !group.is_finding() {
+            labels.push(word(group.exit).to_owned());
+        }
+        match labels.join(", ").as_str() {
+            "" => self.subject(group),
+            labels => format!("{labels}: {}", self.subject(group)),
+        }
+    }
+
+    /// Returns the symptom of `group`, and its target if the campaign has several.
+    fn subject(&self, group: &Group) -> String {
+        if self
+            .summary
+            .rows
+            .iter()
+            .all(|row| row.target == group.target)
+        {
+            group.symptom.to_string()
+        } else {
+            format!("{} ({})", group.symptom, group.target)
+        }
+    }
+
+    /// Returns the lines below the heading of `group`: its signatures, and why it is accepted.
+    fn details(&self, group: &Group) -> Vec<String> {
+        // A new finding has only new signatures.
+        let baseline = self.baseline.as_ref().map(|(summary, _)| summary);
+        let baseline = baseline.filter(|old| group.trend(old) == Trend::Recurring);
+        let describe = |(signature, runs): (&Signature, &usize)| {
+            let is_new = baseline.is_some_and(|old| !old.has_signature(&group.target, signature));
+            let (runs, mark) = (counted(runs, "run"), if is_new { ", new" } else { "" });
+            let circumstances = signature.circumstances();
+            (!circumstances.is_empty()).then(|| format!("{circumstances} ({runs}{mark})"))
+        };
+        let signatures = Vec::from_iter(group.signatures.iter().filter_map(describe));
+        let mut lines = Vec::from_iter((!signatures.is_empty()).then(|| signatures.join("; ")));
+        lines.extend(group.known.iter().map(|entry| format!("accepted: {entry}")));
+        if !group.is_finding() || group.runs[0].findings.is_empty() {
+            lines.push(group.runs[0].summary.clone());
+        }
+        lines
+    }
+
+    /// Returns the labeled lines on what the campaign did not meet: the findings of its baseline,
+    /// and the entries of its known findings.
+    fn absences(&self) -> Vec<(&'static str, String)> {
+        let mut lines = Vec::new();
+        if let Some((baseline, _)) = &self.baseline {
+            let all = counted(baseline.runs.len(), "run");
+            for group in self.summary.no_longer_seen(baseline) {
+                let (subject, runs) = (self.subject(group), group.runs.len());
+                lines.push((
+                    "no longer seen",
+                    format!("{subject}, which {runs} of {all} had"),
+                ));
+            }
+        }
+        let is_met = |entry: &KnownEntry| {
+            let mut groups = self.summary.groups.iter();
+            groups.any(|group| group.known.as_ref() == Some(entry))
+        };
+        for entry in self.state.known.iter().filter(|entry| !is_met(entry)) {
+            let label = if entry.has_expired(&Date::today()) {
+                "expired"
+            } else {
+                "known, but never met"
+            };
+            lines.push((label, format!("{} ({entry})", entry.scope())));
+        }
+        lines
+    }
+
     /// Returns each log event and coverage assertion, with the share of runs that reached it.
     fn events(&self) -> Vec<(&str, String)> {
         let (all, events) = (
@@ -105,13 +226,15 @@ fn tally(exits: &[Exit]) -> String {
     all.unwrap_or_else(|| "none yet".to_owned())
 }
 
-/// Returns the heading of a group: `consistency: nonlinearizable (partition)`.
-fn heading(group: &Group) -> String {
-    let signature = &group.signature;
-    let kind = signature.kind.replace(['_', '-'], " ");
-    match signature.cause.as_str() {
-        "" => format!("{}: {kind}", signature.axis),
-        cause => format!("{}: {kind} ({cause})", signature.axis),
+/// Describes all findings of `run`, new ones first, or else the reason for its status.
+fn result_of(run: &CaseOutcome) -> String {
+    let (known, new): (Vec<_>, Vec<_>) = run.findings.iter().partition(|one| one.known.is_some());
+    match run.ended() {
+        _ if run.findings.is_empty() => run.summary.clone(),
+        Exit::Known => listed(&known),
+        Exit::Undecided => format!("{}; known: {}", run.summary, listed(&known)),
+        _ if known.is_empty() => listed(&new),
+        _ => format!("{}; known: {}", listed(&new), listed(&known)),
     }
 }
 
@@ -135,11 +258,28 @@ mod tests {
     fn render<T>(way: impl Fn(&CampaignView<'_>) -> T) -> T {
         let (cases, outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
-        way(&CampaignView {
-            name: "nightly <1>",
-            summary: &summary,
-            left: Some("the time budget of 1h ran out"),
-        })
+        let state = serde_json::json!({
+            "builds": { "raft": { "version": "raft 1.0", "digest": "ab" } },
+            "known": [{ "kind": "crash", "reason": "rare" }],
+        });
+        let state: State = crate::tests::parse(state);
+        let mut earlier = outcomes[..3].to_vec();
+        earlier[1] = CaseOutcome {
+            exit: 3,
+            ground: None,
+            ..earlier[1].clone()
+        };
+        let outage = serde_json::json!({ "axis": "progress", "kind": "outage", "count": 1 });
+        earlier[1].findings.push(crate::tests::parse(outage));
+        let baseline = StoredCampaign {
+            directory: "earlier".into(),
+            state: State::default(),
+            cases,
+            outcomes: earlier,
+            skipped: Vec::new(),
+        };
+        let view = CampaignView::new("nightly <1>", &summary, &state, Some(&baseline));
+        way(&view.incomplete(Some("the time budget of 1h ran out".into())))
     }
 
     #[test]
@@ -147,7 +287,11 @@ mod tests {
         insta::assert_snapshot!("text", render(text));
         insta::assert_snapshot!("markdown", render(markdown));
         let form = render(page);
-        assert!(form.contains("1h") && form.contains("nonlinearizable"));
+        assert!(
+            ["1h", "new: lost write", "no longer seen", "raft 1.0"]
+                .iter()
+                .all(|text| form.contains(text))
+        );
         let position = |seed| form.find(&format!("register-mixed-{seed}/runs/latest/report.html"));
         assert!(position(3).is_some_and(|short| position(2).is_none_or(|long| short < long)));
         assert!(render(page).contains("<a href=\"./cases/raft-register-mixed-3/"));
@@ -161,6 +305,10 @@ mod tests {
         assert!(xml.contains(r#"tests="5" failures="3" errors="1""#));
         assert_eq!(xml.matches("<testcase ").count(), 5);
         assert!(xml.contains("name=\"raft-set-mixed-2\""), "{xml}");
+        assert!(
+            xml.contains("stale read in set; lost write in set"),
+            "{xml}"
+        );
     }
 
     #[test]
@@ -171,12 +319,14 @@ mod tests {
         let run = &mut outcomes[2];
         (run.case, run.summary) = (hostile.into(), hostile.into());
         run.kept = Some(hostile.into());
-        run.signature.as_mut().unwrap().cause = hostile.into();
-        let text = markdown(&CampaignView {
-            name: hostile,
-            summary: &Summary::of(&cases, &outcomes),
-            left: None,
+        let signature = &mut run.findings[0].signature;
+        (signature.message, signature.cause) = (Some(hostile.into()), Some(hostile.into()));
+        let state = serde_json::json!({
+            "builds": { hostile: { "version": hostile, "digest": hostile } },
+            "known": [{ "kind": hostile, "reason": hostile }],
         });
+        let (summary, state) = (Summary::of(&cases, &outcomes), crate::tests::parse(state));
+        let text = markdown(&CampaignView::new(hostile, &summary, &state, None));
         for active in "![|s://|www.c.invalid |**| $|<|\u{1b}|\n# ".split('|') {
             assert!(!text.contains(active), "{active:?} in {text}");
         }

@@ -14,7 +14,7 @@ use super::{Report, RunView};
 use crate::facts::CrashPointCoverage;
 use crate::fault_view::FaultView;
 use crate::printable;
-use crate::verdict::{CRASH_POINTS, Verdict};
+use crate::verdict::{CRASH_POINTS, Exit, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::render::grouped;
@@ -89,11 +89,12 @@ pub(super) fn document(title: &str, head: &Markup, body: &Markup) -> String {
 fn verdict_section(report: &Report<'_>) -> Markup {
     let (verdict, summary) = (report.run.verdict, &report.summary);
     html! {
-        header class=(summary.exit.validity()) {
+        header class=(status_class(summary.exit)) {
             p.run {
                 strong { "ordeal" } " · target " (verdict.target) " · workload " (verdict.workload)
                 " · nemesis " (verdict.nemesis) " · seed " (verdict.seed)
                 @if let Some(code) = summary.exit_code { " · exit " (code) }
+                @if let Some(build) = &verdict.build { br; "build " (build) }
             }
             h1 { span.word { (title(summary.exit)) } " " span.sentence { (summary.headline) } }
             @if let Some(lead) = summary.lead() { p.lead { (lead) } }
@@ -128,6 +129,14 @@ fn results(summary: &Summary) -> Markup {
                 }
             }
         }
+    }
+}
+
+/// Returns the style class of a result. Known findings do not get the color of a valid result.
+pub(super) fn status_class(exit: Exit) -> Validity {
+    match exit {
+        Exit::Known => Validity::Unknown,
+        _ => exit.validity(),
     }
 }
 

@@ -1,13 +1,15 @@
 //! Renders `junit.xml`, with one test case per axis.
 //!
 //! An invalid axis is a JUnit failure and an unknown axis is a JUnit error, so that neither passes
-//! and the two can be distinguished.
+//! and the two can be distinguished. Each known finding is a skipped case, and so is an axis that
+//! only known findings fail.
 
 use super::figure::seconds;
 use super::sentence::anomalies;
 use super::summary::AnomalyText;
 use super::{Report, text};
 use crate::printable;
+use crate::verdict::{AxisVerdict, Exit, Verdict, WithKnown};
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
 
@@ -15,9 +17,15 @@ use std::fmt::Write as _;
 pub(crate) fn junit(report: &Report<'_>) -> String {
     let verdict = report.run.verdict;
     let checking = seconds(verdict.timing.checking_ms);
-    let totals = counts(verdict.all_axes().map(|(_, axis)| axis.validity));
+    let known = verdict.findings.iter();
+    let known = Vec::from_iter(known.filter_map(|one| Some((&one.signature, one.known.as_ref()?))));
+    let results = verdict
+        .all_axes()
+        .map(|(name, axis)| axis_result(verdict, name, axis));
+    let totals = counts(results.chain(known.iter().map(|_| CaseResult::Skipped)));
     let mut out = String::from("    <properties>\n");
     let seed = verdict.seed.to_string();
+    let build = verdict.build.as_ref().map(ToString::to_string);
     let defects_on = verdict.defects.join(" ");
     for (name, value) in [
         ("run", verdict.run.as_str()),
@@ -27,7 +35,10 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
         ("nemesis", &verdict.nemesis),
         ("defects", &defects_on),
         ("version", &verdict.ordeal),
-    ] {
+    ]
+    .into_iter()
+    .chain(build.as_deref().map(|build| ("build", build)))
+    {
         let value = escaped(value);
         let _ = writeln!(out, "      <property name=\"{name}\" value=\"{value}\"/>");
     }
@@ -38,7 +49,13 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     for (name, axis) in verdict.all_axes() {
         let case = format!("classname=\"{class}\" name=\"{name} ({run})\"");
         let (kind, details) = (axis.validity.to_string(), details(report, name));
-        out += &testcase(&case, axis.validity, [&kind, &axis.summary, &details]);
+        let result = axis_result(verdict, name, axis);
+        out += &testcase(&case, result, [&kind, &axis.summary, &details]);
+    }
+    for (signature, entry) in known {
+        let name = escaped(&signature.to_string());
+        let case = format!("classname=\"{class}\" name=\"known: {name} ({run})\"");
+        out += &testcase(&case, CaseResult::Skipped, ["", &entry.to_string(), ""]);
     }
     let _ = writeln!(
         out,
@@ -47,6 +64,55 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     );
     let suite = format!("name=\"ordeal\" {totals} time=\"{checking}\"");
     document(&totals, &suite, &out)
+}
+
+/// The result of a test case.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CaseResult {
+    Passed,
+    Skipped,
+    Error,
+    Failure,
+}
+
+impl From<Validity> for CaseResult {
+    fn from(validity: Validity) -> Self {
+        match validity {
+            Validity::Valid => CaseResult::Passed,
+            Validity::Unknown => CaseResult::Error,
+            Validity::Invalid => CaseResult::Failure,
+        }
+    }
+}
+
+impl From<Exit> for CaseResult {
+    fn from(exit: Exit) -> Self {
+        match exit {
+            Exit::Known => CaseResult::Skipped,
+            _ => exit.validity().into(),
+        }
+    }
+}
+
+/// Returns the result of the case for the `axis` with this `name`. A run that exits with 0 has no
+/// failure and no error.
+fn axis_result(verdict: &Verdict, name: &str, axis: &AxisVerdict) -> CaseResult {
+    let own = Vec::from_iter(verdict.findings.iter().filter(|one| one.axis == name));
+    let has_only_known = !own.is_empty() && own.iter().all(|finding| finding.known.is_some());
+    match (axis.validity, verdict.with_known) {
+        (Validity::Valid, _) => CaseResult::Passed,
+        (_, Some(WithKnown::Passed)) => CaseResult::Skipped,
+        (_, Some(WithKnown::Undecided)) => {
+            let mut checks = axis.findings.iter();
+            if name == "coverage" || checks.any(|check| check.validity == Validity::Unknown) {
+                CaseResult::Error
+            } else {
+                CaseResult::Skipped
+            }
+        }
+        _ if has_only_known => CaseResult::Skipped,
+        (validity, None) => validity.into(),
+    }
 }
 
 /// Wraps `body` in a document with one suite. `totals` and `suite` are the elements' attributes.
@@ -80,13 +146,17 @@ fn details(report: &Report<'_>, axis: &str) -> String {
     text
 }
 
-/// Returns the `tests`, `failures` and `errors` attributes of a suite with these `cases`.
-pub(super) fn counts(cases: impl Iterator<Item = Validity>) -> String {
-    let cases: Vec<Validity> = cases.collect();
-    let count = |validity| cases.iter().filter(|case| **case == validity).count();
-    let (failures, errors) = (count(Validity::Invalid), count(Validity::Unknown));
+/// Returns the attributes that count the `cases` of a suite.
+pub(super) fn counts(cases: impl Iterator<Item = CaseResult>) -> String {
+    let cases = Vec::from_iter(cases);
+    let count = |result| cases.iter().filter(|case| **case == result).count();
+    let (failures, errors) = (count(CaseResult::Failure), count(CaseResult::Error));
+    let skipped = match count(CaseResult::Skipped) {
+        0 => String::new(),
+        skipped => format!(" skipped=\"{skipped}\""),
+    };
     let tests = cases.len();
-    format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"")
+    format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"{skipped}")
 }
 
 /// Escapes `text` for XML, including the characters that XML 1.0 cannot represent.
@@ -95,16 +165,18 @@ pub(super) fn escaped(text: &str) -> String {
     maud::html! { (text) }.into_string()
 }
 
-/// Renders a test case with `attributes`. Unless it is valid, `texts` supplies the type, the
-/// message and the body of its failure or error.
-pub(super) fn testcase(attributes: &str, validity: Validity, texts: [&str; 3]) -> String {
-    let element = match validity {
-        Validity::Valid => return format!("    <testcase {attributes}/>\n"),
-        Validity::Unknown => "error",
-        Validity::Invalid => "failure",
-    };
+/// Renders a test case with `attributes`. Unless it passed, `texts` supplies the type, the message
+/// and the body of its failure or error. A skipped case has only the message.
+pub(super) fn testcase(attributes: &str, result: CaseResult, texts: [&str; 3]) -> String {
     let [kind, message, details] = texts.map(escaped);
-    let inner = format!("<{element} type=\"{kind}\" message=\"{message}\">{details}</{element}>");
+    let problem =
+        |element| format!("<{element} type=\"{kind}\" message=\"{message}\">{details}</{element}>");
+    let inner = match result {
+        CaseResult::Passed => return format!("    <testcase {attributes}/>\n"),
+        CaseResult::Skipped => format!("<skipped message=\"{message}\"/>"),
+        CaseResult::Error => problem("error"),
+        CaseResult::Failure => problem("failure"),
+    };
     format!("    <testcase {attributes}>\n      {inner}\n    </testcase>\n")
 }
 

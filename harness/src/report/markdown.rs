@@ -32,6 +32,9 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
         verdict.seed,
         outcomes(verdict),
     );
+    if let Some(build) = &verdict.build {
+        let _ = writeln!(out, "\nBuild: {}.", escaped(&build.to_string()));
+    }
     for (number, paragraphs) in summary.anomaly_paragraphs(ANOMALIES_MAX) {
         let _ = writeln!(out, "\n### Anomaly {number}");
         for paragraph in paragraphs {

@@ -2,9 +2,11 @@
 //! of a run. None needs scripts.
 
 mod comparison;
+mod history;
 mod listing;
 
 pub(crate) use comparison::comparison;
+pub(crate) use history::history_page;
 pub(crate) use listing::{Listing, listing_page};
 
 use super::Summary;
@@ -42,7 +44,7 @@ impl ListedRun {
     }
 
     fn exit(&self) -> Option<Exit> {
-        self.verdict.as_ref().map(Verdict::exit)
+        self.verdict.as_ref().map(Verdict::status)
     }
 
     /// Returns the verdict as the value of the `verdict` filter.
@@ -50,6 +52,7 @@ impl ListedRun {
         match self.exit() {
             None => "none",
             Some(Exit::Valid) => "valid",
+            Some(Exit::Known) => "known",
             Some(Exit::Violated) => "violated",
             Some(Exit::NoProgress) => "no-progress",
             Some(_) => "undecided",
@@ -147,7 +150,8 @@ pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &F
                     "Campaigns: "
                     @for name in campaigns {
                         @let page = format!("/results/campaigns/{}/index.html", encode_path(name));
-                        a href=(page) { (name) } " "
+                        a href=(page) { (name) } " ("
+                        a href={ "/history/" (encode_path(name)) } { "over time" } ") "
                     }
                 }
             }

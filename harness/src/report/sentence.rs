@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 pub(super) fn title(exit: Exit) -> &'static str {
     match exit {
         Exit::Valid => "Valid",
+        Exit::Known => "Known",
         Exit::Violated => "Violated",
         Exit::NoProgress => "No progress",
         Exit::Undecided | Exit::Interrupted(_) => "Undecided",
@@ -27,7 +28,11 @@ pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: &str| failed(&verdict.progress).any(|found| found.check == check);
     let mut coverage = verdict.coverage.findings.iter();
     let commands = coverage.find(|it| it.check == TEST_COMMANDS);
-    let reason = match verdict.exit() {
+    let reason = match verdict.status() {
+        Exit::Known => "all findings are known",
+        Exit::Undecided if verdict.with_known.is_some() => {
+            return format!("all findings are known, but {}", undecided_reason(verdict));
+        }
         Exit::Valid if commands.is_some_and(|it| it.details["assertions"] == 0) => {
             "no test command failed, but no assertion was seen and no history was checked"
         }

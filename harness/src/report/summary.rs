@@ -120,7 +120,7 @@ impl Summary {
     /// Summarizes the `verdict` of a run. `texts` describe its first anomalies.
     pub(super) fn of_run(verdict: &Verdict, texts: Vec<AnomalyText>) -> Self {
         let (consistency, durability) = (&verdict.consistency, &verdict.durability);
-        let mut notes = notes(verdict);
+        let mut notes = [super::findings::notes(verdict), notes(verdict)].concat();
         notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         let mut lines = Vec::new();
@@ -134,7 +134,7 @@ impl Summary {
         let optional = verdict.all_axes().skip(verdict.axes().len());
         lines.extend(optional.map(|(name, axis)| axis_line(name, axis)));
         Summary {
-            exit: verdict.exit(),
+            exit: verdict.status(),
             exit_code: Some(verdict.exit_status().code()),
             headline: headline(verdict),
             notes,
@@ -173,7 +173,7 @@ impl Summary {
 
     /// Returns the opening sentence of a failed verdict, which is that of its first anomaly.
     pub(super) fn lead(&self) -> Option<&str> {
-        let has_failed = self.exit.validity() == Validity::Invalid;
+        let has_failed = self.exit.validity() == Validity::Invalid || self.exit == Exit::Known;
         let first = self.anomalies.first().filter(|_| has_failed)?;
         Some(&first.sentence)
     }

@@ -69,10 +69,10 @@ impl Layout {
 pub(crate) fn text(report: &Report<'_>) -> String {
     let (run, summary) = (&report.run, &report.summary);
     let (directory, program) = (run.directory, run.program);
-    let mut footer = vec![
-        ("operations", outcomes(run.verdict)),
-        ("report", format!("{directory}/report.html")),
-    ];
+    let builds = run.verdict.build.iter();
+    let mut footer = Vec::from_iter(builds.map(|build| ("build", build.to_string())));
+    footer.push(("operations", outcomes(run.verdict)));
+    footer.push(("report", format!("{directory}/report.html")));
     let time = run.verdict.groups.first().and_then(|group| group.time);
     if let Some(time) = time.filter(|_| summary.lead().is_some() && run.logs.has_times()) {
         let time = at(time).replace(' ', "");

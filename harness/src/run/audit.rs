@@ -2,7 +2,9 @@
 
 use super::events::EventStream;
 use super::setting::RunSetting;
+use crate::anomaly_kind::AnomalyKind;
 use crate::facts::NodeEventKind;
+use crate::known::KnownEntry;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;
 use ordeal_nemesis::internal::FaultAction;
@@ -31,7 +33,10 @@ impl Audit {
     /// Starts the task. It does nothing if the target has no auditor.
     pub(super) fn start(setting: &RunSetting, plan: &Plan, stream: EventStream) -> Self {
         let auditor = setting.parts.target.auditor(setting.directory.path());
-        let mut stops = plan.stop_on_violation && is_auditable(plan);
+        // An auditor describes its first violation only in words, so any invariant may be known.
+        let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
+        let may_be_known = setting.known.iter().any(is_invariant);
+        let mut stops = plan.stop_on_violation && is_auditable(plan) && !may_be_known;
         let (stop, stopped) = mpsc::channel();
         let task = spawn_blocking(move || {
             let mut auditor = auditor?;

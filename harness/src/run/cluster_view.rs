@@ -2,6 +2,7 @@
 
 use super::mortality::Mortality;
 use super::oversleep::Oversleepers;
+use super::revival::Revival;
 use crate::evidence::NodeDeath;
 use crate::plan::Plan;
 use crate::target::parts::Status;
@@ -52,6 +53,7 @@ pub(crate) struct ClusterView {
     pub(super) wake: Notify,
     pub(super) mortality: Mutex<Mortality>,
     pub(super) oversleepers: Oversleepers,
+    pub(super) revival: Revival,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,
 }
@@ -146,6 +148,11 @@ impl ClusterView {
         // A spare could take the place of a dead member.
         let spares = self.node_count().saturating_sub(topology.count());
         let is_unexplained = mortality.record_exit(death);
+        let node = death.death.node;
+        let has_responded = |since| self.has_responded_since(node, since);
+        if is_unexplained && self.revival.claim(&death.death, has_responded) {
+            mortality.expect_back(node);
+        }
         if mortality.is_fatal(topology, spares.into()) {
             self.dead.cancel();
         }

@@ -223,7 +223,8 @@ fn exit_handler(
             deaths.lock().push(death.clone());
             let is_crash = cluster.record_exit(&death, &topology);
             live.print_death(&death.death, is_crash);
-            if is_crash && let Some(violation) = &violation {
+            let is_new = is_crash && !cluster.revival.is_known(&death.death);
+            if is_new && let Some(violation) = &violation {
                 drop(violation.set(format!("{node} crashed")));
             }
         }

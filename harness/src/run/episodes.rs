@@ -2,6 +2,7 @@
 //! supplies the clock, the observations and the threads of the faults.
 
 use super::scenario::{RunningFault, ScenarioRunner, end};
+use crate::anomaly_kind::AnomalyKind;
 use crate::checks::Symptom;
 use crate::clock::nanos;
 use crate::plan::Plan;
@@ -188,6 +189,7 @@ impl Cluster for LiveCluster<'_, '_> {
             |it: &RunningFault<'_>| self.runner.fault_states.status(it.id()).healed.is_some();
         let is_pending = self.running.iter().any(has_finished);
         Node::first(context.plan.nodes).all(|node| match context.nodes.state(node) {
+            State::Died(_) if context.cluster.revival.is_waiting(node) => true,
             State::Died(exit) => {
                 let time = context.cluster.mortality.lock().time_of(&exit);
                 let time = time.unwrap_or_else(|| context.clock.now());
@@ -226,6 +228,7 @@ impl Cluster for LiveCluster<'_, '_> {
         if record.outage.is_some()
             && episodes.availability.is_some()
             && context.plan.stop_on_violation
+            && !(context.known.iter()).any(|entry| entry.kind == AnomalyKind::Outage)
         {
             drop(
                 context

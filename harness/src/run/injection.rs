@@ -67,6 +67,7 @@ impl InjectionContext {
                 self.cluster.mortality.lock().observe(&event, fault);
             }
             self.cluster.observe(&event);
+            self.cluster.revival.observe(&event);
             if !fault_states.is_background(event.fault) {
                 self.nodes.tasks.observe(&event);
             }
@@ -137,7 +138,12 @@ impl Injection {
             ended: ended.clone(),
         };
         // The receiver is dropped only if the run has already failed.
-        let inject = move || drop(sender.send(context.inject(&stop, &ended)));
+        let inject = move || {
+            let announce = |node| context.live.announce_revival(node);
+            let inject = || context.inject(&stop, &ended);
+            let run = (context.cluster.revival).during(&*context.nodes, &announce, inject);
+            drop(sender.send(run));
+        };
         let name = "nemesis".to_owned();
         let thread = std::thread::Builder::new().name(name.clone()).spawn(inject);
         thread.map_err(|source| RunError::Thread { name, source })?;

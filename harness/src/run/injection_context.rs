@@ -10,6 +10,7 @@ use crate::clock::RunClock;
 use crate::evidence::FaultLine;
 use crate::evidence::MachineLoad;
 use crate::facts::LostFiles;
+use crate::known::KnownEntry;
 use crate::plan::Plan;
 use crate::target::Times;
 use ordeal_nemesis::backend::FaultBackends;
@@ -33,6 +34,8 @@ pub(super) struct InjectionContext {
     pub(super) workload: Arc<dyn Workload>,
     pub(super) load: Arc<Mutex<MachineLoad>>,
     pub(super) violation: FirstViolation,
+    /// The known findings, which do not stop the run.
+    pub(super) known: Vec<KnownEntry>,
     /// The episodes that have been played.
     pub(super) episodes: Arc<Mutex<Vec<EpisodeRecord>>>,
     /// The target's timeouts.

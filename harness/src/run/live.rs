@@ -181,6 +181,11 @@ impl Live {
         }
     }
 
+    /// Shows that `node` is restarted after a known crash.
+    pub(super) fn announce_revival(&self, node: Node) {
+        self.log("restart", format!("the crash of {node} is a known finding"));
+    }
+
     /// Shows a line of the output of `node`.
     pub(super) fn print_output(&self, node: Node, line: &str) {
         let name = self.names.lock().of(node);

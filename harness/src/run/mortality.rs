@@ -66,6 +66,11 @@ impl Mortality {
         !self.may_excuse(Symptom::Exit(death), *time) && self.dead.insert(death.node)
     }
 
+    /// Records that the crashed `node` will be restarted after all.
+    pub(super) fn expect_back(&mut self, node: Node) {
+        self.dead.remove(&node);
+    }
+
     /// Returns the time of `exit`, if it has been recorded.
     pub(super) fn time_of(&self, exit: &UnexpectedExit) -> Option<Time> {
         self.exits.get(&(exit.node, exit.pid)).copied()

@@ -18,12 +18,14 @@ use super::cluster_view::ClusterView;
 use super::deployed_cluster::DeployedCluster;
 use super::error::RunError;
 use super::events::{EventStream, OutputMonitor, Subscriber};
+use super::limit::Limit;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
 use super::log_times::LogTimes;
 use super::observer::ClusterObservers;
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
+use super::revival::Revival;
 use super::setting::RunSetting;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
@@ -31,6 +33,7 @@ use crate::checks::Symptom;
 use crate::evidence::{FaultLine, RunRecord};
 use crate::facts::NodeEventKind;
 use crate::plan::Plan;
+use crate::signature::Signature;
 use crate::target::ClientError;
 use ordeal_checker::history::Process;
 use ordeal_workloads::Kind;
@@ -87,7 +90,9 @@ impl<'a> Runner<'a> {
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
         let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
-        let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
+        let mut cluster = ClusterView::of(&plan, &*setting.parts.target);
+        cluster.revival = Revival::new(&setting.known);
+        let cluster = Arc::new(cluster);
         let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         live.names = plan.node_names().into();
         (live.is_detailed, live.lists_faults) = (setting.is_verbose, plan.episodes.is_empty());
@@ -102,19 +107,14 @@ impl<'a> Runner<'a> {
         let log_times = LogTimes::start(&plan, setting)?;
         let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
         let audit = Audit::start(setting, &plan, stream.clone());
-        let record = RunRecord {
-            facts: deployed.facts(&plan, setting),
-            rerun: setting.rerun.clone(),
-            declared_workloads: setting.parts.target.serves_with(&plan.node_flags),
-            has_sessions: plan.guarantees.needs_sessions(),
-            ..RunRecord::new()
-        };
+        let record = first_record(&plan, setting, &deployed);
         let observers =
             ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
         if plan.stop_on_violation
             && let Some(watched) = plan.monitor(&*setting.workload)
         {
-            let events = watch(watched, live.clone(), setting.violation.clone());
+            let (known, violation) = (setting.known.clone(), setting.violation.clone());
+            let events = watch(watched, known, live.clone(), violation);
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
         let context = context(&plan, setting, &deployed, history);
@@ -212,10 +212,30 @@ impl<'a> Runner<'a> {
     }
 }
 
+/// Returns the record of a run whose nodes are about to start.
+fn first_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -> RunRecord {
+    RunRecord {
+        facts: deployed.facts(plan, setting),
+        commit: setting.build.commit.clone(),
+        build: Some(setting.build.clone()),
+        target_file: plan.target_file().map(|file| file.display().to_string()),
+        known: setting.known.clone(),
+        rerun: setting.rerun.clone(),
+        declared_workloads: setting.parts.target.serves_with(&plan.node_flags),
+        has_sessions: plan.guarantees.needs_sessions(),
+        ..RunRecord::new()
+    }
+}
+
 /// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
 fn stopper(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
     let (stops, violation) = (plan.stop_on_violation, setting.violation.clone());
+    let known = setting.known.clone();
     Box::new(move |event| {
+        let is_known = |error: Signature| known.iter().any(|entry| entry.has_symptom(&error));
+        if Signature::of_event(event).is_some_and(is_known) {
+            return;
+        }
         let error = Symptom::Error(event.node);
         let may_be_excused = || cluster.mortality.lock().may_excuse(error, event.time);
         if stops && event.kind.is_violation() && !(event.kind.is_excusable() && may_be_excused()) {
@@ -249,6 +269,7 @@ fn context(
         nodes: deployed.client_addresses.clone(),
         clock: setting.clock,
         recorder,
+        requests_end: setting.limit.map(Limit::requests_end),
         deadlines: Deadlines {
             default: plan.op_timeout.0,
             full_read: plan.full_read_timeout.0,

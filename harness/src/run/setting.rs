@@ -4,16 +4,20 @@ use super::cluster_view::ClusterView;
 use super::deployment::{Deployment, ExitHandler};
 use super::error::{DeclarationError, RunError};
 use super::interrupt::Interrupt;
+use super::limit::Limit;
 use super::live::Live;
 use super::load_monitor::CpuMeter;
 use super::watch::FirstViolation;
+use crate::build::Build;
 use crate::clock::RunClock;
 use crate::evidence::Rerun;
+use crate::known::KnownEntry;
 use crate::plan::Plan;
 use crate::store::RunDirectory;
 use crate::target::parts::Parts;
 use ordeal_workloads::workload::Workload;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The resources that a run needs in addition to its plan.
 pub(crate) struct RunSetting {
@@ -32,10 +36,30 @@ pub(crate) struct RunSetting {
     pub(crate) interrupt: Interrupt,
     /// The first definite violation, if the plan stops on one.
     pub(crate) violation: FirstViolation,
+    /// The build under test.
+    pub(crate) build: Build,
+    /// The entries of the known findings that apply.
+    pub(crate) known: Vec<KnownEntry>,
+    /// The limit on the whole run.
+    pub(crate) limit: Option<Limit>,
     /// The command line that repeats the run.
     pub(crate) rerun: Rerun,
     /// Whether the log has a line for each fault of an episode.
     pub(crate) is_verbose: bool,
+}
+
+impl RunSetting {
+    /// Returns the time that the limit leaves for faults, or `None` without a limit.
+    pub(super) fn time_for_faults(&self) -> Option<Duration> {
+        let end = self.limit?.faults_end();
+        Some(end.saturating_sub(self.clock.elapsed()))
+    }
+
+    /// Returns a function that reports whether the limit leaves no time for another request.
+    pub(super) fn is_out_of_time(&self) -> impl Fn() -> bool + Copy + Send + Sync + 'static {
+        let (limit, clock) = (self.limit, self.clock);
+        move || limit.is_some_and(|limit| clock.elapsed() >= limit.requests_end())
+    }
 }
 
 /// A place in which a cluster can run.

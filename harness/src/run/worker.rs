@@ -47,6 +47,8 @@ pub(crate) struct WorkerContext {
     pub(crate) clock: RunClock,
     pub(crate) recorder: HistoryRecorder,
     pub(crate) deadlines: Deadlines,
+    /// The time on `clock` after which the run's limit leaves no time to wait for a response.
+    pub(crate) requests_end: Option<Duration>,
     /// The increment from the id of a process with an indeterminate operation to the id of its
     /// successor.
     pub(crate) stride: u64,
@@ -59,6 +61,12 @@ pub(crate) struct WorkerContext {
 }
 
 impl WorkerContext {
+    /// Returns `wait`, or less if the run's limit requires that.
+    fn within_limit(&self, wait: Duration) -> Duration {
+        let left = |end: Duration| end.saturating_sub(self.clock.elapsed());
+        self.requests_end.map_or(wait, |end| wait.min(left(end)))
+    }
+
     /// Returns true if clients named the answering node of every successful operation so far.
     pub(crate) fn knows_responders(&self) -> bool {
         !self.has_unknown_responder.load(Ordering::Relaxed)
@@ -184,7 +192,8 @@ impl ClientSession {
     pub(super) async fn peek(&mut self, read: &Request) -> Result<Option<Value>, ClientError> {
         let deadline = self.context.deadline(read);
         let mut client = self.client_for(read).await?;
-        let reply = timeout(deadline, client.invoke_request(read)).await;
+        let wait = self.context.within_limit(deadline);
+        let reply = timeout(wait, client.invoke_request(read)).await;
         if let Ok(Outcome::Ok(result)) = reply.map(|reply| reply.outcome) {
             self.client = Some((deadline, client));
             return Ok(Some(result));
@@ -210,7 +219,8 @@ impl ClientSession {
         let mut client = self.client_for(request).await?;
         self.record(request, clock.now(), phase, self.node, None);
         let grace = TAKEN_GRACE * request.takes_one().into();
-        let reply = timeout(deadline + grace, client.invoke_request(request)).await;
+        let wait = self.context.within_limit(deadline + grace);
+        let reply = timeout(wait, client.invoke_request(request)).await;
         let at = clock.now();
         let responder = reply.as_ref().ok().and_then(|_| client.answered_by());
         let responder = responder
@@ -428,6 +438,7 @@ mod tests {
             nodes: vec![(Ipv4Addr::LOCALHOST, 1).into()],
             clock: RunClock::start(),
             recorder,
+            requests_end: None,
             deadlines: Deadlines {
                 default: Duration::from_millis(50),
                 full_read: Duration::from_secs(600),

@@ -34,6 +34,11 @@ pub(crate) trait NodePrograms: Send + Sync {
         members: u16,
     ) -> Result<(), ClientError>;
 
+    /// Asks the programs for their version, before the run begins.
+    fn installed_version(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the command that starts `node` every time.
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram;
 

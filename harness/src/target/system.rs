@@ -12,6 +12,7 @@ mod cluster;
 mod container;
 mod description;
 mod host;
+mod identity;
 mod installation;
 mod launch;
 mod library;
@@ -135,8 +136,13 @@ impl System {
 
     /// Expands the placeholders in `text` that have the same value on all nodes.
     fn expand_shared(&self, text: &str) -> String {
+        self.expand_in(self.dir(), text)
+    }
+
+    /// Like [`System::expand_shared`], with the target's own files in `dir`.
+    fn expand_in(&self, dir: &Path, text: &str) -> String {
         template::fill(text, |name| match name {
-            "dir" => self.dir().display().to_string(),
+            "dir" => dir.display().to_string(),
             "port" => self.description.port.to_string(),
             name => self.options.get(name).cloned().unwrap_or_default(),
         })

@@ -121,11 +121,10 @@ fn shard_executes_only_its_own_seeds() {
     assert_eq!(runs[0]["exit"], output.status.code().unwrap());
     let resume = "campaigns/seeds-7 --shard 1/2 --jobs 2\n";
     assert_contains(&stderr(&output), &[resume]);
-    // A finished campaign only prints its summary again.
-    let again = simulated_ordeal(&["campaign", "--shard", "1/2"])
-        .arg(&directory)
-        .finish();
-    assert_eq!(stdout(&again), stdout(&output), "{}", stderr(&again));
+    // A finished campaign runs again, and keeps its results.
+    let mut again = simulated_ordeal(&["campaign", "--shard", "1/2", "--budget", "0s"]);
+    again.arg(&directory).exits(2);
+    assert_eq!(journal(&directory.join("earlier/1")), runs);
 }
 
 fn shards_that_exhaust_their_budget_merge() {
@@ -156,8 +155,22 @@ fn budget_takes_new_seeds_until_it_ends() {
     for (seed, run) in (7..).zip(&runs) {
         assert_eq!(run["case"], format!("simulated-mixed-none-{seed}"));
     }
+    // The directory continues the search with the next seed.
+    let mut resume = simulated_ordeal(&["campaign", "--jobs", "1"]);
+    let resumed = resume.arg(&directory).start();
+    signal_after(runs.len() + 1, &directory, resumed, Signal::SIGTERM);
+    let (before, runs) = (runs, journal(&directory));
+    assert_eq!(runs[..before.len()], before);
+    let seed = 7 + before.len();
+    assert_eq!(
+        runs[before.len()]["case"],
+        format!("simulated-mixed-none-{seed}")
+    );
     // Without any time, it only summarizes the seeds that are finished.
-    search("0s").exits(0);
+    assert_contains(
+        &stdout(&search("0s").exits(0)),
+        &[&format!("{} valid", runs.len())],
+    );
     assert_eq!(journal(&directory), runs);
 }
 

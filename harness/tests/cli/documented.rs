@@ -74,7 +74,9 @@ fn arguments(snippet: &str) -> Option<Vec<String>> {
     for (placeholder, value) in PLACEHOLDERS {
         text = text.replace(placeholder, value);
     }
-    let words: Vec<&str> = text.split_whitespace().collect();
+    // Inline code need not be a command, so its quotes may be unbalanced.
+    let words = shlex::split(&text)?;
+    let words = Vec::from_iter(words.iter().map(String::as_str));
     let is_program = |word: &&str| ["ordeal", "<(ordeal", "target/release/ordeal"].contains(word);
     let (before, call) = words.split_at(words.iter().position(is_program)?);
     // Here `ordeal` is the name of the package or the image.
@@ -82,7 +84,7 @@ fn arguments(snippet: &str) -> Option<Vec<String>> {
         return None;
     }
     let own = call[1..].iter();
-    let own = own.take_while(|word| !["#", ">", "|"].contains(word));
+    let own = own.take_while(|word| ![">", "|"].contains(word));
     let own = Vec::from_iter(own.map(|word| word.trim_end_matches(')').to_owned()));
     (!own.is_empty()).then_some(own)
 }

@@ -14,6 +14,7 @@ mod runner;
 mod admin_commands;
 mod bad_input;
 mod browser;
+mod builds;
 mod campaign;
 mod check;
 mod checked_target;
@@ -30,9 +31,11 @@ mod false_positives;
 mod fault_backends;
 mod foreign;
 mod image;
+mod known;
 mod leaks;
 mod level;
 mod lifecycle;
+mod limit;
 mod maelstrom;
 mod manual;
 mod mode;
@@ -77,6 +80,7 @@ use tempfile::TempDir;
 const MODULES: &[&[runner::Test]] = &[
     admin_commands::TESTS,
     bad_input::TESTS,
+    builds::TESTS,
     campaign::TESTS,
     check::TESTS,
     checked_target::TESTS,
@@ -95,8 +99,10 @@ const MODULES: &[&[runner::Test]] = &[
     foreign::TESTS,
     image::TESTS,
     image::sources::TESTS,
+    known::TESTS,
     level::TESTS,
     lifecycle::TESTS,
+    limit::TESTS,
     maelstrom::TESTS,
     manual::TESTS,
     mode::TESTS,

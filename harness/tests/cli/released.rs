@@ -20,8 +20,8 @@ tests! {
     workload_file_gives_the_same_mix,
     targets_with_roles_and_images_give_the_same_plans,
     undo_log_of_a_killed_run_is_replayed,
-    campaign_file_continues_its_stored_runs,
-    finished_campaign_resumes_and_merges_without_new_runs,
+    stored_campaign_is_kept_and_compared_with_the_next,
+    stored_campaign_merges_and_can_be_accepted,
 }
 
 /// The stored runs: their release, their directory and their exit code.
@@ -132,22 +132,23 @@ fn workload_file_gives_the_same_mix() {
     assert_eq!(plan["mix"], stored["mix"]);
 }
 
-fn campaign_file_continues_its_stored_runs() {
+fn stored_campaign_is_kept_and_compared_with_the_next() {
     let originals = Originals::copy("e5442589");
     let (stored, results) = (originals.read("campaign/cases.jsonl"), originals.0.path());
     fs::create_dir_all(results.join("results/campaigns")).unwrap();
     let moved = results.join("results/campaigns/nightly");
     fs::rename(results.join("campaign"), moved).unwrap();
-    originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 1);
-    let planned = originals.read("results/campaigns/nightly/cases.jsonl");
+    // The release recorded no build, so its verdicts cannot stand for this one.
+    let printed = originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 2);
+    assert!(printed.contains("compared with 2 runs"), "{printed}");
+    let planned = originals.read("results/campaigns/nightly/earlier/1/cases.jsonl");
     assert_eq!(planned, stored);
 }
 
-fn finished_campaign_resumes_and_merges_without_new_runs() {
+fn stored_campaign_merges_and_can_be_accepted() {
     let originals = Originals::copy("e5442589");
-    let journal = originals.read("campaign/journal.jsonl");
-    originals.ordeal(&["campaign", "campaign"], 1);
-    assert_eq!(originals.read("campaign/journal.jsonl"), journal);
+    originals.ordeal(&["accept", "campaign", "--reason", "old"], 0);
+    assert!(originals.read("known.toml").contains("[[finding]]"));
     originals.ordeal(&["merge", "campaign"], 1);
     let page = originals.read("merged/index.html");
     assert!(page.contains("raft-register-kill-cas_result_guessed-1"));

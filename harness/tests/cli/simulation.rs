@@ -50,9 +50,21 @@ pub(crate) fn main_if_requested() -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
     let args = Vec::from_iter(std::env::args_os());
     let is_one_run = args[1] == "run" && !args.iter().any(|it| it == "--runs" || it == "--budget");
-    let provider: Arc<dyn Provider> = Arc::new(SimulatedCluster::new(Behavior::default()));
+    // The files of a described target, which its plan embeds, name the defects of its build.
+    let plans = args
+        .iter()
+        .filter_map(|arg| std::fs::read_to_string(arg).ok());
+    let behavior = match args.iter().position(|arg| arg == "--target") {
+        Some(flag) => Behavior::of_build(&server_of(args[flag + 1].as_ref())),
+        None => Behavior::of_build(&String::from_iter(plans)),
+    };
+    let provider: Arc<dyn Provider> = Arc::new(SimulatedCluster::new(behavior));
     let main = move || main_on(&provider, &args);
     Some(if is_one_run { simulate(main) } else { main() })
+}
+
+fn server_of(target: &Path) -> String {
+    std::fs::read_to_string(target.join("server")).unwrap_or_default()
 }
 
 /// Simulates the plan `text` in a new directory, and asserts its exit code.
@@ -119,6 +131,29 @@ impl Results {
         let text = "name = 'kv'\nworkloads = ['register']\nport = 1\ncommand = ['true']\n\
                     [client]\nprotocol = 2\ncommand = ['true']\nreports_leader = true\n";
         self.description(&format!("{text}{more}"))
+    }
+
+    /// Writes the target `./kv`, whose server has these `defects` in runs of
+    /// [`Results::simulated`].
+    pub(crate) fn build_kv(&self, defects: &[&str]) {
+        let text = "name = 'kv'\nworkloads = ['register', 'set']\nport = 1\n\
+                    command = ['{dir}/server']\n\
+                    [client]\nprotocol = 2\ncommand = ['true']\nreports_leader = true\n";
+        self.write("kv/target.toml", text);
+        let lines = defects.iter().map(|name| format!("{DEFECT_MARK}{name}\n"));
+        self.write(
+            "kv/server",
+            format!("#!/bin/sh\n{}", String::from_iter(lines)),
+        );
+    }
+
+    /// Executes the words of `line` with [`simulated_ordeal`] in this directory, and asserts the
+    /// exit code. A `+` stands for a space within a word.
+    #[track_caller]
+    pub(crate) fn simulated(&self, line: &str, code: i32) -> Output {
+        let mut command = simulated_ordeal(&[]);
+        command.args(words(line).iter().map(|word| word.replace('+', " ")));
+        self.enter(command).exits(code)
     }
 
     /// Writes the `target.toml` with this `text`, and returns its directory.

@@ -114,11 +114,16 @@ fn campaign_directory_is_confined() {
     assert_confined(&results, &["merge", "received"], 1);
     plant(&campaign.join("journal.jsonl"), Some(&outside));
     assert_confined(&results, &["merge", "received"], 64);
-    assert_confined(&results, &["campaign", "received", "--shard", "1/1"], 70);
-    fs::remove_file(campaign.join("journal.jsonl")).unwrap();
     fs::remove_dir_all(campaign.join("cases")).unwrap();
     plant(&campaign.join("cases"), Some(results.path()));
-    assert_confined(&results, &["campaign", "received", "--shard", "1/1"], 64);
+    // The links are moved aside with the earlier results, and not followed.
+    let again = ["campaign", "received", "--shard", "1/1", "--budget", "0s"];
+    assert_confined(&results, &again, 2);
+    plant(&campaign.join("cases"), Some(results.path()));
+    fs::remove_dir_all(campaign.join("earlier")).unwrap();
+    plant(&campaign.join("earlier"), Some(results.path()));
+    fs::remove_file(campaign.join("state.json")).unwrap();
+    assert_confined(&results, &again, 70);
 }
 
 /// A plan whose `version` command creates the file `executed` and fails, so that no node starts.

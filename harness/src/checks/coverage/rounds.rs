@@ -32,13 +32,13 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    /// Returns a series for each episode. One that `--time` cut off is not required. Nor is one
+    /// Returns a series for each episode. One that a time limit cut off is not required. Nor is one
     /// that an outage ended, because it held its faults for as long as any run would. But if that
     /// leaves at most half of the required ones, the run has tested too little.
     fn episodes(&self) -> Vec<Series<'a, &'a str>> {
         let (planned, record) = (&self.evidence.plan.episodes, &self.evidence.record);
         let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
-        let is_time_up = planned.fills_time()
+        let is_time_up = (planned.fills_time() || record.limit.is_some())
             && record.interrupted.is_none()
             && record.episodes.last().is_some_and(|it| is_stop(it.halt));
         let all = (1..).zip(planned.list()).map(|(number, episode)| {

@@ -1,12 +1,12 @@
 //! Checks a run directory again, on every axis.
 
-use super::super::approval;
 use super::super::run_report::with_report;
+use super::super::{approval, known};
 use super::{CheckedFile, invalid_level};
 use crate::args::CheckArgs;
 use crate::evidence::{Evidence, is_finished, resolve_run};
 use crate::failure::Failure;
-use crate::finished::check_run;
+use crate::finished::{check_run, identify_stored_findings};
 use crate::plan::Plan;
 use crate::report;
 use std::path::{Path, PathBuf};
@@ -34,6 +34,9 @@ fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
 pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let mut opened = Evidence::open(run)?;
     let is_applied = apply_flags(&mut opened.evidence.plan, args);
+    if let Some(file) = &args.known {
+        opened.evidence.record.known = known::applicable(&opened.evidence.plan, Some(file))?;
+    }
     let (dir, evidence) = (&opened.directory, &opened.evidence);
     let plan = &evidence.plan;
     if let Some(custom) = &plan.custom {
@@ -46,7 +49,9 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
     let (verdict, note) = match opened.verdict {
         Some(stored) if !opened.is_complete => {
-            (checked.verdict.merge_stored(stored), Some(LEGACY_NOTE))
+            let mut merged = checked.verdict.merge_stored(stored);
+            identify_stored_findings(&mut merged, evidence)?;
+            (merged, Some(LEGACY_NOTE))
         }
         _ => (checked.verdict, None),
     };

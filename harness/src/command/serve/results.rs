@@ -1,6 +1,8 @@
 //! Finds runs and files in the results directory. Nothing is cached between requests.
 
 use super::HttpError;
+use crate::build::Build;
+use crate::campaign::{self, StoredCampaign};
 use crate::evidence::RECORD_FILE;
 use crate::report::{ListedRun, Listing};
 use crate::store::confined;
@@ -20,6 +22,7 @@ pub(super) struct ResultsDir {
 struct Facts {
     facts: Vec<(String, String)>,
     commit: Option<String>,
+    build: Option<Build>,
 }
 
 fn not_found(what: &str) -> HttpError {
@@ -37,6 +40,11 @@ fn subdirectories(path: &Path) -> Vec<PathBuf> {
         !name.starts_with('.')
     };
     subdirectories.filter(is_shown).collect()
+}
+
+/// Returns the directories of a campaign's earlier results, followed by that of the `latest`.
+fn with_earlier(latest: &Path) -> Vec<PathBuf> {
+    [campaign::earlier(latest), vec![latest.to_owned()]].concat()
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
@@ -63,6 +71,7 @@ impl ResultsDir {
     /// Returns all runs, newest first, including the runs that campaigns kept.
     pub(super) fn runs(&self) -> Vec<ListedRun> {
         let campaigns = subdirectories(&self.path.join("campaigns")).into_iter();
+        let campaigns = campaigns.flat_map(|latest| with_earlier(&latest));
         let cases = campaigns.flat_map(|campaign| subdirectories(&campaign.join("cases")));
         let roots = [self.path.clone()].into_iter().chain(cases);
         let runs = roots.flat_map(|root| subdirectories(&root.join("runs")));
@@ -81,11 +90,31 @@ impl ResultsDir {
         names
     }
 
+    /// Returns all results of the campaign `name`, oldest first, each with its relative path.
+    pub(super) fn history(&self, name: &str) -> Result<Vec<(String, StoredCampaign)>, HttpError> {
+        let latest = self.resolve(&format!("campaigns/{name}"))?;
+        let read = |directory: PathBuf| {
+            let path = directory.strip_prefix(&self.path).ok()?.to_str()?;
+            Some((path.to_owned(), StoredCampaign::read(&directory).ok()?))
+        };
+        let all = Vec::from_iter(with_earlier(&latest).into_iter().filter_map(read));
+        if all.is_empty() {
+            return Err(not_found("campaign"));
+        }
+        Ok(all)
+    }
+
     fn load_run(&self, run: &Path) -> Option<ListedRun> {
         let id = run.strip_prefix(&self.path).ok()?.to_str()?.to_owned();
         let plan = confined::read(&run.join("plan.toml")).ok()?;
-        let Facts { mut facts, commit } = read(&run.join(RECORD_FILE)).unwrap_or_default();
-        facts.extend(commit.map(|commit| ("commit".to_owned(), commit)));
+        let record: Facts = read(&run.join(RECORD_FILE)).unwrap_or_default();
+        let mut facts = record.facts;
+        facts.extend(record.commit.map(|commit| ("commit".to_owned(), commit)));
+        facts.extend(
+            record
+                .build
+                .map(|build| ("digest".to_owned(), build.digest)),
+        );
         Some(ListedRun {
             id,
             verdict: read(&run.join("verdict.json")),

@@ -1,6 +1,6 @@
 //! A campaign as Markdown, for example for a CI job summary.
 
-use super::{CampaignView, heading, report_of, tally, word};
+use super::{CampaignView, report_of, result_of, tally};
 use crate::report::figure::length_ms;
 use crate::report::markdown::escaped;
 use crate::report::run_list::encode_path;
@@ -15,18 +15,23 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     let (overall_status, sentence) = view.headline();
     let name = escaped(view.name);
     let mut out = format!("## ordeal {name}: {overall_status}\n\n{sentence}.\n");
-    if let Some(left) = view.left {
+    for (label, text) in view.subjects() {
+        let _ = writeln!(out, "\n> {label} {}", escaped(&text));
+    }
+    if let Some(left) = &view.left {
         let _ = writeln!(out, "\nIncomplete: {}.", escaped(left));
     }
     for group in &view.summary.groups {
         let runs = counted(group.runs.len(), "run");
-        let word = word(group.runs[0].ended());
         // The heading may include a node's crash message.
-        let heading = escaped(&heading(group));
-        let _ = writeln!(out, "\n### {heading}\n\n{runs} {word}, shortest first:\n");
+        let _ = writeln!(out, "\n### {}", escaped(&view.heading(group)));
+        for line in view.details(group) {
+            let _ = writeln!(out, "\n{}", escaped(&line));
+        }
+        let _ = writeln!(out, "\n{runs}, shortest first:\n");
         for run in group.runs.iter().take(RUNS_MAX) {
             let took = length_ms(run.took_ms);
-            let summary = escaped(&run.summary);
+            let summary = escaped(&result_of(run));
             let link = match (escaped(&run.case), report_of(run)) {
                 (case, Some(report)) => format!("[{case}](./{})", encode_path(&report)),
                 (case, None) => case,
@@ -36,6 +41,13 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
         if group.runs.len() > RUNS_MAX {
             let _ = writeln!(out, "- … and {} more", group.runs.len() - RUNS_MAX);
         }
+    }
+    let absences = view.absences();
+    if !absences.is_empty() {
+        out.push_str("\n### Not met\n\n");
+    }
+    for (label, text) in absences {
+        let _ = writeln!(out, "- {label}: {}", escaped(&text));
     }
     out.push_str("\n| target | workload | nemesis | runs |\n|---|---|---|---|\n");
     for row in &view.summary.rows {

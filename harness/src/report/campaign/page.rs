@@ -1,9 +1,9 @@
 //! A campaign as an HTML page, which is self-contained except for links to the runs' reports.
 
-use super::{CampaignView, heading, report_of, tally, word};
+use super::{CampaignView, report_of, result_of, tally, word};
 use crate::campaign::{CaseOutcome, Combination, Group};
 use crate::report::figure::length_ms;
-use crate::report::html::document;
+use crate::report::html::{document, status_class};
 use crate::report::table::{TableRow, cells, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::render::{counted, grouped};
@@ -19,11 +19,13 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let events = Vec::from_iter(events.map(|(name, share)| cells![name, figure(share)]));
     let settings = view.settings().into_iter();
     let settings = settings.map(|(setting, themes)| cells![setting, themes]);
+    let absences = view.absences();
     let body = html! {
-        header class=(summary.exit().validity()) {
+        header class=(status_class(summary.exit())) {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }
             h1 { span.word { (word) } " " span.sentence { (sentence) } }
-            @if let Some(left) = view.left {
+            @for (label, text) in view.subjects() { p.run { (label) " " (text) } }
+            @if let Some(left) = &view.left {
                 p.defects { "Incomplete: " (left) "." }
             }
         }
@@ -31,7 +33,13 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
             @if !summary.groups.is_empty() {
                 section {
                     h2 { "Findings" }
-                    @for group in &summary.groups { (group_section(group)) }
+                    @for group in &summary.groups { (group_section(view, group)) }
+                }
+            }
+            @if !absences.is_empty() {
+                section {
+                    h2 { "Not met" }
+                    ul { @for (label, text) in &absences { li { strong { (label) } ": " (text) } } }
                 }
             }
             section { h2 { "Combinations" } (rows_table(&summary.rows)) }
@@ -57,12 +65,12 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
     document(&format!("{word}: {}", view.name), &html! {}, &body)
 }
 
-fn group_section(group: &Group) -> Markup {
-    let exit = group.runs[0].ended();
+fn group_section(view: &CampaignView<'_>, group: &Group) -> Markup {
+    let class = status_class(group.exit);
     html! {
-        article.anomaly.(exit.validity()) {
-            h3 { (heading(group)) span.badge.(exit.validity()) { (word(exit)) } }
-            p.message { (group.runs[0].summary) }
+        article.anomaly.(class) {
+            h3 { (view.heading(group)) span.badge.(class) { (word(group.exit)) } }
+            @for line in view.details(group) { p.message { (line) } }
             @if let Some(report) = report_of(&group.runs[0]) {
                 p { "Shortest run: " a href={ "./" (report) } { (group.runs[0].case) } }
             }
@@ -81,7 +89,7 @@ fn rows_table(rows: &[Combination]) -> Markup {
 }
 
 fn runs_table(runs: &[CaseOutcome]) -> Markup {
-    let heads = ["run", "verdict", "main phase", "operations", "finding"];
+    let heads = ["run", "verdict", "main phase", "operations", "findings"];
     let lines = runs.iter().map(|run| {
         cells![
             html! { @match report_of(run) {
@@ -89,10 +97,10 @@ fn runs_table(runs: &[CaseOutcome]) -> Markup {
                 Some(report) => a href={ "./" (report) } { (run.case) },
                 None => (run.case),
             } },
-            html! { span.answer.(run.ended().validity()) { (word(run.ended())) } },
+            html! { span.answer.(status_class(run.ended())) { (word(run.ended())) } },
             figure(length_ms(run.took_ms)),
             figure(grouped(run.operations)),
-            run.summary,
+            result_of(run),
         ]
     });
     table(&heads, lines)

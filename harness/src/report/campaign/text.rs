@@ -1,6 +1,6 @@
 //! A campaign as terminal text: a line per finished run, and a final summary.
 
-use super::{CampaignView, heading, report_of, word};
+use super::{CampaignView, report_of, result_of, word};
 use crate::campaign::CaseOutcome;
 use crate::printable;
 use crate::report::figure::length_ms;
@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 /// Formats the progress line for a finished run.
 pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
     let (case, word) = (&run.case, word(run.ended()));
-    let summary = match run.summary.as_str() {
+    let summary = match result_of(run).as_str() {
         "" => String::new(),
         summary => format!(": {}", printable::line(summary)),
     };
@@ -26,7 +26,10 @@ pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
 pub(crate) fn text(view: &CampaignView<'_>) -> String {
     let (overall_status, sentence) = view.headline();
     let mut out = format!("{}: {sentence}\n", overall_status.to_uppercase());
-    if let Some(left) = view.left {
+    for (label, text) in view.subjects() {
+        let _ = writeln!(out, "{label} {}", printable::line(&text));
+    }
+    if let Some(left) = &view.left {
         let _ = writeln!(out, "incomplete: {}", printable::line(left));
     }
     for (name, share) in view.events() {
@@ -37,18 +40,22 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     }
     for group in &view.summary.groups {
         let first = &group.runs[0];
-        let (runs, word) = (counted(group.runs.len(), "run"), word(first.ended()));
-        let took = length_ms(first.took_ms);
-        let _ = write!(
-            out,
-            "\n{}\n  {runs} {word}; the shortest is {} ({took}): {}\n",
-            printable::line(&heading(group)),
-            first.case,
-            printable::line(&first.summary)
-        );
+        let _ = writeln!(out, "\n{}", printable::line(&view.heading(group)));
+        for line in view.details(group) {
+            let _ = writeln!(out, "  {}", printable::line(&line));
+        }
+        let (runs, took) = (counted(group.runs.len(), "run"), length_ms(first.took_ms));
+        let _ = writeln!(out, "  {runs}; the shortest is {} ({took})", first.case);
         if let Some(report) = report_of(first) {
             let _ = writeln!(out, "  {}", printable::line(&report));
         }
+    }
+    let absences = view.absences();
+    if !absences.is_empty() {
+        out.push('\n');
+    }
+    for (label, text) in absences {
+        let _ = writeln!(out, "{label}: {}", printable::line(&text));
     }
     out
 }

@@ -72,6 +72,7 @@ impl Runner<'_> {
             self.record.served = self.served(start).await?;
             let start = self.extend_probe(start).await?;
             self.record.stalled_groups = self.stalled_groups(start).await;
+            self.note_limit_in_probe(start);
             let nodes = Node::first(self.plan.nodes);
             let tasks = &self.deployed.nodes.tasks;
             for failure in Node::first(self.plan.nodes).filter_map(|node| tasks.unready(node)) {
@@ -96,6 +97,17 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Records that the run's limit ended the probe that began at `start`, if it did.
+    fn note_limit_in_probe(&mut self, start: Time) {
+        let end = start.0.saturating_add(nanos(self.plan.recovery_bound.0));
+        let has_failed =
+            self.record.served.contains(&None) || !self.record.stalled_groups.is_empty();
+        if has_failed && self.setting.is_out_of_time()() && self.setting.clock.now().0 < end {
+            self.record.is_probe_cut_short = true;
+            self.record.limit = self.setting.limit.map(|limit| limit.total);
+        }
+    }
+
     /// Repeats the probe that began at `start` while no node serves and overload can explain that,
     /// until the nodes have had as much CPU time as an idle machine gives them within the bound.
     /// Returns the start of the last probe.
@@ -111,6 +123,7 @@ impl Runner<'_> {
                 || halts.any(|halt| halt == Some(Halt::Unrecovered))
                 || Node::first(self.plan.nodes).any(has_died)
                 || self.setting.interrupt.is_requested()
+                || self.setting.is_out_of_time()()
                 || load
                     .overload(self.record.phases.last_heal, first_end)
                     .is_none()
@@ -144,6 +157,7 @@ impl Runner<'_> {
             applied: view.and_then(|view| view.applied),
             last: view.and_then(|view| view.applied.and(Some(view.last))),
             log_tail: log_excerpt(&log, LOG_LINES),
+            has_exited: self.deployed.nodes.has_died(node),
             panic,
         }
     }
@@ -222,7 +236,8 @@ impl Runner<'_> {
 
     /// Runs `work` concurrently on the probe session of every node, and returns the results in node
     /// order. The second argument of `work` reports whether the node has exited, or so many
-    /// others that it cannot serve; nodes are not restarted after the last heal.
+    /// others that it cannot serve, or the run's limit has come. Nodes are not restarted after the
+    /// last heal.
     pub(super) async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,
@@ -235,7 +250,9 @@ impl Runner<'_> {
             .zip(self.probers.drain(..))
             .map(|(node, session)| {
                 let (processes, cluster) = (processes.clone(), self.cluster.clone());
-                let has_died = move || processes.has_died(node) || cluster.is_dead();
+                let is_out_of_time = self.setting.is_out_of_time();
+                let has_died =
+                    move || processes.has_died(node) || cluster.is_dead() || is_out_of_time();
                 tokio::spawn(work(session, Box::new(has_died)))
             })
             .collect();

@@ -31,13 +31,17 @@ impl Runner<'_> {
             return Ok(());
         }
         let (mut closing, mut reports) = (Closing::default(), Vec::new());
+        if self.setting.time_for_faults() == Some(Duration::ZERO) {
+            self.record.limit = self.setting.limit.map(|limit| limit.total);
+            return Ok(());
+        }
         if steps.rotate_leaders && self.cluster.reports_leader() {
             self.live.phase("leader rotation");
             sleep(self.setting.parts.target.times().settle).await;
             self.rotate_leaders(&mut closing.leaders, &mut reports)
                 .await?;
         }
-        if steps.final_restart && !self.setting.interrupt.is_requested() {
+        if steps.final_restart && self.has_time_for_step() {
             self.live.phase("final restart");
             closing.has_restarted = true;
             // One group at a time, because a node may need another group in order to start.
@@ -49,6 +53,12 @@ impl Runner<'_> {
         }
         self.record.closing = Some(closing);
         self.recover_again(reports).await
+    }
+
+    /// Returns true unless the run was interrupted, or its limit leaves no time for faults.
+    fn has_time_for_step(&self) -> bool {
+        let is_late = self.setting.time_for_faults() == Some(Duration::ZERO);
+        !is_late && !self.setting.interrupt.is_requested()
     }
 
     /// Repeats the recovery probe after the faults `reports`. The first probe stays on record, and
@@ -99,7 +109,7 @@ impl Runner<'_> {
                 self.read_through(leader).await?;
             }
             untried.retain(|node| !led.contains(node));
-            let is_over = round == members.len() || self.setting.interrupt.is_requested();
+            let is_over = round == members.len() || !self.has_time_for_step();
             let step = match untried.pop().filter(|_| !is_over) {
                 None => break,
                 Some(next) if can_transfer => format!("transfer {next}"),

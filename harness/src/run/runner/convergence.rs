@@ -60,7 +60,8 @@ impl Runner<'_> {
             }
             pending = Arc::new(differing);
             let is_stuck = progress.elapsed() >= self.plan.recovery_bound.0;
-            if pending.is_empty() || is_stuck || Instant::now() >= end {
+            let is_late = Instant::now() >= end || self.setting.is_out_of_time()();
+            if pending.is_empty() || is_stuck || is_late {
                 break;
             }
             sleep(ROUND_DELAY).await;

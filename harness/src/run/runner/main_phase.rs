@@ -39,7 +39,8 @@ impl Runner<'_> {
             () = self.setting.interrupt.requested() => {}
         }
         // Faults would only obscure a crash that needed none.
-        if let Some(first) = self.deployed.deaths().first() {
+        let mut crashes = self.deployed.deaths().into_iter();
+        if let Some(first) = crashes.find(|one| !self.cluster.revival.is_known(&one.death)) {
             let reason = format!("{} crashed during the warm-up", first.death.node);
             drop(self.setting.violation.set(reason));
         }
@@ -82,12 +83,17 @@ impl Runner<'_> {
 
     /// Injects faults until the main phase ends, then heals them and stops the workers.
     pub(in crate::run) async fn main_phase(&mut self) -> Result<(), RunError> {
-        let end = Instant::now() + self.plan.time.0;
+        let allowed = self.setting.time_for_faults();
+        let shortened = allowed.filter(|allowed| *allowed < self.plan.time.0);
+        let end = Instant::now() + shortened.unwrap_or(self.plan.time.0);
         let lost_files = Arc::default();
         let injection = self.inject(Arc::clone(&lost_files))?;
         self.record.interrupted = tokio::select! {
             biased;
-            () = sleep_until(end) => None,
+            () = sleep_until(end) => {
+                self.record.limit = shortened.and(self.setting.limit).map(|limit| limit.total);
+                None
+            }
             // Before the stop signal, a worker exits only if it cannot create a client.
             Some(ended) = self.workers.join_next() => {
                 self.collect(ended??);
@@ -142,9 +148,13 @@ impl Runner<'_> {
     }
 
     /// Restarts the nodes that a fault made exit only after it was healed, for example because
-    /// they first wrote a stack trace. Returns true if there were any.
+    /// they first wrote a stack trace, and those with a known crash. Returns true if there were
+    /// any.
     fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
-        let (nodes, mut has_restarted) = (&self.deployed.nodes, false);
+        let (nodes, announce) = (&self.deployed.nodes, |node| {
+            self.live.announce_revival(node)
+        });
+        let mut has_restarted = self.cluster.revival.restart_waiting(&**nodes, &announce);
         for node in Node::first(self.plan.nodes) {
             let State::Died(exit) = nodes.state(node) else {
                 continue;
@@ -201,6 +211,7 @@ impl Runner<'_> {
             workload: self.setting.workload.clone(),
             load: self.load_monitor.load.clone(),
             violation: self.setting.violation.clone(),
+            known: self.setting.known.clone(),
             episodes: self.episodes.clone(),
             times: self.setting.parts.target.times(),
             lost_files,

@@ -177,7 +177,8 @@ impl Runner<'_> {
             groups.retain(|group| found.iter().any(|one| one.group == *group));
             let has_died = |node: &Node| self.deployed.nodes.has_died(*node);
             let is_final = |one: &StalledGroup| one.silent.iter().any(has_died);
-            if found.iter().all(is_final) || self.cluster.is_dead() || clock.now() >= until {
+            let is_late = clock.now() >= until || self.setting.is_out_of_time()();
+            if found.iter().all(is_final) || self.cluster.is_dead() || is_late {
                 return found;
             }
             sleep(POLL_INTERVAL).await;

@@ -119,11 +119,19 @@ impl NodePrograms for System {
         self.publish_hostnames().map_err(|error| {
             ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))
         })?;
-        if let Some(version) = self.query_version().map_err(ClientError::new)? {
+        let version = match self.version.get() {
+            Some(version) => Some(version.clone()),
+            None => self.query_version(self.dir()).map_err(ClientError::new)?,
+        };
+        if let Some(version) = version {
             self.check_version(&version).map_err(ClientError::new)?;
             let _ = self.version.set(version);
         }
         Ok(())
+    }
+
+    fn installed_version(&self) -> Option<String> {
+        self.probe_version()
     }
 
     fn command(&self, spec: &NodeSpec<'_>) -> NodeProgram {

@@ -136,7 +136,7 @@ pub(crate) struct Description {
     hostnames: Vec<String>,
     /// The digest of each image, by the value of `image`. A run records them in its plan.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    image_digests: BTreeMap<String, String>,
+    pub(super) image_digests: BTreeMap<String, String>,
     /// The directory of each image in the cache, once it is unpacked.
     #[serde(skip)]
     unpacked_images: BTreeMap<String, PathBuf>,
@@ -210,6 +210,9 @@ pub(crate) struct Description {
     /// starts at the plan's directory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) programs: BTreeMap<String, PathBuf>,
+    /// The absolute path of the file that the description was read from. A plan does not store it.
+    #[serde(skip)]
+    pub(crate) source: Option<PathBuf>,
     #[serde(skip)]
     spellings: Spellings,
 }
@@ -340,7 +343,14 @@ impl Description {
         let checked = description.check();
         checked.map_err(|error| SystemError::at(file.display(), error))?;
         description.load_files(directory)?;
+        description.source = Some(absolute);
         Ok(description)
+    }
+
+    /// Returns the name of the target that the regular file `file` describes.
+    pub(crate) fn name_in(file: &Path) -> Option<String> {
+        let text = embeddable(Some(file).filter(|file| file.is_file())?).ok()??;
+        Some(Description::from_toml(&text, file).ok()?.name)
     }
 
     /// Parses and validates a description without loading its files.

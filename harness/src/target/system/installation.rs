@@ -25,7 +25,7 @@ impl System {
             .iter()
             .any(|it| program.starts_with(it));
         let program = self.expand_shared(program);
-        let is_installed = is_own_file || is_executable(&program);
+        let is_installed = is_own_file || find_executable(&program).is_some();
         (!is_installed).then(|| format!("{key}: {program} is not installed{}", self.install_hint()))
     }
 
@@ -64,13 +64,14 @@ impl System {
     }
 
     /// Runs the `version` command, if there is one, and returns its first non-empty line of output.
+    /// The target's own files are in `dir`.
     ///
     /// # Errors
     /// If the command fails. This usually means that the system is not installed, even though the
     /// executables that start it, such as a shell or a JVM, are.
-    pub(super) fn query_version(&self) -> Result<Option<String>, String> {
+    pub(super) fn query_version(&self, dir: &Path) -> Result<Option<String>, String> {
         let command = self.description.version.iter();
-        let command: Vec<String> = command.map(|arg| self.expand_shared(arg)).collect();
+        let command: Vec<String> = command.map(|arg| self.expand_in(dir, arg)).collect();
         let Some((program, args)) = command.split_first() else {
             return Ok(None);
         };
@@ -115,13 +116,15 @@ fn run_with_timeout(program: &str, args: &[String]) -> io::Result<Output> {
     })
 }
 
-/// Returns true if `program` is the path of an executable, or the name of one in [`search_path`].
-fn is_executable(program: &str) -> bool {
-    let can_run = |path: &Path| path.is_file() && access(path, AccessFlags::X_OK).is_ok();
+/// Returns the executable that `program` names, as a path or as a file in [`search_path`].
+pub(super) fn find_executable(program: &str) -> Option<PathBuf> {
+    let can_run = |path: &PathBuf| path.is_file() && access(path, AccessFlags::X_OK).is_ok();
     if program.contains('/') {
-        return can_run(Path::new(program));
+        return Some(PathBuf::from(program)).filter(can_run);
     }
-    env::split_paths(&search_path()).any(|directory| can_run(&directory.join(program)))
+    env::split_paths(&search_path())
+        .map(|directory| directory.join(program))
+        .find(can_run)
 }
 
 /// Returns the `PATH` for all of a target's processes: the user's, followed by the

@@ -27,6 +27,9 @@ pub(super) const DEFECTS: [&str; 6] = [
     NO_RESTART,
 ];
 
+/// The text that precedes the name of a defect in the files of a described target.
+pub(super) const DEFECT_MARK: &str = "# has the defect ";
+
 /// The panic message of a node that crashes.
 pub(crate) const PANIC: &str = "thread 'applier' panicked at src/log.rs:3:5: entry 9 is not there";
 
@@ -72,6 +75,15 @@ pub(crate) struct Behavior {
 }
 
 impl Behavior {
+    /// Returns the behavior of a cluster that has the defects that are marked in `text`.
+    pub(super) fn of_build(text: &str) -> Self {
+        let is_marked = |defect: &&str| text.contains(&format!("{DEFECT_MARK}{defect}"));
+        Behavior {
+            defects: DEFECTS.into_iter().filter(is_marked).collect(),
+            ..Behavior::default()
+        }
+    }
+
     /// Returns the behavior of a cluster that has only `defect`.
     pub(crate) fn with(defect: &'static str) -> Self {
         let defects = vec![defect];

@@ -1,0 +1,53 @@
+//! Removes single steps from the episodes of a plan. The repetitions of a round lose a step
+//! together, because they only give one situation several chances.
+
+use crate::plan::Plan;
+use ordeal_nemesis::internal::Episode;
+
+/// The place of a step in a plan.
+struct Place {
+    episode: usize,
+    /// The index of the first round of its kind, or `None` for the setup.
+    round: Option<usize>,
+    step: usize,
+}
+
+/// Returns the places of the steps of each setup and each distinct round.
+fn places(episodes: &[Episode]) -> Vec<Place> {
+    let mut places = Vec::new();
+    for (episode, Episode { setup, rounds, .. }) in episodes.iter().enumerate() {
+        let numbered = rounds.iter().enumerate();
+        let distinct = numbered.filter(|(index, round)| !rounds[..*index].contains(round));
+        let lengths = distinct.map(|(index, round)| (Some(index), round.steps.len()));
+        for (round, length) in [(None, setup.len())].into_iter().chain(lengths) {
+            places.extend((0..length).map(|step| Place {
+                episode,
+                round,
+                step,
+            }));
+        }
+    }
+    places
+}
+
+/// Returns the number of steps that [`without`] can try to remove.
+pub(super) fn count(plan: &Plan) -> usize {
+    places(plan.episodes.list()).len()
+}
+
+/// Returns `plan` without the step with this `index`, or `None` if other steps depend on it, or if
+/// its round would have no fault.
+pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
+    let mut episodes = plan.episodes.list().to_vec();
+    let place = places(&episodes).into_iter().nth(index)?;
+    let episode = &mut episodes[place.episode];
+    let Some(first) = place.round.map(|round| episode.rounds[round].clone()) else {
+        episode.setup.remove(place.step);
+        return plan.with_episodes(episodes);
+    };
+    for round in episode.rounds.iter_mut().filter(|round| **round == first) {
+        round.steps.remove(place.step);
+        round.faults().next()?;
+    }
+    plan.with_episodes(episodes)
+}

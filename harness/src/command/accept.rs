@@ -1,0 +1,215 @@
+//! `ordeal accept`: adds the findings of runs to a file of known findings.
+
+use super::run_report::shell_quote;
+use crate::anomaly_kind::AnomalyKind;
+use crate::args::AcceptArgs;
+use crate::campaign::StoredCampaign;
+use crate::console::{exit_after_printing, print};
+use crate::evidence::Evidence;
+use crate::failure::Failure;
+use crate::finished::{identify_findings, open_with_findings};
+use crate::known::{Date, KNOWN_FILE, KnownEntry, KnownFile, Observed, propose, side_effects};
+use crate::printable;
+use crate::signature::Signature;
+use crate::store::confined;
+use crate::target::system::Description;
+use crate::verdict::{Exit, Verdict};
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+/// A run that has findings.
+struct FailedRun {
+    evidence: Evidence,
+    verdict: Verdict,
+}
+
+/// The file to which the entries go.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Destination {
+    path: PathBuf,
+    /// Whether runs of the target read the file without `--known`.
+    is_automatic: bool,
+}
+
+/// Executes `ordeal accept`.
+pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
+    let today = Date::today();
+    if let Some(date) = args.expires.as_ref().filter(|date| **date < today) {
+        let why = format!("--expires {date} is in the past; today is {today}");
+        return Err(Failure::usage(why));
+    }
+    let mut runs = failed_runs(args)?;
+    let destination = destination(args, &runs)?;
+    let (path, shown) = (&destination.path, printable::path(&destination.path));
+    let mut file = match path.symlink_metadata() {
+        Ok(_) => KnownFile::read(path).map_err(Failure::usage)?,
+        Err(_) => KnownFile::default(),
+    };
+    let (old_length, mut text) = (file.text().trim_end().len(), String::new());
+    let observed = uncovered(&mut runs, &file, args);
+    for (entry, signatures) in propose(&observed, &template(args)) {
+        let comment = format!("{today}: {}", seen(&signatures));
+        file = (file.with(&entry, &comment))
+            .map_err(|why| Failure::usage(format!("cannot accept into {shown}: {why}")))?;
+        text += &describe(&entry, &signatures);
+    }
+    if let Some(missed) = uncovered(&mut runs, &file, args).first() {
+        let (pattern, finding) = (args.log.as_deref().unwrap_or_default(), &missed.signature);
+        return Err(Failure::usage(format!(
+            "no node printed a line that matches {pattern:?} near the {finding}; find a line with \
+             `ordeal logs`, or select other findings with --finding"
+        )));
+    }
+    if observed.is_empty() {
+        text = format!("{shown} already covers these findings\n");
+    } else if args.dry_run {
+        let added = file.text()[old_length..].trim_start();
+        let _ = write!(text, "\nThis would be added to {shown}:\n\n{added}");
+    } else {
+        // A link to a shared file stays a link.
+        let resolved = path.canonicalize().unwrap_or_else(|_| path.clone());
+        confined::replace(&resolved, file.text()).map_err(Failure::writing(path))?;
+        text += &closing_advice(&destination);
+    }
+    Ok(exit_after_printing(print(&text), Exit::Valid))
+}
+
+/// Opens the runs that `args` name, and those that its campaigns kept, if they have findings.
+fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
+    let (mut runs, mut opened_paths) = (Vec::new(), BTreeSet::new());
+    for named in &args.runs {
+        let paths = if StoredCampaign::is_at(named) {
+            StoredCampaign::read(named)?.runs_with_findings()
+        } else {
+            vec![named.clone()]
+        };
+        for path in paths {
+            let (opened, verdict) = open_with_findings(&path)?;
+            let is_new = opened_paths.insert(opened.directory.path().to_owned());
+            if is_new && !verdict.findings.is_empty() {
+                let evidence = opened.evidence;
+                runs.push(FailedRun { evidence, verdict });
+            }
+        }
+    }
+    let findings = runs.iter().flat_map(|run| &run.verdict.findings);
+    let kinds = BTreeSet::from_iter(findings.map(|finding| &finding.signature.kind));
+    if kinds.is_empty() {
+        let path = printable::path(&args.runs[0]);
+        let why = format!("{path} has no finding to accept; name a run that found a violation");
+        return Err(Failure::usage(why));
+    }
+    let mut wanted = args.kinds.iter();
+    match wanted.find(|name| !kinds.contains(&AnomalyKind::named(name))) {
+        None => Ok(runs),
+        Some(name) => {
+            let kinds = Vec::from_iter(kinds.iter().map(ToString::to_string)).join(", ");
+            let why = format!("there is no finding {name:?}; the findings are: {kinds}");
+            Err(Failure::usage(why))
+        }
+    }
+}
+
+fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Failure> {
+    let destination_of = |run: &FailedRun| {
+        let adjacent = adjacent_file(&run.evidence);
+        let path = args.known.clone().or_else(|| adjacent.clone());
+        let path = path.unwrap_or_else(|| KNOWN_FILE.into());
+        let directory = std::path::absolute(&path).ok();
+        let directory = directory.and_then(|path| path.parent()?.canonicalize().ok());
+        let is_beside_target = directory.is_some_and(|it| it.join("target.toml").is_file());
+        let is_automatic = adjacent.as_ref() == Some(&path)
+            || is_beside_target && path.file_name() == Some(KNOWN_FILE.as_ref());
+        Destination { path, is_automatic }
+    };
+    let mut all = BTreeSet::from_iter(runs.iter().map(destination_of));
+    match all.pop_first() {
+        Some(only) if all.is_empty() => Ok(only),
+        _ => Err(Failure::usage(
+            "the runs have different targets; accept them separately, or pass --known FILE",
+        )),
+    }
+}
+
+/// Returns the path next to the `target.toml` of a run, if that target is on this machine. The run
+/// directory is untrusted, so its path alone does not decide where a file is written.
+fn adjacent_file(evidence: &Evidence) -> Option<PathBuf> {
+    let file = Path::new(evidence.record.target_file.as_ref()?);
+    let name = Description::name_in(file)?;
+    (name == evidence.plan.target).then(|| file.with_file_name(KNOWN_FILE))
+}
+
+/// Returns the findings of `runs` that `args` select, and that `file` does not cover.
+fn uncovered(runs: &mut [FailedRun], file: &KnownFile, args: &AcceptArgs) -> Vec<Observed> {
+    let kinds = Vec::from_iter(args.kinds.iter().map(|name| AnomalyKind::named(name)));
+    let (today, mut observed) = (Date::today(), Vec::new());
+    for (index, FailedRun { evidence, verdict }) in runs.iter_mut().enumerate() {
+        let (plan, mut entries) = (&evidence.plan, file.entries.clone());
+        entries.retain(|entry| entry.applies(&plan.target, &today));
+        identify_findings(verdict, evidence, &entries);
+        let new = verdict.findings.iter().filter(|one| one.known.is_none());
+        let selected = new.filter(|one| kinds.is_empty() || kinds.contains(&one.signature.kind));
+        observed.extend(selected.map(|finding| Observed {
+            run: index,
+            target: plan.target.clone(),
+            is_mix: plan.workload.is_mix(),
+            signature: finding.signature.clone(),
+        }));
+    }
+    observed
+}
+
+/// Returns an entry with the keys that all new entries share.
+fn template(args: &AcceptArgs) -> KnownEntry {
+    KnownEntry {
+        link: args.link.clone(),
+        expires: args.expires.clone(),
+        log: args.log.clone(),
+        ..KnownEntry::new(AnomalyKind::Crash, &args.reason)
+    }
+}
+
+/// Lists the circumstances in which the runs met a finding.
+fn seen(signatures: &BTreeSet<Signature>) -> String {
+    let mut each = Vec::from_iter(signatures.iter().map(Signature::circumstances));
+    each.retain(|circumstances| !circumstances.is_empty());
+    format!("seen {}", each.join("; ")).trim_end().to_owned()
+}
+
+/// Describes a new entry, and what it hides.
+fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
+    let mut text = format!("{}\n", entry.kind);
+    if let Some(circumstances) = seen(signatures).strip_prefix("seen ") {
+        let _ = writeln!(text, "  seen    {circumstances}");
+    }
+    let breadth = match (&entry.message, entry.workload.is_empty()) {
+        (Some(_), _) => "",
+        (None, true) => ", in any workload and after any fault, even if another bug causes it",
+        (None, false) => ", after any fault, even if another bug causes it",
+    };
+    let _ = writeln!(text, "  hides   {}{breadth}", entry.scope());
+    if entry.side_effects {
+        let kinds = Vec::from_iter(side_effects(&entry.kind).iter().map(ToString::to_string));
+        let _ = writeln!(
+            text,
+            "          and in a run that has one: {}",
+            kinds.join(", ")
+        );
+    }
+    text
+}
+
+fn closing_advice(destination: &Destination) -> String {
+    let path = destination.path.to_string_lossy();
+    let use_it = if destination.is_automatic {
+        "Runs of the target read it.".to_owned()
+    } else {
+        format!("To apply it, pass --known {}.", shell_quote(&path))
+    };
+    format!(
+        "\nAdded to {}. {use_it}\nReview and commit it. The keys `workload`, `cause` and `log` \
+         narrow an entry.\n",
+        printable::path(&destination.path)
+    )
+}

@@ -1,0 +1,334 @@
+//! Executes the runs of a campaign, and records their outcomes in its journal.
+
+use super::super::report::regenerate;
+use super::super::summary::writing;
+use super::schedule::{Schedule, with_verdict};
+use crate::args::CampaignOptions;
+use crate::campaign::{
+    self, Campaign, Case, CaseOutcome, ChildOptions, ChildRun, JOURNAL, JobResult, Journal,
+    Parallelism, RunPool, State,
+};
+use crate::console::print_error_line;
+use crate::evidence::StoredRun;
+use crate::failure::Failure;
+use crate::report::campaign as report;
+use crate::run::Limit;
+use crate::span::Span;
+use crate::store::confined;
+use crate::verdict::{Exit, Verdict};
+use ordeal_checker::render::counted;
+use ordeal_checker::verdict::Validity;
+use parking_lot::Mutex;
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// The maximum number of attempts for a run that is undecided because the machine was overloaded.
+const ATTEMPTS_MAX: u32 = 3;
+/// The part of a campaign's limit that is left for its summary.
+const SUMMARY_TIME: Duration = Duration::from_secs(1);
+/// The time before a campaign's limit after which a new run would test next to nothing.
+const LAST_START: Duration = Duration::from_secs(20);
+
+/// The work of one job.
+enum Attempt {
+    /// The next run of the schedule.
+    Next,
+    /// A run again, with the number of this attempt.
+    Again(Box<Case>, u32),
+}
+
+/// The reason why a campaign started no more runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StopReason {
+    Error,
+    Signal,
+    Violation,
+    /// All runs were started, unless the time was up.
+    Time(Option<Span>),
+}
+
+impl StopReason {
+    /// Returns true if the campaign is meant to be resumed.
+    pub(super) fn is_early(self) -> bool {
+        matches!(self, StopReason::Error | StopReason::Signal)
+    }
+
+    pub(super) fn is_by_time(self) -> bool {
+        matches!(self, StopReason::Time(_))
+    }
+
+    /// Says why the campaign is incomplete, if it is. `resume` is the command that continues it.
+    pub(super) fn describe(self, has_skipped: bool, resume: &str) -> Option<String> {
+        match self {
+            StopReason::Error => Some(format!("an error occurred; to resume: {resume}")),
+            StopReason::Signal => Some(format!("interrupted; to resume: {resume}")),
+            _ if !has_skipped => None,
+            StopReason::Violation => Some("stopped at the first violation".to_owned()),
+            StopReason::Time(time) => time.map(|time| format!("the time budget of {time} ran out")),
+        }
+    }
+}
+
+/// Executes the runs of a campaign in its directory.
+pub(super) struct CampaignRunner<'a> {
+    directory: &'a Path,
+    campaign: &'a Campaign,
+    options: &'a CampaignOptions,
+    state: State,
+    pub(super) pool: RunPool,
+    journal: Journal<CaseOutcome>,
+    /// The time by which every run must have its verdict.
+    end: Option<Instant>,
+    /// The number of runs in this shard (0 for a search), and the number that have finished.
+    count: Mutex<(usize, usize)>,
+}
+
+impl<'a> CampaignRunner<'a> {
+    /// Opens the journal in `directory`. The budget and the limit count from `started`.
+    pub(super) fn new(
+        directory: &'a Path,
+        (campaign, options): (&'a Campaign, &'a CampaignOptions),
+        state: &State,
+        started: Instant,
+    ) -> Result<Self, Failure> {
+        let limit = options.limit.map(|limit| limit.0);
+        let last_start = limit.map(|limit| limit - LAST_START.min(limit / 2));
+        let budget = options.budget.or(campaign.budget).map(|budget| budget.0);
+        let until = [budget, last_start].into_iter().flatten().min();
+        Ok(CampaignRunner {
+            directory,
+            campaign,
+            options,
+            state: state.clone(),
+            pool: RunPool::new(until.and_then(|until| started.checked_add(until))),
+            journal: Journal::open(directory.join(JOURNAL)).map_err(writing(directory))?,
+            end: limit.and_then(|limit| started.checked_add(limit - SUMMARY_TIME)),
+            count: Mutex::default(),
+        })
+    }
+
+    pub(super) fn outcomes(&self) -> Vec<CaseOutcome> {
+        self.journal.done()
+    }
+
+    /// Prints what is about to be tested, and the command that resumes it.
+    pub(super) fn announce(&self, schedule: &Schedule<'_>, resume: &str) {
+        let done = self.journal.done();
+        let (checked, (_, own)) = (with_verdict(&done), schedule.entries(&[]));
+        let finished = own
+            .iter()
+            .filter(|case| checked.contains(&case.run()))
+            .count();
+        let (first_seed, shard) = (self.campaign.first_seed, schedule.shard);
+        let extent = match self.campaign.budget.filter(|_| schedule.is_search()) {
+            Some(budget) => {
+                *self.count.lock() = (0, checked.len());
+                format!("searching for {budget}, from seed {first_seed}")
+            }
+            None => {
+                *self.count.lock() = (own.len(), finished);
+                format!("{} in shard {shard}", counted(own.len(), "run"))
+            }
+        };
+        let finished = self.count.lock().1;
+        print_error_line(format_args!(
+            "ordeal: {extent}, {finished} already finished"
+        ));
+        for (target, build) in &self.state.builds {
+            print_error_line(format_args!("ordeal: build of {target}: {build}"));
+        }
+        print_error_line(format_args!(
+            "ordeal: to resume after an interruption: {resume}"
+        ));
+    }
+
+    /// Executes the runs of `schedule` that have no verdict yet. The inner error stopped them.
+    ///
+    /// # Errors
+    /// If no signal handler can be installed.
+    pub(super) fn work(&self, schedule: &Schedule<'_>) -> Result<Result<(), Failure>, Failure> {
+        let done = self.journal.done();
+        let checked = with_verdict(&done);
+        let advance = |attempt| {
+            let (case, number) = match attempt {
+                Attempt::Again(case, number) => (*case, number),
+                Attempt::Next => match schedule.next(&checked)? {
+                    Some(case) => (case, 1),
+                    None => return Ok(JobResult::default()),
+                },
+            };
+            let mut result = self.run(case, number)?;
+            result.again.get_or_insert(Attempt::Next);
+            Ok(result)
+        };
+        // A resumed search that has no time left still summarizes the seeds that it has finished.
+        schedule.skip(&checked)?;
+        let parallelism = Parallelism::new(self.options.jobs.or(self.campaign.jobs));
+        let jobs = (0..parallelism.most).map(|_| Attempt::Next).collect();
+        let work = || self.pool.work(jobs, parallelism, advance);
+        self.pool.listening(work).map_err(writing(self.directory))
+    }
+
+    pub(super) fn stop_reason(&self, has_failed: bool) -> StopReason {
+        if has_failed {
+            StopReason::Error
+        } else if self.pool.signal().is_some() {
+            StopReason::Signal
+        } else if self.pool.has_ended() {
+            StopReason::Violation
+        } else {
+            let budget = self.options.budget.or(self.campaign.budget);
+            StopReason::Time([budget, self.options.limit].into_iter().flatten().min())
+        }
+    }
+
+    /// Executes attempt `number` of one run and records its outcome. The directory of a valid run
+    /// is deleted.
+    fn run(&self, case: Case, number: u32) -> Result<JobResult<Attempt>, Failure> {
+        let relative = case.entry.directory();
+        let directory = confined::inside(self.directory, &relative)?;
+        let ran = match campaign::earlier_violation(&directory) {
+            Some(before) => before,
+            None => {
+                let options = self.child_options(&case);
+                campaign::run(&self.pool, &case.plan.to_toml(), &options, &directory)?
+            }
+        };
+        if self.is_cut_short(&ran) {
+            return Ok(JobResult::default());
+        }
+        let (mut outcome, load_ratio) = match ran {
+            ChildRun::Interrupted => return Ok(JobResult::default()),
+            ChildRun::Failed(summary, exit) => {
+                let mut outcome = CaseOutcome::failed(&case.entry, summary, exit);
+                outcome.kept = Some(relative);
+                (outcome, None)
+            }
+            ChildRun::Checked(checked) => {
+                let (opened, verdict) = &*checked;
+                let load_ratio = opened.evidence.record.load_ratio();
+                if let Err(failure) = self.require_same_build(&case, verdict) {
+                    // A resumed campaign would take a violation in this directory for its own.
+                    drop(fs::rename(
+                        &directory,
+                        directory.with_extension("other-build"),
+                    ));
+                    return Err(failure);
+                }
+                if should_retry(verdict.status(), load_ratio) && number < ATTEMPTS_MAX {
+                    return Ok(JobResult {
+                        load_ratio: Some(load_ratio),
+                        again: Some(Attempt::Again(Box::new(case), number + 1)),
+                        is_last: false,
+                    });
+                }
+                (self.outcome(&case, opened, verdict), Some(load_ratio))
+            }
+        };
+        let exit = outcome.ended();
+        if exit == Exit::Valid {
+            outcome.kept = None;
+        }
+        self.record(outcome)?;
+        if exit == Exit::Valid {
+            // The run is valid, so its journal entry is enough and its directory can be deleted.
+            drop(fs::remove_dir_all(&directory));
+        }
+        let stops = self.options.stop_at_first || self.campaign.stop_at_first;
+        Ok(JobResult {
+            load_ratio,
+            again: None,
+            is_last: stops && exit.validity() == Validity::Invalid,
+        })
+    }
+
+    fn child_options(&self, case: &Case) -> ChildOptions {
+        let left = |end: Instant| end.saturating_duration_since(Instant::now());
+        let limit = self.end.map(|end| Span::from_secs(left(end).as_secs()));
+        ChildOptions {
+            is_generated: case.is_generated,
+            target_file: case.plan.target_file().map(Path::to_owned),
+            known: self.campaign.known.clone(),
+            limit: limit.map(|limit| limit.max(Limit::MIN)),
+        }
+    }
+
+    /// Returns true if a signal or the campaign's limit ended a run before it had a definite
+    /// result. It then counts as not started.
+    fn is_cut_short(&self, ran: &ChildRun) -> bool {
+        match ran {
+            ChildRun::Interrupted => true,
+            ChildRun::Failed(_, exit) => {
+                let is_late = |end| Instant::now() + SUMMARY_TIME >= end;
+                *exit == Exit::Harness.code() && self.end.is_some_and(is_late)
+            }
+            ChildRun::Checked(checked) => match checked.1.exit_status() {
+                Exit::Interrupted(_) => true,
+                Exit::Undecided => checked.1.limit.is_some(),
+                _ => false,
+            },
+        }
+    }
+
+    /// Checks that the run of `case` tested the campaign's build. Options can select other
+    /// programs, so a regression that has its own is exempt.
+    fn require_same_build(&self, case: &Case, verdict: &Verdict) -> Result<(), Failure> {
+        let (target, tested) = (&case.plan.target, verdict.build.as_ref());
+        let expected = self
+            .state
+            .builds
+            .get(target)
+            .filter(|_| !case.is_regression);
+        match expected.zip(tested) {
+            Some((expected, tested)) if expected.digest != tested.digest => {
+                Err(Failure::harness(format!(
+                    "the build of {target} changed during the campaign, from {expected} to \
+                     {tested}; repeat the command to test the new one"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn outcome(&self, case: &Case, opened: &StoredRun, verdict: &Verdict) -> CaseOutcome {
+        let run = &opened.directory;
+        if opened.verdict.is_none()
+            && let Err(failure) = regenerate(run.path())
+        {
+            print_error_line(format_args!("ordeal: {}: {failure}", case.entry.case));
+        }
+        let kept = run.path().strip_prefix(self.directory);
+        CaseOutcome {
+            kept: kept.ok().map(Path::to_owned),
+            ..CaseOutcome::of(&case.entry, opened, verdict)
+        }
+    }
+
+    fn record(&self, outcome: CaseOutcome) -> Result<(), Failure> {
+        let mut count = self.count.lock();
+        count.1 += 1;
+        print_error_line(report::line(&outcome, count.1, count.0));
+        let noted = self.journal.record(outcome);
+        noted.map_err(writing(self.journal.path()))
+    }
+}
+
+/// Returns true if a run may be undecided only because the machine was overloaded. A violation is
+/// never retried, since the checks already account for overload.
+fn should_retry(exit: Exit, load_ratio: f64) -> bool {
+    load_ratio >= 1.0 && exit == Exit::Undecided
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_undecided_overloaded_runs_are_retried() {
+        for exit in [Exit::Valid, Exit::Known, Exit::Violated, Exit::NoProgress] {
+            assert!(!should_retry(exit, 9.0), "{exit}");
+        }
+        assert!(should_retry(Exit::Undecided, 1.0) && !should_retry(Exit::Undecided, 0.9));
+    }
+}

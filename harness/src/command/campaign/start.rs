@@ -1,0 +1,110 @@
+//! Decides whether a campaign resumes or tests again, and prepares its directory.
+
+use super::super::summary::writing;
+use super::super::{build, known};
+use super::schedule::Schedule;
+use crate::campaign::{self, CASES, Campaign, Case, FILE, SKIPPED, STATE, State, StoredCampaign};
+use crate::console::print_error_line;
+use crate::external::UndoLog;
+use crate::failure::Failure;
+use crate::printable;
+use crate::store::confined;
+use crate::target::Targets;
+use std::fs;
+use std::path::Path;
+use std::time::SystemTime;
+
+/// Returns the state of a campaign of `cases` that starts now.
+///
+/// # Errors
+/// If an image is unavailable, or a file of known findings is invalid.
+pub(super) fn current_state(
+    cases: &[Case],
+    known_file: Option<&Path>,
+    targets: &Targets,
+) -> Result<State, Failure> {
+    let mut state = State {
+        started: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
+        is_unfinished: true,
+        ..State::default()
+    };
+    // The regressions come first, and may have other options than the campaign.
+    for Case { plan, .. } in cases.iter().rev() {
+        if !state.builds.contains_key(&plan.target) {
+            state.known.extend(known::listed(plan, known_file)?);
+            let build = build::of_plan(plan, targets)?;
+            state.builds.insert(plan.target.clone(), build);
+        }
+    }
+    Ok(state)
+}
+
+/// Keeps the results in `directory` if the campaign can resume with the `current` builds, and
+/// otherwise moves them aside. Stores the campaign, and returns its state.
+///
+/// # Errors
+/// If the directory cannot be written, or a run in it has left faults active.
+pub(super) fn resume_or_archive(
+    directory: &Path,
+    mut current: State,
+    schedule: &Schedule<'_>,
+    campaign: &Campaign,
+) -> Result<State, Failure> {
+    if StoredCampaign::is_at(directory) || directory.join(campaign::JOURNAL).exists() {
+        let stored = StoredCampaign::read(directory).ok();
+        let resumable = stored.as_ref().filter(|stored| {
+            let has_open_runs = schedule.has_open_runs(&stored.outcomes);
+            (stored.state).can_resume(schedule.shard, &current.builds, has_open_runs)
+        });
+        if let Some(stored) = resumable {
+            current.started.clone_from(&stored.state.started);
+            current.finished.clone_from(&stored.state.finished);
+        } else {
+            require_healed(directory)?;
+            let archived = campaign::archive(directory).map_err(writing(directory))?;
+            let reason = reason_to_repeat(stored.map(|stored| stored.state), &current);
+            print_error_line(format_args!(
+                "ordeal: testing again, because {reason}; its results are now in {}",
+                printable::path(&archived)
+            ));
+        }
+    }
+    let write = || {
+        // Without this list, skipped runs count as missing if this process is killed.
+        confined::remove(&directory.join(SKIPPED))?;
+        confined::replace(&directory.join(FILE), campaign.to_toml())?;
+        confined::replace(&directory.join(STATE), current.to_json())?;
+        let (all, _) = schedule.entries(&[]);
+        confined::replace(&directory.join(CASES), campaign::to_lines(all))
+    };
+    write().map_err(writing(directory))?;
+    Ok(current)
+}
+
+fn reason_to_repeat(stored: Option<State>, current: &State) -> String {
+    match stored.filter(|stored| !stored.builds.is_empty()) {
+        None => "the previous campaign did not record its build".to_owned(),
+        Some(stored) if stored.builds == current.builds => {
+            "the previous campaign has finished".to_owned()
+        }
+        Some(stored) => {
+            let builds = Vec::from_iter(stored.builds.values().map(ToString::to_string));
+            let builds = builds.join("; ");
+            format!("the previous campaign tested another build ({builds})")
+        }
+    }
+}
+
+/// Checks that no killed run in `directory` has left faults in an external cluster.
+fn require_healed(directory: &Path) -> Result<(), Failure> {
+    let cases = confined::inside(directory, "cases").into_iter();
+    let cases = cases.flat_map(fs::read_dir).flatten().flatten();
+    let mut runs = cases.map(|case| case.path().join("runs/latest"));
+    match runs.find(|run| UndoLog::is_needed(run)) {
+        None => Ok(()),
+        Some(run) => Err(Failure::usage(format!(
+            "an earlier run may have left faults active; first run `ordeal heal {}`",
+            printable::path(&run)
+        ))),
+    }
+}

@@ -1,0 +1,42 @@
+//! Finds and reads the known findings that apply to a plan.
+
+use crate::console::print_error_line;
+use crate::failure::Failure;
+use crate::known::{Date, KNOWN_FILE, KnownEntry, KnownFile};
+use crate::plan::Plan;
+use crate::printable;
+use std::path::{Path, PathBuf};
+
+/// Returns the file that the user `named`, or else the one next to the plan's `target.toml` if it
+/// exists.
+fn file_for(plan: &Plan, named: Option<&Path>) -> Option<PathBuf> {
+    let adjacent = || {
+        let file = plan.target_file()?.with_file_name(KNOWN_FILE);
+        file.symlink_metadata().is_ok().then_some(file)
+    };
+    named.map(Path::to_owned).or_else(adjacent)
+}
+
+/// Returns the entries about the target of `plan`, including expired ones, and prints warnings.
+///
+/// # Errors
+/// If the file is unreadable or invalid.
+pub(super) fn listed(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry>, Failure> {
+    let Some(path) = file_for(plan, named) else {
+        return Ok(Vec::new());
+    };
+    let mut file = KnownFile::read(&path).map_err(Failure::usage)?;
+    for warning in file.warnings(&plan.target, &Date::today()) {
+        let path = printable::path(&path);
+        print_error_line(format_args!("ordeal: warning: {path}: {warning}"));
+    }
+    file.entries.retain(|entry| entry.is_about(&plan.target));
+    Ok(file.entries)
+}
+
+/// Like [`listed`], without the entries that have expired.
+pub(super) fn applicable(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry>, Failure> {
+    let (mut entries, today) = (listed(plan, named)?, Date::today());
+    entries.retain(|entry| !entry.has_expired(&today));
+    Ok(entries)
+}

@@ -1,0 +1,269 @@
+//! Replays a finding on one build, and decides whether its absence shows a fix.
+
+use super::super::build;
+use super::rates::Rates;
+use super::subject::Subject;
+use crate::args::ReplayArgs;
+use crate::build::Build;
+use crate::campaign::{Rate, Replays, Tally};
+use crate::console::print_error_line;
+use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::printable;
+use crate::span::Span;
+use crate::target::Targets;
+use crate::target::system::Description;
+use crate::verdict::Exit;
+use ordeal_checker::render::counted;
+use std::fmt::Write as _;
+use std::path::Path;
+
+/// The default budget of a confirmation.
+pub(super) const BUDGET: Span = Span::from_secs(3600);
+/// The number of runs in a row without a result, after which more of them would not have one.
+const UNDECIDED_MAX: u32 = 10;
+
+/// The plan of a run, on the build that is to be tested.
+pub(super) struct Replay<'a> {
+    args: &'a ReplayArgs,
+    subject: &'a Subject,
+    pub(super) replays: &'a Replays<'a>,
+    plan: Plan,
+    /// The build that `plan` tests.
+    build: Build,
+    /// The build that the run tested.
+    original: Build,
+    rates: Rates,
+}
+
+impl<'a> Replay<'a> {
+    /// Identifies the build of `plan`, which must have been admitted.
+    ///
+    /// # Errors
+    /// If an image is unavailable, or the rates cannot be opened.
+    pub(super) fn new(
+        args: &'a ReplayArgs,
+        subject: &'a Subject,
+        replays: &'a Replays<'a>,
+        plan: Plan,
+        targets: &Targets,
+    ) -> Result<Self, Failure> {
+        Ok(Replay {
+            args,
+            subject,
+            replays,
+            build: build::of_plan(&plan, targets)?,
+            original: subject.run.evidence.record.tested_build(),
+            rates: Rates::open(&replays.directory, subject.sought.clone(), args.disk)?,
+            plan,
+        })
+    }
+
+    /// Says whether the tested build is that of the run, and whether it is today's.
+    pub(super) fn describe_builds(&self) -> String {
+        let (build, original) = (&self.build, &self.original);
+        let mut text = if build.has_code_of(original) {
+            format!("the build is the same as the run's: {original}\n")
+        } else if original.digest.is_empty() && original.version == build.version {
+            format!("the build may differ from the run's, which has no digest: {build}\n")
+        } else {
+            format!("the build differs from the run's\n  run     {original}\n  replay  {build}\n")
+        };
+        if let Some(source) = self.changed_source() {
+            let directory = printable::path(source.parent().unwrap_or(source));
+            let _ = writeln!(
+                text,
+                "{directory} has changed, but this replay uses the run's copy of it; to test \
+                 today's code, add --target {directory}"
+            );
+        } else if self.args.target.is_none() && self.plan.system.is_some() {
+            text +=
+                "this replay uses the run's copy of the target's files; --target selects others\n";
+        }
+        text
+    }
+
+    /// Returns the run's `target.toml`, if the replay uses a copy from which it now differs.
+    fn changed_source(&self) -> Option<&Path> {
+        let stored = self
+            .plan
+            .system
+            .as_ref()
+            .filter(|_| self.args.target.is_none())?;
+        let file = Path::new(self.subject.run.evidence.record.target_file.as_ref()?);
+        Description::name_in(file).filter(|name| *name == stored.name)?;
+        let current = Description::read(file).ok()?;
+        (!stored.has_files_of(&current)).then_some(file)
+    }
+
+    /// Runs the plan `times` times on the tested build, and records the rate.
+    pub(super) fn measure_rate(
+        &self,
+        times: u32,
+        report: impl Fn(&Tally) -> bool + Sync,
+    ) -> (Tally, Result<(), Failure>) {
+        let (tally, worked) = self
+            .replays
+            .measure((&self.plan, &self.prefix()), times, report);
+        let recorded = self.rates.record(&self.build, tally.rate);
+        (tally, worked.and(recorded))
+    }
+
+    /// Returns the start of the names of the runs, which keeps those of other builds apart.
+    fn prefix(&self) -> String {
+        if self.build.has_code_of(&self.original) {
+            String::new()
+        } else {
+            format!("{}-", self.build.digest)
+        }
+    }
+
+    /// Says how much `runs` runs without the finding show.
+    pub(super) fn describe_absence(&self, runs: u32) -> String {
+        let before = self.rates.before_fix(&self.original);
+        match before.and_then(|rate| Some((rate, rate.absences_needed()?))) {
+            Some((Rate { hits, runs: all }, needed)) if runs >= needed => {
+                format!("that is significant at 99%, since it recurred in {hits} of {all} before\n")
+            }
+            Some((Rate { hits, runs: all }, needed)) => format!(
+                "that does not show a fix: it recurred in {hits} of {all} runs before, so that \
+                 takes {needed} runs; use --confirm\n"
+            ),
+            None => "that does not show a fix, because its rate is unknown; use --confirm\n".into(),
+        }
+    }
+
+    /// Lists what else the runs of `tally` showed, and says where they are.
+    pub(super) fn describe_runs(&self, tally: &Tally) -> String {
+        let mut text = String::new();
+        if tally.undecided > 0 {
+            let runs = counted(tally.undecided, "run");
+            let _ = writeln!(
+                text,
+                "not counted: {runs} that tested too little to show it"
+            );
+        }
+        for other in &tally.others {
+            let _ = writeln!(text, "another finding: {other}");
+        }
+        if tally.rate.hits > 0 || !text.is_empty() {
+            let directory = printable::path(&self.replays.directory);
+            let _ = writeln!(text, "those runs are in {directory}");
+        }
+        text
+    }
+
+    /// Runs the plan until the finding recurs or its absence is significant. Returns the text that
+    /// states the result, and the exit status.
+    pub(super) fn confirm(&self, targets: &Targets) -> (String, Exit) {
+        let sought = &self.replays.sought;
+        let before = match self.rate_before_fix(targets) {
+            Ok(before) => before,
+            Err(failure) => return (String::new(), failure.report()),
+        };
+        let needed = before.and_then(Rate::absences_needed);
+        if needed.is_none() && !self.replays.pool.is_over() {
+            let why = format!(
+                "the rate of {sought} before the fix is unknown, and the run's build ({}) is no \
+                 longer installed; run `ordeal replay` once on a build that has the bug, with the \
+                 same --results",
+                self.original
+            );
+            return (String::new(), Failure::usage(why).report());
+        }
+        let (tally, worked) = self.look_for_recurrence(needed.unwrap_or(0));
+        let Rate { hits, runs } = tally.rate;
+        let (mut text, exit) = match before.zip(needed) {
+            _ if hits > 0 => {
+                let text = format!("NOT FIXED: {sought} recurred in run {runs}\n");
+                (text, Exit::Violated)
+            }
+            Some((before, needed)) if runs >= needed => {
+                let text = format!(
+                    "FIXED: {sought} did not recur in {runs} runs, which is significant at 99%\n\
+                     before, it recurred in {before}\n"
+                );
+                (text, Exit::Valid)
+            }
+            Some((_, needed)) => {
+                let runs = counted(runs, "run");
+                let text = format!(
+                    "UNDECIDED: {sought} did not recur in {runs}, but a fix takes {needed}\n"
+                );
+                (text, Exit::Undecided)
+            }
+            None => {
+                let text = format!("UNDECIDED: {sought} did not even recur on the run's build\n");
+                (text, Exit::Undecided)
+            }
+        };
+        if exit == Exit::Undecided && self.replays.pool.time_left().is_some_and(|t| t.is_zero()) {
+            text += "the budget ended; raise --budget, or first shrink the run to a faster plan\n";
+        }
+        text += &self.describe_runs(&tally);
+        let failed = worked.err().map(Failure::report);
+        // A build that cannot even start is a property of its commit, not a mistake of the user.
+        (text, failed.map_or(exit, |_| exit.worse(Exit::Harness)))
+    }
+
+    /// Returns the rate of the bug. First measures it on the run's build, if that is still
+    /// available and has too few hits on record.
+    fn rate_before_fix(&self, targets: &Targets) -> Result<Option<Rate>, Failure> {
+        let (sought, original) = (&self.replays.sought, &self.original);
+        let stored = match self.args.disk {
+            Some(disk) => self.subject.plan().clone().move_to(disk)?.0,
+            None => self.subject.plan().clone(),
+        };
+        let is_precise = || self.rates.on(original).hits >= Rate::PRECISE_HITS;
+        // If the tested build is the run's, a change that the digest misses may be the fix.
+        let is_other = !self.build.has_code_of(original);
+        let is_on_record = self.rates.before_fix(original).is_some();
+        let can_measure = !is_precise()
+            && (is_other || !is_on_record)
+            && build::of_plan(&stored, targets)?.has_code_of(original);
+        while can_measure && !is_precise() && !self.replays.pool.is_over() {
+            let before = self.rates.on(original);
+            let report = |tally: &Tally| {
+                let Rate { hits, runs } = before + tally.rate;
+                let line =
+                    format!("on the run's build, {sought} recurred in {hits} of {runs} runs");
+                print_error_line(line);
+                false
+            };
+            let jobs = u32::from(self.replays.parallelism.lock().jobs);
+            let times = jobs.max(Rate::PRECISE_HITS - before.hits);
+            let (tally, worked) = self.replays.measure((&stored, ""), times, report);
+            self.rates.record(original, tally.rate)?;
+            worked?;
+        }
+        Ok(self.rates.before_fix(original))
+    }
+
+    /// Runs the plan until the finding recurs, or `needed` runs have lacked it. No more runs start
+    /// than are needed, since canceling the slowest ones would favor those without a violation.
+    fn look_for_recurrence(&self, needed: u32) -> (Tally, Result<(), Failure>) {
+        let (sought, mut total) = (&self.replays.sought, Tally::default());
+        let is_hopeless = |tally: &Tally| tally.rate.runs == 0 && tally.undecided >= UNDECIDED_MAX;
+        while total.rate.hits == 0 && total.rate.runs < needed {
+            if self.replays.pool.is_over() || is_hopeless(&total) {
+                break;
+            }
+            let report = |tally: &Tally| {
+                let Rate { hits, runs } = total.rate + tally.rate;
+                if hits == 0 {
+                    print_error_line(format_args!("no {sought} in {runs} of the {needed} runs"));
+                }
+                hits > 0
+            };
+            let times = needed - total.rate.runs;
+            let (tally, worked) = self
+                .replays
+                .measure((&self.plan, &self.prefix()), times, report);
+            total.extend(tally);
+            if worked.is_err() {
+                return (total, worked);
+            }
+        }
+        (total, Ok(()))
+    }
+}

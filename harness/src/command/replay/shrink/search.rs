@@ -1,0 +1,368 @@
+//! Runs the candidates that [`Shrink`] proposes, and keeps the smallest that reproduces the
+//! finding.
+
+use crate::args::ShrinkArgs;
+use crate::campaign::{Rate, RunPool, Shrink, Tally};
+use crate::console::print_error_line;
+use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::span::Span;
+use crate::store::confined;
+use crate::target::Targets;
+use ordeal_checker::render::counted;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A function that runs a plan repeatedly, until the given predicate finds that enough runs were
+/// made.
+type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(&Tally) -> bool + Sync)) -> Result<Tally, Failure> + 'a;
+
+/// What is known of the best plan so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// It has shown the finding, but not at the required rate.
+    NotReproduced,
+    /// It reached the rate in the runs that selected it, which may have been lucky.
+    Unverified,
+    /// It reached the rate in a full set of new runs.
+    Verified,
+}
+
+pub(super) struct Search<'a> {
+    pub(super) args: &'a ShrinkArgs,
+    pub(super) targets: &'a Targets,
+    /// The file to which the best plan is written.
+    pub(super) path: PathBuf,
+    pub(super) measure: &'a Measure<'a>,
+    /// The pool of `measure`, which knows the budget and the signals.
+    pub(super) pool: &'a RunPool,
+    /// Returns the current number of concurrent runs.
+    pub(super) jobs: &'a dyn Fn() -> u16,
+    /// The duration of the run that is shrunk.
+    pub(super) original_took: Duration,
+    /// Whether a plan must exercise enough to be valid once the bug is fixed.
+    pub(super) needs_coverage: bool,
+    pub(super) shrink: Shrink,
+    pub(super) outcome: Outcome,
+}
+
+/// Describes the size of a plan: `7 faults, 30s, 20 clients, 5 nodes`.
+pub(super) fn describe(plan: &Plan) -> String {
+    let clients = counted(plan.workers() as usize, "client");
+    let nodes = counted(usize::from(plan.nodes), "node");
+    let faults = match plan.episodes.rounds() {
+        0 => format!(
+            "{}, {}",
+            counted(plan.schedule.faults.len(), "fault"),
+            plan.time
+        ),
+        rounds => {
+            let episodes = plan.episodes.list().iter();
+            let all = episodes.flat_map(|episode| &episode.rounds);
+            let steps: usize = all.map(|round| round.steps.len()).sum();
+            format!("{}, {}", counted(rounds, "round"), counted(steps, "step"))
+        }
+    };
+    format!("{faults}, {clients}, {nodes}")
+}
+
+/// Rounds `time` up to whole seconds.
+pub(super) fn rounded(time: Duration) -> Span {
+    Span::from_secs(time.as_secs() + u64::from(time.subsec_nanos() > 0))
+}
+
+impl Search<'_> {
+    /// Reduces the first of `starts` that reproduces the finding. `begin` starts the reduction of a
+    /// plan. The best plan so far is kept if an error occurs.
+    pub(super) fn run(
+        &mut self,
+        starts: Vec<(String, Plan)>,
+        begin: &dyn Fn(Plan) -> Shrink,
+    ) -> Result<(), Failure> {
+        self.keep()?;
+        let count = starts.len();
+        for (index, (label, plan)) in starts.into_iter().enumerate() {
+            if self.pool.is_over() {
+                break;
+            }
+            let is_original = index + 1 == count;
+            let left = self.pool.time_left().filter(|_| is_original && count > 1);
+            if left.is_some_and(|left| left < self.original_took) {
+                print_error_line("the budget is too short for a run of the original plan");
+                break;
+            }
+            self.announce(&label, &plan, None);
+            let (is_held, tally) = self.holds(&plan)?;
+            // A short plan that sometimes shows the finding is worth more than the original.
+            if is_held || tally.rate.hits > self.shrink.tally().rate.hits {
+                self.shrink = begin(plan);
+                self.shrink.seen(tally);
+                self.keep()?;
+            }
+            if is_held {
+                self.outcome = Outcome::Unverified;
+                self.reduce()?;
+                return self.verify();
+            }
+        }
+        Ok(())
+    }
+
+    /// Tries the reductions, while the budget leaves time for one and for the verification.
+    fn reduce(&mut self) -> Result<(), Failure> {
+        while let Some((step, plan)) = self.shrink.next(self.targets) {
+            let cost = self.cost();
+            if self.pool.is_over() || self.pool.time_left().is_some_and(|left| left < 2 * cost) {
+                print_error_line("no time is left for further reductions");
+                break;
+            }
+            let remaining = self.shrink.remaining(self.targets);
+            self.announce(&step.to_string(), &plan, Some(remaining));
+            let (is_held, tally) = self.holds(&plan)?;
+            self.shrink.record_result(is_held.then_some(tally));
+            if is_held {
+                self.keep()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Measures the smallest plan again, since one of many briefly tested candidates may have been
+    /// lucky. Backtracks if it fails.
+    fn verify(&mut self) -> Result<(), Failure> {
+        let (required, times) = (self.args.rate, self.args.times);
+        while !self.pool.is_over() {
+            self.announce("the best plan again", self.shrink.best(), Some(0));
+            let needs_coverage = self.needs_coverage;
+            let reaches = |tally: &Tally| strict(tally, needs_coverage).reaches(required, times);
+            // Stop early only once the required rate is out of reach. Stopping after the first few
+            // reproductions would overstate the rate.
+            let is_enough = |tally: &Tally| {
+                report(tally, times);
+                reaches(tally) == Some(false)
+            };
+            let mut tally = (self.measure)(self.shrink.best(), &is_enough)?;
+            match reaches(&tally) {
+                None => break,
+                Some(false) if self.shrink.give_up() => {
+                    print_error_line("  too rare after all; going back to the previous plan");
+                    self.keep()?;
+                }
+                Some(is_held) => {
+                    if is_held {
+                        self.outcome = Outcome::Verified;
+                    } else {
+                        // Nothing else is left, so all runs of this plan count.
+                        tally.extend(self.shrink.tally().clone());
+                        let Rate { hits, runs } = strict(&tally, needs_coverage);
+                        let is_reached = Rate { hits, runs }.reaches(required, runs) == Some(true);
+                        self.outcome = if is_reached {
+                            Outcome::Verified
+                        } else {
+                            Outcome::NotReproduced
+                        };
+                    }
+                    self.shrink.seen(tally);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether `plan` reproduces the finding at the required rate, and its runs.
+    fn holds(&self, plan: &Plan) -> Result<(bool, Tally), Failure> {
+        let (required, times) = (self.args.rate, self.args.times);
+        let needs_coverage = self.needs_coverage;
+        let reaches = |tally: &Tally| strict(tally, needs_coverage).reaches(required, times);
+        let is_enough = |tally: &Tally| {
+            report(tally, times);
+            reaches(tally).is_some()
+        };
+        let tally = (self.measure)(plan, &is_enough)?;
+        Ok((reaches(&tally) == Some(true), tally))
+    }
+
+    /// Returns the time that a full set of runs of the best plan takes.
+    fn cost(&self) -> Duration {
+        let turns = self.args.times.div_ceil((self.jobs)().into());
+        self.shrink.tally().mean_duration() * turns
+    }
+
+    /// Prints what is tried next. If `remaining` candidates follow, adds an estimate of the time.
+    fn announce(&self, label: &str, plan: &Plan, remaining: Option<usize>) {
+        let mut line = format!("trying: {label} ({})", describe(plan));
+        if let Some(remaining) = remaining {
+            let sets = u32::try_from(remaining + 1).unwrap_or(u32::MAX);
+            let all = rounded(self.cost().saturating_mul(sets));
+            line += &format!("; {remaining} more to try, in about {all}");
+        }
+        if let Some(left) = self.pool.time_left() {
+            line += &format!("; {} of the budget left", rounded(left));
+        }
+        print_error_line(line);
+    }
+
+    fn keep(&self) -> Result<(), Failure> {
+        let written = write(self.shrink.best().clone(), &self.path);
+        written.map_err(Failure::writing(&self.path))
+    }
+}
+
+/// Returns the rate in which undecided runs are misses. If the plan `needs_coverage`, so are the
+/// hits that would be undecided without the bug, since such a plan could never confirm its fix.
+fn strict(tally: &Tally, needs_coverage: bool) -> Rate {
+    let discounted = if needs_coverage { tally.thin_hits } else { 0 };
+    Rate {
+        hits: tally.rate.hits - discounted,
+        runs: tally.runs(),
+    }
+}
+
+fn report(tally: &Tally, times: u32) {
+    let (hits, runs, each) = (
+        tally.rate.hits,
+        tally.runs(),
+        rounded(tally.mean_duration()),
+    );
+    let thin = match tally.thin_hits + tally.undecided {
+        0 => String::new(),
+        count => format!("; {count} tested too little"),
+    };
+    print_error_line(format_args!(
+        "  run {runs} of at most {times}: {hits} with the finding, about {each} each{thin}"
+    ));
+}
+
+/// Writes `plan` to `path`, and copies the programs that it needs next to it.
+fn write(mut plan: Plan, path: &Path) -> io::Result<()> {
+    if let Some(system) = &mut plan.system {
+        system.copy_programs(path.parent().expect("the path has a parent"))?;
+    }
+    confined::replace(path, plan.to_toml())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::{Cli, Command};
+    use crate::plan::{self, Draft};
+    use crate::target::system::Description;
+    use clap::Parser;
+    use std::cell::Cell;
+    use std::fs;
+    use std::time::Instant;
+
+    /// The end of a search.
+    struct Searched {
+        result: Result<(), Failure>,
+        outcome: Outcome,
+        best: String,
+        rate: Rate,
+        /// The number of measurements.
+        count: u32,
+    }
+
+    /// Runs a search in which measurement `n` has `sees(n)` as its hits and runs, and each run
+    /// takes a minute. Asserts that the best plan is on disk.
+    fn searched(sees: impl Fn(u32) -> Result<(u32, u32), Failure>, minutes: u64) -> Searched {
+        let argv = ["ordeal", "shrink", "run", "--times", "4"];
+        let Command::Shrink(args) = Cli::try_parse_from(argv).unwrap().command else {
+            unreachable!("the command is `shrink`");
+        };
+        let plan = crate::tests::plan("nemesis = 'kill'; time = '10s'").unwrap();
+        let (directory, count) = (tempfile::tempdir().unwrap(), Cell::new(0));
+        let mut search = Search {
+            args: &args,
+            targets: &Targets::default(),
+            path: directory.path().join("plan.toml"),
+            measure: &|_, _| {
+                count.set(count.get() + 1);
+                let (hits, runs) = sees(count.get())?;
+                Ok(Tally {
+                    rate: Rate { hits, runs },
+                    took: Duration::from_secs(60) * runs,
+                    ..Tally::default()
+                })
+            },
+            pool: &RunPool::new(Some(Instant::now() + Duration::from_secs(60 * minutes))),
+            jobs: &|| 1,
+            original_took: Duration::ZERO,
+            needs_coverage: true,
+            shrink: Shrink::of(plan.clone(), &[]),
+            outcome: Outcome::NotReproduced,
+        };
+        let result = search.run(vec![(String::new(), plan)], &|plan| Shrink::of(plan, &[]));
+        let best = search.shrink.best().to_toml();
+        assert_eq!(fs::read_to_string(&search.path).unwrap(), best);
+        Searched {
+            result,
+            outcome: search.outcome,
+            best,
+            rate: search.shrink.tally().rate,
+            count: count.get(),
+        }
+    }
+
+    #[test]
+    fn only_a_failed_verification_discards_the_smallest_plan() {
+        let smallest = searched(|_| Ok((4, 4)), 600);
+        assert_eq!(smallest.outcome, Outcome::Verified);
+        let last = smallest.count;
+        let cut = searched(
+            |number| Ok(if number < last { (4, 4) } else { (1, 1) }),
+            600,
+        );
+        assert_eq!(
+            (cut.outcome, &cut.best),
+            (Outcome::Unverified, &smallest.best)
+        );
+        let failed = searched(|number| Ok((if number == last { 1 } else { 3 }, 4)), 600);
+        assert!(failed.best != smallest.best);
+        assert_eq!(failed.rate, Rate { hits: 3, runs: 4 });
+    }
+
+    #[test]
+    fn budget_keeps_time_for_the_verification() {
+        // A measurement takes four minutes, so seven are too few for a candidate and a
+        // verification.
+        let short = searched(|_| Ok((4, 4)), 7);
+        assert_eq!((short.count, short.outcome), (2, Outcome::Verified));
+        let none = searched(|_| Ok((4, 4)), 0);
+        assert_eq!((none.count, none.outcome), (0, Outcome::NotReproduced));
+    }
+
+    #[test]
+    fn smallest_plan_survives_a_failed_run() {
+        let sees = |number| match number {
+            3 => Err(Failure::harness("no room")),
+            _ => Ok((4, 4)),
+        };
+        let ended = searched(sees, 600);
+        assert_eq!(ended.result.unwrap_err().to_string(), "no room");
+        assert!(ended.best != searched(sees, 0).best);
+    }
+
+    #[test]
+    fn written_plan_includes_its_programs() {
+        let directory = tempfile::tempdir().unwrap();
+        let (target, kept) = (directory.path().join("kv"), directory.path().join("kept"));
+        fs::create_dir(&target).unwrap();
+        fs::write(target.join("client"), b"\x7fELF\xff").unwrap();
+        let text = "name = 'kv'\nworkloads = ['register']\nport = 80\ncommand = ['kv']\n\
+                    [client]\ncommand = ['{dir}/client']\n";
+        fs::write(target.join("target.toml"), text).unwrap();
+        let draft = Draft {
+            system: Some(Description::read(&target).unwrap()),
+            ..Draft::default()
+        };
+        let plan = draft.validate(&Targets::default(), || 7).unwrap();
+        fs::create_dir(&kept).unwrap();
+        write(plan, &kept.join("plan.toml")).unwrap();
+        fs::remove_dir_all(target).unwrap();
+        let read = plan::read(&kept.join("plan.toml")).unwrap();
+        let program = &read.system.unwrap().programs["client"];
+        assert_eq!(fs::read(program).unwrap(), b"\x7fELF\xff");
+    }
+}

@@ -1,0 +1,185 @@
+//! The run that `replay` or `shrink` repeats, and the finding that they look for.
+
+use super::super::approval::{self, Origin};
+use super::super::known;
+use crate::anomaly_kind::AnomalyKind;
+use crate::args::RerunArgs;
+use crate::campaign::{self, Parallelism, Replays, RunPool};
+use crate::evidence::StoredRun;
+use crate::failure::Failure;
+use crate::finished::open_with_findings;
+use crate::known::{KNOWN_FILE, KnownFile};
+use crate::plan::{self, Draft, Plan};
+use crate::signature::{Signature, masked};
+use crate::span::Span;
+use crate::store::confined;
+use crate::target::Targets;
+use crate::verdict::Verdict;
+use parking_lot::Mutex;
+use std::fmt::Display;
+use std::fs::File;
+use std::sync::atomic::AtomicU32;
+use std::time::Instant;
+
+/// A run that is not valid, and one of its problems.
+pub(super) struct Subject {
+    pub(super) run: StoredRun,
+    pub(super) verdict: Verdict,
+    /// The symptom to look for.
+    pub(super) sought: Signature,
+}
+
+impl Subject {
+    /// Opens the run that `args` name.
+    ///
+    /// # Errors
+    /// If it is unreadable or valid, or lacks the requested finding.
+    pub(super) fn open(args: &RerunArgs) -> Result<Self, Failure> {
+        let (mut run, verdict) = open_with_findings(&args.run)?;
+        if let Some(system) = &mut run.evidence.plan.system {
+            system.resolve_programs(run.directory.path())?;
+        }
+        // Repeat the crash points and files that the run chose, instead of choosing new ones.
+        let (plan, record) = (&mut run.evidence.plan, &run.evidence.record);
+        plan.schedule.faults.retain(|planned| {
+            let has_run = record.faults.iter().any(|one| one.planned == *planned);
+            has_run || !planned.fault.is_in_first_start()
+        });
+        for planned in &mut plan.schedule.faults {
+            if let Some(report) = record.faults.iter().find(|one| one.planned == *planned) {
+                planned.fault = report.fault_as_injected();
+            }
+        }
+        let name = run.directory.name();
+        let sought = select(&campaign::problems(&verdict), args.finding.as_deref())
+            .map_err(|why| Failure::usage(format!("run {name} {why}")))?;
+        Ok(Subject {
+            run,
+            verdict,
+            sought,
+        })
+    }
+
+    pub(super) fn plan(&self) -> &Plan {
+        &self.run.evidence.plan
+    }
+
+    /// Returns the run's plan, with today's version of `target` if one is named.
+    ///
+    /// # Errors
+    /// If that target is unreadable, or cannot run the plan.
+    pub(super) fn plan_on(&self, target: Option<&str>, targets: &Targets) -> Result<Plan, Failure> {
+        let stored = self.plan();
+        let Some(target) = target else {
+            return Ok(stored.clone());
+        };
+        let mut flags = Draft {
+            target: Some(target.to_owned()),
+            ..Draft::default()
+        };
+        flags.read_files()?;
+        let file = toml::from_str(&stored.to_toml()).map_err(Failure::usage)?;
+        Ok(plan::over(flags, file, targets, || stored.seed)?.0)
+    }
+
+    /// Prepares to run `plan` in the subdirectory `kind`, which stays locked while the file is
+    /// open. The commands of the stored plan are shown first, and may need approval.
+    ///
+    /// # Errors
+    /// If they are not approved, or the directory is unusable.
+    pub(super) fn replays<'a>(
+        &self,
+        args: &RerunArgs,
+        kind: &str,
+        plan: &Plan,
+        pool: &'a RunPool,
+    ) -> Result<(Replays<'a>, File), Failure> {
+        approval::permit_faults(plan, args.allow_faults)?;
+        approval::permit_faults(self.plan(), args.allow_faults)?;
+        approval::admit(self.plan(), Origin::Plan, args.yes)?;
+        // Its target is the user's own choice, and the rest has just been admitted.
+        if approval::is_approved(self.plan()) {
+            approval::admit(plan, Origin::User, args.yes)?;
+        }
+        let others = self.other_known_findings(plan)?;
+        let directory = confined::inside(&args.results.join(kind), self.run.directory.name())?;
+        let held = campaign::claim(&directory)?;
+        let known = directory.join(KNOWN_FILE);
+        confined::replace(&known, others.text()).map_err(Failure::writing(&known))?;
+        let replays = Replays {
+            pool,
+            directory,
+            sought: self.sought.clone(),
+            known,
+            parallelism: Mutex::new(Parallelism::new(args.jobs)),
+            started: AtomicU32::new(0),
+        };
+        Ok((replays, held))
+    }
+
+    /// Returns the known findings of the run and of the target of `plan`, except the sought one.
+    fn other_known_findings(&self, plan: &Plan) -> Result<KnownFile, Failure> {
+        let mut entries = known::applicable(plan, None)?;
+        entries.extend(self.run.evidence.record.known.iter().cloned());
+        entries.retain(|entry| !entry.has_symptom(&self.sought));
+        let mut file = KnownFile::default();
+        for entry in entries {
+            if !file.entries.contains(&entry) {
+                file = (file.with(&entry, "not the sought finding")).map_err(Failure::usage)?;
+            }
+        }
+        Ok(file)
+    }
+}
+
+/// Returns the symptom of the first of `problems` that has the `wanted` kind or message.
+fn select(problems: &[Signature], wanted: Option<&str>) -> Result<Signature, String> {
+    if problems.is_empty() {
+        return Err("is valid, so there is no violation to reproduce".to_owned());
+    }
+    let is_wanted = |problem: &&Signature| {
+        wanted.is_none_or(|name| {
+            let mut message = problem.message.iter();
+            problem.kind == AnomalyKind::named(name) || message.any(|it| it.contains(&masked(name)))
+        })
+    };
+    let found = problems.iter().find(is_wanted);
+    found.map(Signature::symptom).ok_or_else(|| {
+        let mut all = Vec::from_iter(problems.iter().map(|one| one.symptom().to_string()));
+        all.sort();
+        all.dedup();
+        let name = wanted.unwrap_or_default();
+        format!(
+            "has no finding {name:?}; its findings are: {}",
+            all.join("; ")
+        )
+    })
+}
+
+/// Returns the end of a `budget` that starts now.
+pub(super) fn deadline(budget: Option<Span>) -> Option<Instant> {
+    Instant::now().checked_add(budget?.0)
+}
+
+pub(super) fn no_signals(error: impl Display) -> Failure {
+    Failure::harness(format!("cannot install signal handlers: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finding_is_selected_by_kind_or_message() {
+        let problems = [
+            Signature::of_kind(AnomalyKind::LostWrite),
+            Signature::with_message(AnomalyKind::Crash, "disk 3 is full"),
+            Signature::with_message(AnomalyKind::Crash, "index 7 is missing"),
+        ];
+        for (wanted, index) in [(None, 0), (Some("crash"), 1), (Some("index 9"), 2)] {
+            assert_eq!(select(&problems, wanted).unwrap(), problems[index]);
+        }
+        let error = select(&problems, Some("stale read")).unwrap_err();
+        assert!(error.contains("lost write"), "{error}");
+    }
+}

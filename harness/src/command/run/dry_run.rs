@@ -1,0 +1,31 @@
+//! The output of `ordeal run --dry-run`.
+
+use crate::console::print_error_line;
+use crate::plan::Plan;
+use ordeal_workloads::workload::Workload;
+use std::fmt::Write as _;
+
+/// Returns the plan and the first `operations` requests of each worker. Probes no backend.
+pub(super) fn dry_run(
+    plan: &Plan,
+    is_generated: bool,
+    workload: &dyn Workload,
+    operations: u32,
+) -> String {
+    if is_generated && plan.nemesis.is_combined() && plan.capabilities().needs_sandbox {
+        print_error_line(format_args!(
+            "ordeal: this plan uses every fault class of {}; a real run generates a new one \
+             without any class that this machine does not support (see `ordeal doctor`)",
+            plan.nemesis
+        ));
+    }
+    let mut text = plan.to_toml();
+    for worker in plan.each_worker().filter(|_| operations > 0) {
+        let (mut requests, worker) = (worker.requests(workload, plan.seed), worker.number);
+        for _ in 0..operations {
+            let next = requests.describe_next();
+            writeln!(text, "# worker {worker}: {next}").expect("writing to a string cannot fail");
+        }
+    }
+    text
+}

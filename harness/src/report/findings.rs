@@ -1,0 +1,57 @@
+//! The lines of a verdict that name its distinct findings, and say which are known.
+
+use crate::signature::Signature;
+use crate::verdict::{DistinctFinding, Verdict};
+use std::collections::BTreeMap;
+
+/// Returns the labeled remarks on the findings of `verdict`, and on its limit.
+pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
+    let (known, new): (Vec<_>, Vec<_>) =
+        (verdict.findings.iter()).partition(|finding| finding.known.is_some());
+    let mut notes = Vec::new();
+    if !known.is_empty() && !new.is_empty() {
+        notes.push(("not known", listed(&new)));
+    } else if new
+        .iter()
+        .any(|one| one.signature.symptom() != new[0].signature.symptom())
+    {
+        notes.push(("findings", listed(&new)));
+    }
+    let mut by_reason: BTreeMap<String, Vec<&DistinctFinding>> = BTreeMap::new();
+    for finding in known {
+        let reason = finding.known.iter().map(ToString::to_string).collect();
+        by_reason.entry(reason).or_default().push(finding);
+    }
+    for (reason, findings) in by_reason {
+        notes.push(("known", format!("{} ({reason})", listed(&findings))));
+    }
+    if let Some(limit) = verdict.limit {
+        notes.push(("limit", format!("{limit} left no time for the whole plan")));
+    }
+    notes
+}
+
+/// Lists each symptom once, with its workloads: `stale read in append, register; lost write in
+/// set`.
+pub(super) fn listed(findings: &[&DistinctFinding]) -> String {
+    let mut symptoms: Vec<(Signature, Vec<&str>)> = Vec::new();
+    for DistinctFinding { signature, .. } in findings {
+        let symptom = signature.symptom();
+        let position = symptoms.iter().position(|(other, _)| *other == symptom);
+        let index = position.unwrap_or_else(|| {
+            symptoms.push((symptom, Vec::new()));
+            symptoms.len() - 1
+        });
+        let workloads = &mut symptoms[index].1;
+        let workload = signature.workload.as_deref();
+        workloads.extend(workload.filter(|name| !workloads.contains(name)));
+    }
+    let each = symptoms.into_iter().map(|(symptom, workloads)| {
+        if workloads.is_empty() {
+            symptom.to_string()
+        } else {
+            format!("{symptom} in {}", workloads.join(", "))
+        }
+    });
+    Vec::from_iter(each).join("; ")
+}

@@ -1,0 +1,126 @@
+//! Restarts the nodes whose crash is a known finding, so that the run can look for other bugs.
+
+use crate::known::KnownEntry;
+use crate::signature::Signature;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::injector::{FaultPhase, Stop};
+use ordeal_nemesis::internal::{FaultKind, FaultUpdate};
+use ordeal_nemesis::process::{Lifecycle, State, UnexpectedExit};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+/// The interval between attempts to restart the crashed nodes.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The known crashes of a run, and the nodes that wait for a restart.
+#[derive(Debug, Default)]
+pub(super) struct Revival {
+    known: Vec<KnownEntry>,
+    /// The nodes that wait. This lock is never held during a start, which may report an exit.
+    waiting: Mutex<BTreeSet<Node>>,
+    /// The time of each node's latest restart.
+    restarted: Mutex<BTreeMap<Node, Instant>>,
+    /// The nodes whose process or disk a fault controls, by the fault's id. The lock is held during
+    /// a restart, so that no such fault begins meanwhile.
+    controlled: Mutex<BTreeMap<u32, Vec<Node>>>,
+}
+
+impl Revival {
+    pub(super) fn new(known: &[KnownEntry]) -> Self {
+        Revival {
+            known: known.to_vec(),
+            ..Revival::default()
+        }
+    }
+
+    /// Schedules a restart and returns true, if `exit` is a known crash. A node that has not
+    /// responded since its last restart cannot run at all, and stays down.
+    pub(super) fn claim(
+        &self,
+        exit: &UnexpectedExit,
+        has_responded_since: impl FnOnce(Instant) -> bool,
+    ) -> bool {
+        let last_restart = self.restarted.lock().get(&exit.node).copied();
+        let is_claimed = self.is_known(exit) && last_restart.is_none_or(has_responded_since);
+        if is_claimed {
+            self.waiting.lock().insert(exit.node);
+        }
+        is_claimed
+    }
+
+    pub(super) fn is_known(&self, exit: &UnexpectedExit) -> bool {
+        let crash = Signature::of_crash(exit);
+        self.known.iter().any(|entry| entry.has_symptom(&crash))
+    }
+
+    pub(super) fn is_waiting(&self, node: Node) -> bool {
+        self.waiting.lock().contains(&node)
+    }
+
+    /// Records the progress of a fault, which must be reported before the fault acts.
+    pub(super) fn observe(&self, update: &FaultUpdate) {
+        use FaultKind::{Clock, Packet, Partition};
+        use FaultPhase::{Healing, Injecting, Installed};
+        if self.known.is_empty() || [Clock, Packet, Partition].contains(&update.class) {
+            return;
+        }
+        let mut controlled = self.controlled.lock();
+        if matches!(update.what, Injecting | Installed | Healing) {
+            controlled.insert(update.fault, update.nodes.clone());
+        } else {
+            controlled.remove(&update.fault);
+        }
+    }
+
+    /// Calls `inject`, and meanwhile restarts the waiting nodes. Calls `announce` for each restart.
+    pub(super) fn during<T>(
+        &self,
+        nodes: &dyn Lifecycle,
+        announce: &(dyn Fn(Node) + Sync),
+        inject: impl FnOnce() -> T,
+    ) -> T {
+        if self.known.is_empty() {
+            return inject();
+        }
+        let stop = StopOnDrop(Stop::new());
+        let ended = stop.0.clone();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                while !ended.wait_for(INTERVAL) {
+                    self.restart_waiting(nodes, announce);
+                }
+            });
+            let _stop = stop;
+            inject()
+        })
+    }
+
+    /// Restarts the waiting nodes that no fault controls. Returns true if there were any.
+    pub(super) fn restart_waiting(&self, nodes: &dyn Lifecycle, announce: &dyn Fn(Node)) -> bool {
+        let controlled = self.controlled.lock();
+        let mut free = self.waiting.lock().clone();
+        free.retain(|node| !controlled.values().flatten().any(|other| other == node));
+        let mut has_restarted = false;
+        for node in free {
+            // A fault's heal may have started the node already.
+            if matches!(nodes.state(node), State::Died(_)) {
+                announce(node);
+                self.restarted.lock().insert(node, Instant::now());
+                // A node that cannot start fails the recovery check.
+                has_restarted |= nodes.start(node).is_ok();
+            }
+            self.waiting.lock().remove(&node);
+        }
+        has_restarted
+    }
+}
+
+/// Ends the restarts even if the injection panics.
+struct StopOnDrop(Stop);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.request();
+    }
+}

@@ -1,0 +1,202 @@
+//! Known findings: `ordeal accept`, and the runs and campaigns that apply its file.
+
+use crate::builds::PLAN;
+use crate::script::{assert_contains, assert_error, assert_exit};
+use crate::simulation::{Behavior, EARLY_ACK, Incident, STALE_READS};
+use crate::{Array, Results, edit, read, stderr, stdout};
+use ordeal_nemesis::Node;
+use std::time::Duration;
+
+tests! {
+    accepted_bug_passes_until_another_appears,
+    known_findings_stop_neither_a_run_nor_a_campaign,
+    side_effect_is_known_only_next_to_its_finding,
+    expired_entry_no_longer_applies,
+    known_crash_is_restarted_and_the_run_goes_on,
+    log_pattern_narrows_an_entry,
+    known_bug_does_not_pass_a_run_that_tested_too_little,
+    accept_rejects_bad_input_and_changes_nothing,
+}
+
+const RUN: &str = "run plan.toml --target ./kv --results .";
+
+/// Returns a directory with the target `./kv`, and a run that found its stale reads.
+fn with_stale_reads() -> Results {
+    let results = Results::new();
+    results.build_kv(&[STALE_READS]);
+    results.write("plan.toml", format!("seed = 1\n{PLAN}"));
+    results.simulated(RUN, 1);
+    results
+}
+
+fn accepted_bug_passes_until_another_appears() {
+    let results = with_stale_reads();
+    let accept = "accept runs/latest --reason lease+bug --link https://bugs.invalid/7";
+    assert_contains(
+        &stdout(&results.simulated(accept, 0)),
+        &["hides", "every stale read"],
+    );
+    let file = read(results.at("kv/known.toml"));
+    results.simulated(accept, 0);
+    assert_eq!(read(results.at("kv/known.toml")), file);
+
+    let printed = stdout(&results.simulated(&format!("{RUN} --seed 2"), 0));
+    assert!(
+        printed.starts_with("KNOWN") && !printed.contains("VALID"),
+        "{printed}"
+    );
+    assert_contains(&printed, &["lease bug", "https://bugs.invalid/7"]);
+    let verdict = results.verdict();
+    assert_eq!(verdict["consistency"]["validity"], "invalid");
+    assert_eq!(verdict["findings"][0]["known"]["reason"], "lease bug");
+    let junit = results.read("junit.xml");
+    assert_contains(
+        &junit,
+        &[
+            "failures=\"0\" errors=\"0\"",
+            "<skipped message=\"lease bug",
+        ],
+    );
+    // The run directory has all that its verdict depends on.
+    results.exits("check runs/latest", 0);
+    results.write("none.toml", "");
+    results.exits("check runs/latest --known none.toml", 1);
+
+    results.build_kv(&[STALE_READS, EARLY_ACK]);
+    assert_contains(
+        &stdout(&results.simulated(RUN, 1)),
+        &["not known", "lost write"],
+    );
+    let verdict = results.verdict();
+    assert_ne!(verdict["groups"][0]["symptom"], "stale read");
+    assert!(verdict["findings"][0]["known"].is_null());
+}
+
+fn known_findings_stop_neither_a_run_nor_a_campaign() {
+    let results = with_stale_reads();
+    results.simulated(&format!("{RUN} --stop-on-violation"), 1);
+    assert!(results.verdict()["interrupted"].is_string());
+    results.simulated("accept runs/latest --reason r --known shared.toml", 0);
+    results.simulated(&format!("{RUN} --stop-on-violation --known shared.toml"), 0);
+    assert!(results.verdict()["interrupted"].is_null());
+
+    let unused = "[[finding]]\nkind = 'duplicated write'\nreason = 'rare'\n";
+    results.write("shared.toml", read(results.at("shared.toml")) + unused);
+    let flags = "--runs 2 --jobs 1 --stop-at-first --known shared.toml";
+    let printed = stdout(&results.simulated(&format!("{RUN} {flags}"), 0));
+    assert_contains(
+        &printed,
+        &[
+            "KNOWN: 2 runs: 2 known",
+            "never met: every duplicated write",
+        ],
+    );
+    let junit = read(results.at("campaigns/seeds-1/junit.xml"));
+    assert_contains(&junit, &["failures=\"0\" errors=\"0\" skipped=\"2\""]);
+    results.simulated("accept campaigns/seeds-1 --reason r", 0);
+    assert_contains(&read(results.at("kv/known.toml")), &["stale read"]);
+}
+
+fn side_effect_is_known_only_next_to_its_finding() {
+    let results = with_stale_reads();
+    let entry = "[[finding]]\nkind = 'lost write'\nreason = 'r'\nside_effects = true\n";
+    results.write("kv/known.toml", entry);
+    results.simulated(RUN, 1);
+    results.build_kv(&[STALE_READS, EARLY_ACK]);
+    results.simulated(RUN, 0);
+    results.write("strict.toml", entry.replace("true", "false"));
+    results.exits("check runs/latest --known strict.toml", 1);
+}
+
+fn expired_entry_no_longer_applies() {
+    let results = with_stale_reads();
+    results.simulated("accept runs/latest --reason r --expires 9999-01-01", 0);
+    results.simulated(RUN, 0);
+    edit(&results.at("kv/known.toml"), "9999", "2001");
+    assert_contains(
+        &stderr(&results.simulated(RUN, 1)),
+        &["expired after 2001-01-01"],
+    );
+}
+
+fn known_crash_is_restarted_and_the_run_goes_on() {
+    let results = Results::new();
+    let crash = |ms, node| (Duration::from_millis(ms), Incident::Crash(Node(node)));
+    let run = |plan: &str, flags: &[&str]| {
+        let behavior = Behavior {
+            incidents: vec![crash(2500, 2), crash(4000, 3)],
+            ..Behavior::default()
+        };
+        let plan = results.plan(&format!("nodes = 3\nrate = 60\nconcurrency = 3\n{plan}"));
+        results.simulate_with(behavior, &[&[&*plan], flags].concat())
+    };
+    let schedule =
+        "time = '8s'\nfault = [{ id = 1, at_ms = 6000, for_ms = 500, fault = 'pause n1' }]";
+    let episodes = "nemesis = 'leader-churn'\ntime = '8s'";
+    assert_exit(&run(schedule, &[]), 3);
+    // That the nodes did not recover is no finding of its own.
+    let findings = results.verdict()["findings"].clone();
+    assert_eq!(
+        (findings.items().len(), &findings[0]["count"]),
+        (1, &2.into())
+    );
+    results.exits("accept runs/latest --reason r", 0);
+    let file = results.at("known.toml");
+    assert_contains(&read(&file), &["entry # is not there"]);
+    let flags = ["--known", file.to_str().unwrap(), "--stop-on-violation"];
+    for plan in [schedule, episodes] {
+        assert_exit(&run(plan, &flags), 0);
+        assert_eq!(results.finding("recovery")["validity"], "valid");
+        assert!(results.main_ms() >= 8000, "{plan}");
+    }
+    edit(&file, "is not there", "is corrupt");
+    assert_exit(&run(schedule, &flags), 3);
+}
+
+fn log_pattern_narrows_an_entry() {
+    let results = with_stale_reads();
+    results.write("runs/latest/nodes/n1/log.txt", "lease renewed late\n");
+    let accept = |pattern, code| {
+        results.simulated(
+            &format!("accept runs/latest --reason r --log {pattern}"),
+            code,
+        )
+    };
+    accept("lease.*lost", 64);
+    assert!(!results.at("kv/known.toml").exists());
+    accept("lease.*late", 0);
+    results.exits("check runs/latest --known kv/known.toml", 0);
+    results.simulated(RUN, 1);
+}
+
+fn known_bug_does_not_pass_a_run_that_tested_too_little() {
+    let results = with_stale_reads();
+    results.simulated("accept runs/latest --reason r", 0);
+    let steps = "['inject isolate $leader', 'wait 2s', 'heal all', 'wait no leader within 1s']";
+    let plan = PLAN.split("time").next().unwrap();
+    let scenario = format!("[scenario]\nname = 's'\nsummary = 's'\nstep = {steps}");
+    results.write("plan.toml", format!("seed = 1\n{plan}{scenario}"));
+    assert_contains(
+        &stdout(&results.simulated(RUN, 2)),
+        &["all findings are known, but"],
+    );
+}
+
+fn accept_rejects_bad_input_and_changes_nothing() {
+    let results = with_stale_reads();
+    for (flags, culprit) in [
+        ("--reason +", "reason"),
+        ("--reason r --finding crash", "stale read"),
+        ("--reason r --expires 2001-01-01", "2001-01-01"),
+        ("--reason r --log (", "("),
+        ("--reason r --known plan.toml", "plan.toml"),
+    ] {
+        let output = results.simulated(&format!("accept runs/latest {flags}"), 64);
+        assert_error(&output, 64, &[culprit]);
+    }
+    let preview = results.simulated("accept runs/latest --reason r --dry-run", 0);
+    assert_contains(&stdout(&preview), &["[[finding]]"]);
+    assert!(!results.at("kv/known.toml").exists());
+    results.write("kv/known.toml", "[[finding]]\nkind = 'crash'");
+    assert_error(&results.simulated(RUN, 64), 64, &["known.toml", "reason"]);
+}
