@@ -15,19 +15,22 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NoReturn
 
-from . import attributions, journal, measurements, pool, product, report
+from . import attributions, journal, measurements, pool, report, source
 from .errors import FAILURE, USAGE, UsageError
 from .job import Job
-from .machine import Machine, cores
+from .machine import Machine, cores, create_work_directory
+from .measurements import sample
 from .outcome import Entry
 from .results import Measurement, Results
 from .schedule import Capacity, Estimates, is_ready, remaining
 
-INCOMPLETE = 2
-DESCRIPTION = """Runs the jobs that results/journal.jsonl lacks for the current product, and writes
-the figures of each complete measurement to the documents. Repeat the command to resume."""
-EXIT_CODES = """Exits with 0 if the measurements are complete, 2 if work remains, 64 for invalid
-input, and 70 if a job has ended with an error."""
+REGRESSED, INCOMPLETE = 1, 2
+DESCRIPTION = """Runs the jobs that results/journal.jsonl lacks for one commit, in a worktree of
+that commit, and writes the figures of each complete measurement to the documents. Repeat the
+command to resume."""
+EXIT_CODES = """Exits with 0 if the measurements are complete, 1 if the sample shows a regression,
+2 if work remains, 64 for invalid input, and 70 if a job has ended with an error."""
+JOURNAL = "journal.jsonl"
 
 
 class Parser(argparse.ArgumentParser):
@@ -45,6 +48,8 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = Parser(prog="results/measure.py", description=DESCRIPTION, epilog=EXIT_CODES)
     add, mode = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
     add("names", nargs="*", metavar="MEASUREMENT", help="by default, all that --list shows")
+    add("--commit", metavar="REVISION", help="by default, the last that the journal has, or HEAD")
+    mode("--sample", action="store_true", help="compare HEAD with the journal, in about 30 minutes")
     mode("--list", action="store_true", help="only list the remaining work and its CPU time")
     mode("--write", action="store_true", help="only write the documents")
     add("--time", type=duration, default=math.inf, help="stop within this time, such as 170m")
@@ -57,7 +62,9 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     if options.jobs < 1:
         parser.error(f"--jobs must be at least 1, got {options.jobs}")
     if options.ordeal and not options.scratch:
-        parser.error(f"{options.ordeal} may not be the product, so --ordeal needs --scratch")
+        parser.error(f"{options.ordeal} may not match the commit, so --ordeal needs --scratch")
+    if options.sample and options.names:
+        parser.error(f"--sample has its own jobs, so omit {options.names[0]}")
     return options
 
 
@@ -72,13 +79,12 @@ def select(known: Sequence[Measurement], names: Sequence[str]) -> list[Measureme
 class Invocation:
     options: argparse.Namespace
     selected: Sequence[Measurement]
-    product: product.Product
     causes: Mapping[str, str]
     machine: Machine
     journal: Path
 
     def results(self, entries: Sequence[Entry]) -> Results:
-        return Results(self.product, entries, self.causes)
+        return Results(self.machine.source.commit, entries, self.causes)
 
     def wanted(self, entries: Sequence[Entry]) -> list[Job]:
         """Returns the jobs that the options select, and that wait for no other job."""
@@ -98,7 +104,6 @@ class Invocation:
         only = self.options.only
         if only != "*" and not any(fnmatchcase(job.name, only) for job in jobs):
             raise UsageError(f"no job matches --only {only}; their names are like default/etcd/1")
-        self.journal.parent.mkdir(parents=True, exist_ok=True)
         with closing(journal.Journal(self.journal)) as opened:
 
             def ready() -> list[Job]:
@@ -109,7 +114,7 @@ class Invocation:
                 print(f"skipping {count} jobs: {obstacle}")
             if not ready():
                 return 0
-            machine.prepare(self.options.ordeal or product.build(machine.root))
+            machine.prepare(self.options.ordeal or machine.source.build())
             capacity = Capacity(self.options.jobs, cores())
             return pool.work(ready, machine, opened, capacity, deadline)
 
@@ -132,22 +137,40 @@ class Invocation:
         has_error = any(job.key in results.errors for job in remaining(self.selected, results))
         return FAILURE if has_error else code
 
+    def compare(self, published: Sequence[Entry]) -> int:
+        """Prints the sample next to the results of the last commit in `published`."""
+        results = self.results(journal.read(self.journal))
+        baseline = Results(published[-1].commit if published else "none", published, {})
+        text, worse = sample.comparison(results, baseline)
+        print(f"{text}\n")
+        code = self.publish()
+        if worse:
+            print(f"worse than at commit {baseline.commit}: {', '.join(worse)}")
+        return REGRESSED if worse else code
+
 
 def execute(root: Path, options: argparse.Namespace) -> int:
-    known, causes = measurements.load(root)
-    selected, current = select(known, options.names), product.identify(root)
     directory = options.scratch.resolve() if options.scratch else root / "results"
-    machine = Machine(root, directory / "campaigns/measure", current.version)
-    attributed, path = attributions.load(root, causes), directory / "journal.jsonl"
-    invocation = Invocation(options, selected, current, attributed, machine, path)
-    print(f"product {current.version}, last changed in commit {current.commit}", flush=True)
+    # A sample is no figure, so it stays out of the journal that git tracks.
+    work = directory / "campaigns" / ("sample" if options.sample else "measure")
+    path = (work if options.sample else directory) / JOURNAL
+    entries = journal.read(path)
+    resumed = entries[-1].commit if entries and not options.sample else "HEAD"
+    commit = source.resolve(root, options.commit or resumed)
+    create_work_directory(work)
+    machine = Machine(root, work, source.Source.check_out(root, commit, work))
+    known, causes = measurements.load(root, machine.source.worktree)
+    selected = [sample.measurement()] if options.sample else select(known, options.names)
+    invocation = Invocation(options, selected, attributions.load(root, causes), machine, path)
+    print(f"commit {commit}, in {machine.source.worktree}", flush=True)
     if options.list:
-        entries = journal.read(path)
         print(report.listing(selected, invocation.results(entries), Estimates(entries)))
         return 0
     if not options.write and (number := invocation.measure()):
         print("interrupted; repeat the command to resume", file=sys.stderr)
         return 128 + number
+    if options.sample:
+        return invocation.compare(journal.read(root / "results" / JOURNAL))
     return invocation.publish()
 
 

@@ -43,8 +43,6 @@ class Job:
     # The installed directories whose programs it uses, in the order of PATH. In the procedure,
     # `{uses}` is the path of the last one.
     uses: tuple[str, ...] = ()
-    # A hash of the files that it reads, other than the product's.
-    inputs: str = ""
     violations: Violations = Violations.EXPECTED
     # The key of a job that must finish first, because its outcome can make this one unnecessary.
     after: str = ""
@@ -52,13 +50,13 @@ class Job:
 
     @cached_property
     def key(self) -> str:
-        """Identifies the job in the journal, so that an edited command or plan is run again."""
-        definition = json.dumps([astuple(self.procedure), self.uses, self.inputs])
+        """Identifies the job among those of one commit, so that an edited command is run again."""
+        definition = json.dumps([astuple(self.procedure), self.uses])
         return f"{self.name}@{hashlib.sha256(definition.encode()).hexdigest()[:6]}"
 
-    def directory(self, product: str) -> str:
+    def directory(self, commit: str) -> str:
         """Returns the name of the directory for its files."""
-        return f"{self.key.replace('/', '-').replace('@', '-')}-{product}"
+        return f"{self.key.replace('/', '-').replace('@', '-')}-{commit}"
 
 
 def series(name: str) -> str:

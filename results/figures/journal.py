@@ -37,6 +37,7 @@ class Journal:
     """A journal that is open for appending. Only one process can have it open."""
 
     def __init__(self, path: Path) -> None:
+        self._path = path
         self._file = path.open("ab")
         self._lock = threading.Lock()
         try:
@@ -48,10 +49,11 @@ class Journal:
         self._file.truncate(path.read_bytes().rfind(b"\n") + 1)
 
     def add(self, entry: Entry) -> None:
-        with self._lock:
-            self._file.write(encode(entry).encode())
-            self._file.flush()
-            os.fsync(self._file.fileno())
+        # git replaces the file if the checkout moves to a commit with another journal.
+        with self._lock, self._path.open("ab") as file:
+            file.write(encode(entry).encode())
+            file.flush()
+            os.fsync(file.fileno())
             self.entries = [*self.entries, entry]
 
     def close(self) -> None:

@@ -15,6 +15,7 @@ from .job import Job, Violations
 from .outcome import VALID, Entry, Outcome
 from .procedures import Campaign, Run
 from .shell import Shell
+from .source import Source
 
 # Without these, ordeal would leave faults out, and the figures would describe another test.
 REQUIRED_FAULTS = ("power-loss", "clock")
@@ -31,12 +32,19 @@ def description() -> str:
     return f"{cores()} cores of {processor} with Linux {kernel}"
 
 
+def create_work_directory(path: Path) -> None:
+    path.mkdir(parents=True, exist_ok=True)
+    # The repository's own tests skip a directory with this file.
+    (path / "CACHEDIR.TAG").write_text("Signature: 8a477f597d28d172789f06886806bc55\n")
+
+
 @dataclass(frozen=True)
 class Machine:
+    # The checkout, which has the documents and the installed systems.
     root: Path
     # The parent of the jobs' directories.
     work: Path
-    product: str
+    source: Source
 
     @property
     def systems(self) -> Path:
@@ -48,9 +56,6 @@ class Machine:
 
     def prepare(self, binary: Path) -> None:
         """Takes a copy of `binary`, which a build cannot change, and checks that it works here."""
-        self.work.mkdir(parents=True, exist_ok=True)
-        # The repository's own tests skip a directory with this file.
-        (self.work / "CACHEDIR.TAG").write_text("Signature: 8a477f597d28d172789f06886806bc55\n")
         self.ordeal.unlink(missing_ok=True)
         shutil.copy(binary, self.ordeal)
         doctor = subprocess.run([self.ordeal, "doctor"], capture_output=True, text=True)
@@ -72,13 +77,13 @@ class Machine:
 
     def execute(self, job: Job, stop: threading.Event) -> Entry | None:
         """Executes `job` from its start. Returns `None` if `stop` interrupted it."""
-        directory = self.work / job.directory(self.product)
+        directory = self.work / job.directory(self.source.commit)
         if directory.exists():
             shutil.rmtree(directory)
         directory.mkdir()
         is_nobody = job.refuses_root and os.geteuid() == 0
         environment = self._environment(job, directory)
-        shell = Shell(self.root, self.ordeal, directory, environment, stop, is_nobody)
+        shell = Shell(self.source.worktree, self.ordeal, directory, environment, stop, is_nobody)
         procedure, started = job.procedure, time.monotonic()
         if isinstance(procedure, Campaign | Run) and job.uses:
             arguments = procedure.arguments.replace("{uses}", str(self.systems / job.uses[-1]))
@@ -95,7 +100,7 @@ class Machine:
         wall, cpu = round(time.monotonic() - started, 1), round(shell.cpu, 1)
         if not is_kept(job, outcome):
             shutil.rmtree(directory, ignore_errors=True)
-        return Entry(job.key, self.product, outcome, wall, cpu, description())
+        return Entry(job.key, self.source.commit, outcome, wall, cpu, description())
 
     def _environment(self, job: Job, directory: Path) -> dict[str, str]:
         result = {**os.environ, "ORDEAL_STATE_DIR": str(directory / "state")}

@@ -43,7 +43,7 @@ class Entry:
     """One line of the journal. Times are in seconds."""
 
     job: str
-    product: str
+    commit: str
     outcome: Outcome
     wall: float
     cpu: float

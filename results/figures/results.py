@@ -6,23 +6,22 @@ from dataclasses import dataclass
 
 from .job import Job, Violations
 from .outcome import VIOLATIONS, Entry, Outcome
-from .product import Product
 
 
 class Results:
-    """The journal's entries for one product, and the recorded causes of their violations."""
+    """The journal's entries for one commit, and the recorded causes of their violations."""
 
     def __init__(
-        self, product: Product, entries: Iterable[Entry], attributions: Mapping[str, str]
+        self, commit: str, entries: Iterable[Entry], attributions: Mapping[str, str]
     ) -> None:
-        self.product = product
+        self.commit = commit
         self.attributions = attributions
         self.finished: dict[str, Entry] = {}
         self.errors: Counter[str] = Counter()
         for entry in entries:
-            if entry.product == product.version and entry.outcome.is_error:
+            if entry.commit == commit and entry.outcome.is_error:
                 self.errors[entry.job] += 1
-            elif entry.product == product.version:
+            elif entry.commit == commit:
                 # Merged journals can have a job twice. A later verdict never replaces the first.
                 self.finished.setdefault(entry.job, entry)
 
@@ -37,7 +36,7 @@ class Results:
 
     def violations(self, job: Job) -> list[str]:
         """Returns the names of a finished job's runs that had a violation."""
-        directory, outcome = job.directory(self.product.version), self[job].outcome
+        directory, outcome = job.directory(self.commit), self[job].outcome
         runs = {f"{directory}/{run}": code for run, code in outcome.runs.items()}
         runs = runs or {directory: outcome.exit}
         return [run for run, code in runs.items() if code in VIOLATIONS]
@@ -54,7 +53,7 @@ class Results:
         """Returns the commit and the machines of finished jobs, and the errors that they had."""
         unique = {job.key: job for job in jobs}
         machines = sorted({self[job].machine for job in unique.values()})
-        text = f"Measured at commit {self.product.commit}, on {'; '.join(machines)}."
+        text = f"Measured at commit {self.commit}, on {'; '.join(machines)}."
         if failed := sum(key in self.errors for key in unique):
             text += f" {failed} of {len(unique)} jobs ended with an error, and were repeated."
         return text

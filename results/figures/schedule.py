@@ -24,7 +24,7 @@ def is_ready(job: Job, results: Results) -> bool:
 
 
 class Estimates:
-    """Costs: the means of a series in the journal, for any product, or else the declared ones."""
+    """Costs: the means of a series in the journal, for any commit, or else the declared ones."""
 
     def __init__(self, entries: Iterable[Entry]) -> None:
         self._series: dict[str, list[Entry]] = defaultdict(list)

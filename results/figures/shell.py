@@ -27,6 +27,7 @@ class Completed:
 
 @dataclass
 class Shell:
+    # The worktree of the measured commit.
     root: Path
     ordeal: Path
     # An empty directory for the job's files. The commands' stderr goes to `output.txt` there.

@@ -17,26 +17,31 @@ from . import (
 )
 
 
-def load(root: Path) -> tuple[list[Measurement], list[str]]:
-    """Returns the measurements in the order in which they run, and the names of all causes."""
-    found, bugs, seeded = findings.load(root), libraries.load_bugs(root), defects.load(root)
-    listed = [*(it.cause for it in found), *(it.cause for it in bugs)]
-    causes = {it.name: it for it in [*listed, *attributions.other_causes(root)]}
+def load(root: Path, source: Path) -> tuple[list[Measurement], list[str]]:
+    """Returns the measurements in the order in which they run, and the names of all causes.
+
+    The worktree `source` declares the jobs. The checkout `root` describes the findings, because a
+    measurement can lead to new ones.
+    """
+    described, bugs, seeded = findings.load(root), libraries.load_bugs(source), defects.load(source)
+    found = findings.as_described_now(findings.load(source), described)
+    listed = [finding.cause for finding in (*found, *described)] + [bug.cause for bug in bugs]
+    causes = {cause.name: cause for cause in [*listed, *attributions.other_causes(root)]}
     measurements = [
         defects.targeted(),
         defects.black_box(seeded),
         defaults.built_in(causes),
         defaults.false_alarms(causes),
-        published.measurement(root),
-        findings.measurement(root, found),
+        published.measurement(source),
+        findings.measurement(found),
         levels.isolation(),
         levels.sequential(),
-        unprivileged.measurement(root, seeded, causes),
-        costs.harness(root),
-        costs.simulated_disk(root),
-        libraries.released_bugs(root, bugs, causes),
-        libraries.added_themes(root, bugs, causes),
-        libraries.newest_versions(root, causes),
+        unprivileged.measurement(seeded, causes),
+        costs.harness(),
+        costs.simulated_disk(),
+        libraries.released_bugs(bugs, causes),
+        libraries.added_themes(bugs, causes),
+        libraries.newest_versions(source, causes),
         hunt.measurement(),
     ]
     return measurements, list(causes)

@@ -1,12 +1,10 @@
 """The figures that benchmarks and tests print: the harness's costs, and the simulated disk."""
 
 from dataclasses import dataclass
-from pathlib import Path
 
 from ..job import Cost, Job
 from ..markdown import TRACK_RECORD, section, table
 from ..procedures import Program
-from ..product import digest
 from ..results import Block, Measurement, Results
 from .seeds import installed
 
@@ -16,17 +14,14 @@ class Benchmark:
     name: str
     title: str
     program: Program
-    # The path of its source, which is not part of the product.
-    source: str
     # Including the time to compile it.
     cost: Cost
     # A format string for the program's numbers.
     result: str
     uses: tuple[str, ...] = ()
 
-    def job(self, root: Path) -> Job:
-        inputs = digest(root, self.source)
-        return Job(f"cost/{self.name}/1", self.program, self.cost, self.uses, inputs)
+    def job(self) -> Job:
+        return Job(f"cost/{self.name}/1", self.program, self.cost, self.uses)
 
 
 BENCHMARKS = (
@@ -39,7 +34,6 @@ BENCHMARKS = (
             r"(?P<bytes>\d+) bytes, open after (?P<time>[\d.]+m?s) of work, "
             r"(?P<frame>[\d.]+m?s) a frame",
         ),
-        "harness/tests/cli/report.rs",
         Cost(300, 200, is_exclusive=True),
         "{bytes:,.0f} bytes; opens in {time:.1f} CPU seconds, and takes {frame:.3f} per frame",
     ),
@@ -47,7 +41,6 @@ BENCHMARKS = (
         "overhead",
         "CPU time per operation of everything but the nodes, in a default etcd run",
         Program("harness/benches/overhead.py {ordeal} {ordeal} 2", r"\| (?P<ms>[\d.]+) ms \|"),
-        "harness/benches/overhead.py",
         Cost(360, 450, is_exclusive=True),
         "{ms:.1f} ms in the median of 4 runs, including the Python clients",
         installed(),
@@ -60,7 +53,6 @@ BENCHMARKS = (
             r"(?P<seen>\d+) of (?P<all>\d+) pauses .*\n"
             r"median (?P<median>[\d.]+) ms, maximum (?P<most>[\d.]+) ms",
         ),
-        "harness/benches/trigger_latency.py",
         Cost(35, 70, is_exclusive=True),
         "{median:.1f} ms in the median, and at most {most:.1f} ms, "
         "in {seen:.0f} of {all:.0f} pauses",
@@ -73,7 +65,6 @@ DIFFERENTIAL = Benchmark(
         "env ORDEAL_SEEDS=all cargo test --workspace --test sandboxed model_keeps -- --nocapture",
         r"compared \d+ parts in seeds 0\.\.(?P<all>\d+)",
     ),
-    "nemesis/tests/sandboxed/disk",
     # It runs alone because another program's sync(2) makes ext4 keep more.
     Cost(900, 1200, is_exclusive=True),
     "In none of {all:,.0f} sequences does the model lose anything that ext4 guarantees, or reach "
@@ -81,8 +72,8 @@ DIFFERENTIAL = Benchmark(
 )
 
 
-def harness(root: Path) -> Measurement:
-    jobs = [benchmark.job(root) for benchmark in BENCHMARKS]
+def harness() -> Measurement:
+    jobs = [benchmark.job() for benchmark in BENCHMARKS]
 
     def blocks(results: Results) -> list[Block]:
         rows = [
@@ -99,8 +90,8 @@ def harness(root: Path) -> Measurement:
     return Measurement("costs", lambda _: jobs, blocks)
 
 
-def simulated_disk(root: Path) -> Measurement:
-    job = DIFFERENTIAL.job(root)
+def simulated_disk() -> Measurement:
+    job = DIFFERENTIAL.job()
 
     def blocks(results: Results) -> list[Block]:
         # The test fails on any difference, which is an error of the job.

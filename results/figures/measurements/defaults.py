@@ -143,7 +143,7 @@ def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
             f"{count(results, bundled, FALSE_ALARM)} in {len(bundled)} default runs of the bundled "
             f"node, and {count(results, others, FALSE_ALARM)} in {len(others)} of "
             f"third-party systems, by a language model's diagnosis (commit "
-            f"{results.product.commit}). Of these {len(jobs)} runs, {undecided} ended undecided, "
+            f"{results.commit}). Of these {len(jobs)} runs, {undecided} ended undecided, "
             f"{true} with a true violation, and {unknown} with one of unknown cause."
         )
         return [

@@ -117,7 +117,7 @@ def black_box(defects: Sequence[str]) -> Measurement:
         found = sum(is_found(results, counted[defect]) for defect in defects)
         summary = (
             f"up to three default runs per bug find {found} of the {len(defects)} that are seeded "
-            f"in ordeal's own Raft node, as a black box (commit {results.product.commit})."
+            f"in ordeal's own Raft node, as a black box (commit {results.commit})."
         )
         return [
             section(TRACK_RECORD, "mutants", tables, single, results.provenance(jobs(results))),

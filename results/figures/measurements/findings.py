@@ -1,7 +1,7 @@
 """The findings in findings.toml, which documents the keys, and their counts by status."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from ..attributions import Cause
@@ -11,7 +11,7 @@ from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, t
 from ..outcome import UNDECIDED
 from ..results import Block, Measurement, Results
 from .defaults import versioned
-from .seeds import installed, plans, runs
+from .seeds import installed, runs
 
 FILE = "results/findings.toml"
 SEEDS = 5
@@ -49,7 +49,16 @@ def load(root: Path) -> list[Finding]:
     return rows(root / FILE, "finding", Finding)
 
 
-def repetitions(root: Path, finding: Finding) -> list[Job]:
+def as_described_now(measured: Sequence[Finding], current: Sequence[Finding]) -> list[Finding]:
+    """Returns the `measured` findings, with their current titles, pages and statuses."""
+    by_name = {finding.name: finding for finding in current}
+    return [
+        replace(by_name.get(old.name, old), repeat=old.repeat, must_repeat=old.must_repeat)
+        for old in measured
+    ]
+
+
+def repetitions(finding: Finding) -> list[Job]:
     if not finding.repeat:
         return []
     command, library = finding.repeat["command"], finding.repeat.get("library")
@@ -61,7 +70,6 @@ def repetitions(root: Path, finding: Finding) -> list[Job]:
         expect=finding.repeat["expect"],
         # A library may have its own Python, which that of the drivers would hide.
         uses=(library,) if library else installed(finding.repeat.get("uses", "")),
-        inputs=plans(root, command),
         violations=Violations.KEPT,
     )
 
@@ -91,8 +99,8 @@ def row(finding: Finding, results: Results, jobs: Sequence[Job]) -> list[str]:
     return [finding.system, *("; ".join(filter(None, it)) for it in (description, status))]
 
 
-def measurement(root: Path, findings: Sequence[Finding]) -> Measurement:
-    series = [(finding, repetitions(root, finding)) for finding in findings]
+def measurement(findings: Sequence[Finding]) -> Measurement:
+    series = [(finding, repetitions(finding)) for finding in findings]
     jobs = [job for _, it in series for job in it]
 
     def blocks(results: Results) -> list[Block]:
@@ -106,7 +114,7 @@ def measurement(root: Path, findings: Sequence[Finding]) -> Measurement:
         summary = (
             f"{len(new)} of its {len(counted)} findings in third-party systems are apparently "
             f"unreported. Of these, {recurred} recur in at least one of {SEEDS} runs of a stored "
-            f"plan (commit {results.product.commit}), and "
+            f"plan (commit {results.commit}), and "
             f"{sum(it.minor or it.no_promise for it in new)} are minor or violate no promise."
         )
         return [

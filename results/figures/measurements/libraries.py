@@ -14,7 +14,6 @@ from ..job import Cost, Job, Violations
 from ..markdown import TRACK_RECORD, fraction, headline, section, table
 from ..outcome import UNDECIDED, VALID, VERDICTS
 from ..procedures import Campaign
-from ..product import digest
 from ..results import Block, Measurement, Results
 from .defaults import LABELS
 from .seeds import for_a_cpu_hour
@@ -46,12 +45,7 @@ class Setup:
     def title(self) -> str:
         return " with ".join([self.version, *(f"`{option}`" for option in self.options)])
 
-    def inputs(self, root: Path) -> str:
-        """Returns a hash of its store and the shared client, unless they belong to the product."""
-        is_here, store = self.target.startswith("results/"), "/".join(self.target.split("/")[:3])
-        return digest(root, store, ":(glob)results/libraries/*.py") if is_here else ""
-
-    def campaign(self, series: str, index: int, flags: str, inputs: str, after: str = "") -> Job:
+    def campaign(self, series: str, index: int, flags: str, after: str = "") -> Job:
         options = [word for option in self.options for word in ("--option", option)]
         target = shlex.join(["run", "--target", self.target, *options, *shlex.split(self.flags)])
         return Job(
@@ -59,7 +53,6 @@ class Setup:
             Campaign(f"{target} {flags} --seed {index * SEEDS_APART + 1}"),
             Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS),
             (self.uses,),
-            inputs,
             Violations.ATTRIBUTED,
             after,
         )
@@ -149,16 +142,16 @@ class Experiment:
         ]
 
 
-def experiment(root: Path, bug: Bug) -> Experiment:
-    series, inputs = f"library/{bug.cause.name}", bug.affected.inputs(root)
-    campaigns = [bug.affected.campaign(series, it, BUG_FLAGS, inputs) for it in range(CAMPAIGNS)]
+def experiment(bug: Bug) -> Experiment:
+    series = f"library/{bug.cause.name}"
+    campaigns = [bug.affected.campaign(series, it, BUG_FLAGS) for it in range(CAMPAIGNS)]
     # Bugs with the same control share its campaign.
-    control = bug.control.campaign(f"control/{bug.control.uses}", 0, BUG_FLAGS, inputs)
+    control = bug.control.campaign(f"control/{bug.control.uses}", 0, BUG_FLAGS)
     return Experiment(bug, campaigns, control)
 
 
-def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
-    experiments = [experiment(root, bug) for bug in bugs]
+def released_bugs(bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
+    experiments = [experiment(bug) for bug in bugs]
 
     def jobs(results: Results) -> list[Job]:
         return [job for it in experiments for job in it.jobs(results)]
@@ -175,7 +168,7 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
             f"ordeal finds {len(found)} of {len(experiments)} bugs that "
             f"{len({bug.library for bug in bugs})} libraries have released, each in at least "
             f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches with a budget of 15 minutes, and "
-            f"{at_once} of them in the first (commit {results.product.commit}). With the bugs "
+            f"{at_once} of them in the first (commit {results.commit}). With the bugs "
             f"fixed or disabled, {flagged} of {len(controls)} searches report a "
             f"violation{attributed if flagged else ''}."
         )
@@ -190,15 +183,14 @@ def released_bugs(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) 
     return Measurement("libraries", jobs, blocks)
 
 
-def added_themes(root: Path, bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
+def added_themes(bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
     """Compares the campaigns of each bug that led to a theme with one without such themes."""
 
     def without(bug: Bug) -> Job:
-        inputs = bug.affected.inputs(root) + digest(root, BEFORE)
         series = f"before/{bug.cause.name}"
-        return bug.affected.campaign(series, 0, f"{BEFORE} {BUG_FLAGS}", inputs)
+        return bug.affected.campaign(series, 0, f"{BEFORE} {BUG_FLAGS}")
 
-    pairs = [(without(it), experiment(root, it)) for it in bugs if it.theme]
+    pairs = [(without(it), experiment(it)) for it in bugs if it.theme]
 
     def jobs(results: Results) -> list[Job]:
         return [job for before, after in pairs for job in (before, *after.trials(results))]
@@ -223,16 +215,14 @@ class Search:
     name: str
     library: str
     setup: Setup
-    inputs: str
 
     def campaign(self, index: int, after: str) -> Job:
-        return self.setup.campaign(f"search/{self.name}", index, SEARCH_FLAGS, self.inputs, after)
+        return self.setup.campaign(f"search/{self.name}", index, SEARCH_FLAGS, after)
 
 
 def newest_versions(root: Path, causes: Mapping[str, Cause]) -> Measurement:
     def search(name: str, library: str, **keys: Any) -> Search:
-        setup = Setup(**keys)
-        return Search(name, library, setup, setup.inputs(root))
+        return Search(name, library, Setup(**keys))
 
     searches = rows(root / FILE, "search", search)
 

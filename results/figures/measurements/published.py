@@ -10,7 +10,7 @@ from ..job import Cost, Job, Violations
 from ..markdown import BENCHMARK, fraction, headline, section, table
 from ..outcome import UNDECIDED
 from ..results import Block, Measurement, Results
-from .seeds import SEEDS, installed, plans, runs
+from .seeds import SEEDS, installed, runs
 
 FILE = "results/benchmark/published.toml"
 SEEDS_MIN, MEDIAN_SECONDS_MAX = 7, 120
@@ -79,17 +79,16 @@ class Reproduction:
         ]
 
 
-def reproduction(root: Path, finding: Finding) -> Reproduction:
+def reproduction(finding: Finding) -> Reproduction:
     name, control = f"published/{finding.name}", finding.control
-    cost, inputs = Cost(finding.cores * RUN_SECONDS, RUN_SECONDS), plans(root, finding.command)
+    cost = Cost(finding.cores * RUN_SECONDS, RUN_SECONDS)
     uses = installed(finding.uses)
-    found = runs(name, finding.command, cost, expect=finding.expect, uses=uses, inputs=inputs)
+    found = runs(name, finding.command, cost, expect=finding.expect, uses=uses)
     controls = runs(
         f"{name}/control",
         finding.command.replace(control.get("replace", ""), control.get("with", "")),
         cost,
         uses=installed(control.get("uses", finding.uses)),
-        inputs=inputs,
         violations=Violations.KEPT,
     )
     return Reproduction(finding, found, controls if control else [])
@@ -110,7 +109,7 @@ def summary(reproduced: Sequence[Finding], tested: int, untested: int, commit: s
 
 
 def measurement(root: Path) -> Measurement:
-    tested = [reproduction(root, it) for it in rows(root / FILE, "finding", Finding)]
+    tested = [reproduction(it) for it in rows(root / FILE, "finding", Finding)]
     untested = rows(root / FILE, "untested", Untested)
     jobs = [job for it in tested for job in (*it.runs, *it.controls)]
 
@@ -124,7 +123,7 @@ def measurement(root: Path) -> Measurement:
             else:
                 reproduced.append(finding)
         missed += [[f"[{it.title}]({it.source})", it.reason] for it in untested]
-        text = summary(reproduced, len(tested), len(untested), results.product.commit)
+        text = summary(reproduced, len(tested), len(untested), results.commit)
         head = ["system", "finding", "kind", "command", "seeds", "median", "control"]
         rates = table(head, (it.row(results) for it in tested))
         reasons = table(["finding", "reason"], missed)

@@ -1,12 +1,9 @@
 """Builds the jobs that repeat one command with several seeds."""
 
-import shlex
 from collections.abc import Callable
-from pathlib import Path
 
 from ..job import Cost, Job, Violations
 from ..procedures import Run
-from ..product import digest
 from ..results import Results
 
 SEEDS = 10
@@ -20,11 +17,6 @@ def installed(version: str = "") -> tuple[str, ...]:
     return (DRIVERS, version) if version else (DRIVERS,)
 
 
-def plans(root: Path, command: str) -> str:
-    """Returns `Job.inputs` for the plans and target directories in a command."""
-    return digest(root, *(word for word in shlex.split(command) if word.startswith("results/")))
-
-
 def runs(
     series: str,
     command: str,
@@ -33,7 +25,6 @@ def runs(
     seeds: int = SEEDS,
     expect: str = "",
     uses: tuple[str, ...] = (),
-    inputs: str = "",
     violations: Violations = Violations.EXPECTED,
 ) -> list[Job]:
     return [
@@ -42,7 +33,6 @@ def runs(
             Run(f"{command} --seed {seed}", expect),
             cost,
             uses,
-            inputs,
             violations,
         )
         for seed in range(1, seeds + 1)

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
 
 from ..attributions import Cause
 from ..job import Cost, Job
@@ -12,7 +11,7 @@ from ..procedures import CostRatio
 from ..results import Block, Measurement, Results
 from .defaults import BUNDLED, LABELS, POSTGRES, other_seeds, third_party, versioned
 from .defects import is_found, until_found
-from .seeds import installed, plans, runs
+from .seeds import installed, runs
 
 SANDBOX = "unprivileged"
 FLAG = f"--sandbox {SANDBOX}"
@@ -55,7 +54,7 @@ def defect_runs(results: Results, defects: Sequence[str]) -> tuple[list[Job], li
     return with_namespaces, without
 
 
-def measurement(root: Path, defects: Sequence[str], causes: Mapping[str, Cause]) -> Measurement:
+def measurement(defects: Sequence[str], causes: Mapping[str, Cause]) -> Measurement:
     systems, ratios = default_runs(), [cost_ratio(seed) for seed in (1, 2, 3)]
     stale_reads = runs(
         f"{SANDBOX}/stale-read",
@@ -63,7 +62,6 @@ def measurement(root: Path, defects: Sequence[str], causes: Mapping[str, Cause])
         Cost(8, 25),
         expect="^consistency nonlinearizable",
         uses=installed(),
-        inputs=plans(root, STALE_READ),
     )
 
     def jobs(results: Results) -> list[Job]:

@@ -10,16 +10,11 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 COPIED = (
     "README.md",
-    "harness/benches",
-    "harness/tests/cli/report.rs",
-    "nemesis/tests/sandboxed/disk",
     "results/README.md",
     "results/benchmark",
     "results/figures",
     "results/findings",
     "results/findings.toml",
-    "results/libraries/before.toml",
-    "results/libraries/pysyncobj",
     "results/measure.py",
     "results/plans",
     "target-node/src/defect/catalogue.rs",
@@ -51,6 +46,7 @@ doctor) exec cat "$MOCK/doctor" ;;
 *--dry-run*) exec printf 'seed = 1\ndefects = []\nnode_flags = ["--redeliver"]\n' ;;
 esac
 echo "$*" >>"$MOCK/calls"
+pwd >"$MOCK/directory"
 read -ra codes <"$MOCK/script"
 sed -i 1d "$MOCK/script"
 [[ $codes != hang ]] || { echo $$ >"$MOCK/pid.part" && mv "$MOCK"/pid{.part,} && exec sleep 600; }
@@ -81,6 +77,7 @@ class Repository(unittest.TestCase):
             copy(ROOT / name, self.root / name)
         self.write("results/libraries/bugs.toml", BUGS)
         self.write("results/attributions.toml", "")
+        self.write(".gitignore", "/results/campaigns\n/results/systems\n")
         for name, text in [("ordeal", ORDEAL), ("cargo", CARGO)]:
             (self.mock / name).write_text(text)
             (self.mock / name).chmod(0o755)

@@ -12,8 +12,9 @@ import tomllib
 from pathlib import Path
 from unittest import mock
 
-from .. import journal, product
+from .. import journal, source
 from ..command import main
+from ..measurements import sample
 from ..outcome import Entry
 from .fixture import Repository
 
@@ -94,12 +95,17 @@ class Command(Repository):
             '[[finding]]\nname = "a"\nsystem = "Paxlib 1.0"\ntitle = "a"\nstatus = "known bug"\n'
             'repeat = { command = "run --target {uses}", expect = "lost", library = "paxlib-1.0" }',
         )
+        self.commit()
         code, calls = self.call("findings", 1, 1, 1, 1, 1)
         self.assertEqual(code, 0)
         self.assertIn(f"--target {self.root}/results/systems/paxlib-1.0 --seed 1", calls[0])
         row = "`ordeal run --target NAME` with `results/systems/paxlib-1.0` as NAME: 5 of 5 seeds"
         self.assertIn(row, self.read("results/README.md"))
         self.assertEqual(len([*(self.root / "results/campaigns/measure").glob("finding-*")]), 5)
+        declared = self.read("results/findings.toml")
+        self.write("results/findings.toml", declared.replace("known bug", "partly known"))
+        self.assertEqual(self.call("findings"), (0, []))
+        self.assertIn("5 of 5 seeds on Paxlib 1.2.3 | partly known", self.read("results/README.md"))
 
     def test_defect_runs_extend_the_default_plan_until_one_finds_it(self) -> None:
         _, calls = self.call("defects --only defect/no_jitter/*", 0, 3)
@@ -108,24 +114,40 @@ class Command(Repository):
         flags = ["--trace=/dev/null", "--redeliver"]
         self.assertEqual(plan, {"seed": 1, "defects": ["no_jitter"], "node_flags": flags})
 
-    def test_only_the_product_and_a_jobs_own_files_invalidate_it(self) -> None:
-        command = "published --only published/zookeeper-rejoin/1"
-        self.call(command)
-        first = product.identify(self.root)
-        for name, runs in [
-            ("target-node/MODES.md", 0),
-            ("harness/tests/a.rs", 0),
-            ("harness/src/a/tests.rs", 0),
-            ("results/plans/zookeeper-rejoin.toml", 1),
-            ("harness/themes/a.toml", 1),
-        ]:
-            self.assertEqual(product.identify(self.root), first)
-            self.write(name, "# Edited.\n")
-            self.commit()
-            self.assertEqual(len(self.call(command)[1]), runs, name)
-        self.assertNotEqual(product.identify(self.root).commit, first.commit)
-        self.write("harness/src/new.rs", "")
-        self.assertEqual(self.call(command), (64, []))
+    def test_measurement_stays_with_its_commit_while_the_checkout_moves_on(self) -> None:
+        plan = "results/plans/zookeeper-rejoin.toml"
+        first, original = source.resolve(self.root, "HEAD"), self.read(plan)
+        self.call("published --only published/zookeeper-rejoin/1")
+        self.write(plan, "# Edited.\n")
+        self.commit()
+        self.write("harness/src/uncommitted.rs", "")
+        self.assertEqual(len(self.call("published --only published/zookeeper-rejoin/[12]")[1]), 1)
+        worktree = Path((self.mock / "directory").read_text().strip())
+        self.assertEqual((worktree / plan).read_text(), original)
+        self.assertEqual([entry.commit for entry in self.entries()], [first, first])
+        (worktree / plan).unlink()
+        self.assertEqual(self.call("--list"), (64, []))
+
+    def test_table_never_mixes_commits_and_older_results_are_kept(self) -> None:
+        first = source.resolve(self.root, "HEAD")
+        self.assertEqual(self.call("libraries", 0, 0, 0)[0], 0)
+        self.commit()
+        second, table = source.resolve(self.root, "HEAD"), self.read("results/README.md")
+        self.assertEqual(self.call("libraries --commit HEAD --only library/*/1", 0)[0], 2)
+        self.assertEqual(self.read("results/README.md"), table)
+        self.assertEqual(len(self.call("libraries", 0, 0)[1]), 2)
+        self.assertIn(f"Measured at commit {second}", self.read("results/README.md"))
+        self.assertEqual(self.call(f"libraries --commit {first}"), (0, []))
+        self.assertEqual(self.read("results/README.md"), table)
+
+    def test_sample_reports_a_missed_defect_and_a_false_alarm(self) -> None:
+        defect, before = sample.DEFECTS[0], self.read("README.md")
+        self.assertEqual(self.call(f"--sample --only defect/{defect}/*", 0, 1)[0], 2)
+        self.assertIn(f"| `{defect}` | – | found in run 2 |", self.output)
+        self.assertEqual(self.call("--sample --only default/raft/1", 3)[0], 1)
+        self.call(f"--sample --only defect/{sample.DEFECTS[1]}/*", 0, 0, 2)
+        self.assertIn(f"none: {sample.DEFECTS[1]}, default/raft/1\n", self.output)
+        self.assertEqual((self.entries(), self.read("README.md")), ([], before))
 
     def test_signal_kills_the_running_job_and_keeps_the_finished_one(self) -> None:
         for number, code in [(signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGKILL, -9)]:
@@ -170,10 +192,7 @@ class Command(Repository):
         self.assertEqual((self.entries(), self.read("README.md")), ([], before))
 
     def test_invalid_arguments_are_named_and_start_nothing(self) -> None:
-        for arguments in ["typo", "--jobs 0", "--time 3", "--ordeal file", "--only typo"]:
+        flags = ["--jobs 0", "--time 3", "--ordeal file", "--only typo", "--commit typo"]
+        for arguments in ["typo", "--sample defects", *flags]:
             self.assertEqual(self.call(arguments), (64, []), arguments)
             self.assertIn(arguments.split()[-1], self.output)
-        (self.root / "results/plans/zookeeper-rejoin.toml").unlink()
-        self.assertEqual(self.call("--list"), (64, []))
-        self.assertIn("zookeeper-rejoin.toml is missing", self.output)
-        self.assertFalse((self.root / "results/campaigns").exists())

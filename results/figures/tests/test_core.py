@@ -15,7 +15,7 @@ from ..procedures import Run
 from ..results import Block
 from ..schedule import Capacity, Estimates, startable
 
-ENTRY = Entry("a/1@0", "product", Outcome(1, kinds=["durability lost"]), 20.0, 10.0, "machine")
+ENTRY = Entry("a/1@0", "c0ffee00", Outcome(1, kinds=["durability lost"]), 20.0, 10.0, "machine")
 
 
 class JournalFile(unittest.TestCase):

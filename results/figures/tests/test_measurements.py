@@ -11,13 +11,12 @@ from ..job import Job
 from ..measurements import costs, defects
 from ..outcome import Entry, Outcome
 from ..procedures import MutantsTable
-from ..product import Product
 from ..results import Measurement, Results
 from ..schedule import is_ready, remaining
 from .fixture import Repository
 
 DOCUMENTS = ("README.md", "results/README.md", "results/benchmark/README.md")
-PRODUCT = Product("version", "c0ffee00")
+COMMIT = "c0ffee00"
 VALID = Outcome(0, version="1.2.3", numbers=defaultdict(float), text="A table.")
 VIOLATED = replace(VALID, exit=1, kinds=["durability lost"], is_expected=True)
 
@@ -27,16 +26,17 @@ class Measurements(Repository):
         self, names: str, outcome: Callable[[Job], Outcome], cause: str = "unknown"
     ) -> tuple[list[Measurement], Results]:
         """Completes some measurements, or all, and writes their blocks."""
-        selected = [it for it in measurements.load(self.root)[0] if it.name in names or not names]
+        known, _ = measurements.load(self.root, self.root)
+        selected = [it for it in known if it.name in names or not names]
         entries: list[Entry] = []
-        results = Results(PRODUCT, entries, {})
+        results = Results(COMMIT, entries, {})
         while jobs := remaining(selected, results):
             ready = [job for job in jobs if is_ready(job, results)]
             self.assertTrue(ready, jobs)
-            entries += [Entry(it.key, "version", outcome(it), 30, 900, "a machine") for it in ready]
-            results = Results(PRODUCT, entries, {})
+            entries += [Entry(it.key, COMMIT, outcome(it), 30, 900, "a machine") for it in ready]
+            results = Results(COMMIT, entries, {})
         runs = results.unattributed(job for it in selected for job in it.jobs(results))
-        results = Results(PRODUCT, entries, dict.fromkeys(runs, cause))
+        results = Results(COMMIT, entries, dict.fromkeys(runs, cause))
         self.assertEqual([gap for it in selected for gap in report.gaps(it, results)], [])
         report.write(self.root, [block for it in selected for block in it.blocks(results)])
         return selected, results
@@ -57,7 +57,7 @@ class Measurements(Repository):
             blocks = [block for it in selected for block in it.blocks(results)]
             self.assertCountEqual([(it.document, it.name) for it in blocks], markers)
             for block in blocks:
-                self.assertIn(PRODUCT.commit, block.text)
+                self.assertIn(COMMIT, block.text)
                 self.assertNotRegex(block.text, r"[ \t]\n")
                 for table in re.findall(r"(?:^\|.*\n)+", block.text, re.MULTILINE):
                     self.assertEqual(len({row.count("|") for row in table.splitlines()}), 1, table)
