@@ -1,6 +1,6 @@
-//! A minimal rtnetlink(7) client for queue lengths, veth pairs and bridges. These have no ioctl, or
-//! one that requires privileges in the initial user namespace. Each request is synchronous and
-//! applies to the calling thread's network namespace.
+//! A minimal rtnetlink(7) client for queue lengths, routes, veth pairs and bridges. Most have no
+//! ioctl, or one that requires privileges in the initial user namespace. Each request is
+//! synchronous and applies to the calling thread's network namespace.
 
 use std::{
     io,
@@ -14,7 +14,7 @@ pub(super) type Mac = [u8; 6];
 
 /// Sets the transmit queue length of `interface` to `packets`.
 pub(super) fn set_queue_length(interface: &str, packets: u32) -> io::Result<()> {
-    let mut request = LinkRequest::new(libc::RTM_NEWLINK, 0, interface, 0);
+    let mut request = Request::for_link(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_TXQLEN, &packets.to_ne_bytes());
     request.execute()
 }
@@ -45,7 +45,7 @@ pub(super) fn add_bridge(name: &str) -> io::Result<()> {
 
 /// Attaches `interface` to the bridge with index `bridge`, and brings it up.
 pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
-    let mut request = LinkRequest::new(libc::RTM_NEWLINK, 0, interface, 0);
+    let mut request = Request::for_link(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_MASTER, &bridge.to_ne_bytes());
     request.execute()?;
     raise(interface)
@@ -53,12 +53,12 @@ pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
 
 /// Brings `interface` up.
 pub(super) fn raise(interface: &str) -> io::Result<()> {
-    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).execute()
+    Request::for_link(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).execute()
 }
 
 /// Disables ARP on `interface`, so that all its packets go directly to its peer.
 pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
-    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).execute()
+    Request::for_link(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).execute()
 }
 
 /// Returns true if the operational state (RFC 2863) of `interface` is up, which means that its
@@ -68,7 +68,7 @@ pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
 /// "not known to be down", and packets are dropped.
 pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
     const IF_OPER_UP: u8 = 6;
-    let response = LinkRequest::new(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
+    let response = Request::for_link(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
     let kind = response.get(4..6).unwrap_or_default();
     if kind == libc::RTM_NEWLINK.to_ne_bytes() {
         let attributes = response.get(16 + INTERFACE_INFO..).unwrap_or_default();
@@ -78,16 +78,35 @@ pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
     parse_ack(&response).and(Ok(false))
 }
 
+/// Routes multicast and the limited broadcast through `interface`. On a real machine, the default
+/// route does that.
+pub(super) fn route_group_traffic(interface: &str) -> io::Result<()> {
+    let index = nix::net::if_::if_nametoindex(interface)?;
+    let family = u8::try_from(libc::AF_INET).expect("AF_INET is a small number");
+    for (network, prefix_length) in [([224, 0, 0, 0], 4), ([255; 4], 32)] {
+        let mut request = Request::new(libc::RTM_NEWROUTE, libc::NLM_F_CREATE | libc::NLM_F_EXCL);
+        // An `rtmsg`, with no source prefix, type of service or flags.
+        request.0.extend([family, prefix_length, 0, 0]);
+        request.0.extend([libc::RT_TABLE_MAIN, libc::RTPROT_BOOT]);
+        request.0.extend([libc::RT_SCOPE_LINK, libc::RTN_UNICAST]);
+        request.0.extend([0; 4]);
+        request.attribute(libc::RTA_DST, &network);
+        request.attribute(libc::RTA_OIF, &index.to_ne_bytes());
+        request.execute()?;
+    }
+    Ok(())
+}
+
 /// Deletes `interface`. Deleting a veth also deletes its peer.
 pub(super) fn remove(interface: &str) -> io::Result<()> {
-    LinkRequest::new(libc::RTM_DELLINK, 0, interface, 0).execute()
+    Request::for_link(libc::RTM_DELLINK, 0, interface, 0).execute()
 }
 
 fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
     const INFO_KIND: u16 = 1;
     const INFO_DATA: u16 = 2;
     let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-    let mut request = LinkRequest::new(libc::RTM_NEWLINK, create, name, 0);
+    let mut request = Request::for_link(libc::RTM_NEWLINK, create, name, 0);
     let mut info = Vec::new();
     attribute(&mut info, INFO_KIND, kind.as_bytes());
     if !data.is_empty() {
@@ -101,11 +120,11 @@ fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
 const INTERFACE_INFO: usize = 16;
 
 /// A netlink message under construction, without its leading length field.
-struct LinkRequest(Vec<u8>);
+struct Request(Vec<u8>);
 
-impl LinkRequest {
-    /// Starts a request. `flags` are netlink flags, and `set` are the interface flags to enable.
-    fn new(kind: u16, flags: i32, interface: &str, set: i32) -> Self {
+impl Request {
+    /// Starts a request with these netlink `flags`.
+    fn new(kind: u16, flags: i32) -> Self {
         let flags = flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK;
         let flags = u16::try_from(flags).expect("netlink flags are 16 bits");
         let mut body = Vec::new();
@@ -113,6 +132,12 @@ impl LinkRequest {
         body.extend(flags.to_ne_bytes());
         // The sequence number and port are 0, because each socket carries one request.
         body.extend([0; 8]);
+        Self(body)
+    }
+
+    /// Starts a request for `interface`. `set` are the interface flags to enable.
+    fn for_link(kind: u16, flags: i32, interface: &str, set: i32) -> Self {
+        let Self(mut body) = Self::new(kind, flags);
         // An `ifinfomsg` with index 0, so that the interface is looked up by name.
         body.extend([0; 8]);
         // The interface flags and their change mask.

@@ -169,6 +169,8 @@ fn configure_one(of: Endpoint, mtu: u16, arp: bool) -> Result<(), NetworkError> 
     sys::switch_offloads_off(INTERFACE)
         .and_then(|()| sys::assign(INTERFACE, address_of(of), mtu))
         .map_err(|error| failed(of, error))?;
+    netlink::route_group_traffic(INTERFACE)
+        .map_err(|source| failed(of, ("add the multicast routes", source)))?;
     // Do this last, because bringing an interface up resets its flags.
     if !arp {
         let set = netlink::set_no_arp(INTERFACE);

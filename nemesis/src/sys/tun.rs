@@ -39,12 +39,12 @@ pub(crate) fn assign(name: &str, address: Ipv4Addr, mtu: u16) -> Result<(), Fail
     request(&socket, name, InterfaceIoctl::Address(address))?;
     request(&socket, name, InterfaceIoctl::Netmask(netmask))?;
     request(&socket, name, InterfaceIoctl::Mtu(mtu))?;
-    request(&socket, name, InterfaceIoctl::Up)
+    request(&socket, name, InterfaceIoctl::Up(libc::IFF_MULTICAST))
 }
 
 /// Brings up the loopback interface of the calling thread's namespace.
 pub(crate) fn raise_loopback() -> Result<(), FailedCall> {
-    request(&socket()?, "lo", InterfaceIoctl::Up)
+    request(&socket()?, "lo", InterfaceIoctl::Up(0))
 }
 
 /// Sets the MTU of an interface of the calling thread's namespace.
@@ -91,7 +91,8 @@ fn socket() -> Result<UdpSocket, FailedCall> {
 #[derive(Clone, Copy)]
 enum InterfaceIoctl {
     Tun,
-    Up,
+    /// Brings the interface up, with these further flags.
+    Up(i32),
     Netmask(Ipv4Addr),
     Mtu(u16),
     Address(Ipv4Addr),
@@ -112,7 +113,9 @@ fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(
     let argument = &mut request.ifr_ifru;
     match ioctl {
         InterfaceIoctl::Tun => argument.ifru_flags = short(libc::IFF_TUN | libc::IFF_NO_PI),
-        InterfaceIoctl::Up => argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING),
+        InterfaceIoctl::Up(flags) => {
+            argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING | flags)
+        }
         InterfaceIoctl::Mtu(mtu) => argument.ifru_mtu = mtu.into(),
         InterfaceIoctl::Address(ip) | InterfaceIoctl::Netmask(ip) => {
             argument.ifru_addr = sockaddr(ip);
@@ -121,7 +124,7 @@ fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(
     }
     let (code, call) = match ioctl {
         InterfaceIoctl::Tun => (libc::TUNSETIFF, "TUNSETIFF"),
-        InterfaceIoctl::Up => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
+        InterfaceIoctl::Up(_) => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
         InterfaceIoctl::Mtu(_) => (libc::SIOCSIFMTU, "SIOCSIFMTU"),
         InterfaceIoctl::Address(_) => (libc::SIOCSIFADDR, "SIOCSIFADDR"),
         InterfaceIoctl::Netmask(_) => (libc::SIOCSIFNETMASK, "SIOCSIFNETMASK"),

@@ -1,6 +1,7 @@
 //! The switch's forwarding thread. It blocks only in epoll.
 
 use std::{
+    net::Ipv4Addr,
     os::fd::{AsFd, OwnedFd},
     sync::{
         Arc,
@@ -74,8 +75,8 @@ const TIMER: u64 = u64::MAX - 1;
 /// a new partition waits for at most a few hundred microseconds.
 const BATCH: usize = 64;
 
-/// The position of the destination address in an IPv4 header, which is at least 20 bytes long.
-const DESTINATION: std::ops::Range<usize> = 16..20;
+/// The broadcast address of the cluster's subnet.
+const BROADCAST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 255);
 
 impl Carrier {
     pub(super) fn new(ports: Vec<Port>, shared: Arc<SharedState>) -> std::io::Result<Self> {
@@ -204,10 +205,20 @@ impl Carrier {
     }
 
     fn carry_packet(&mut self, matrix: &Matrix, from: usize, packet: &[u8]) {
-        // Drop broadcasts and packets for unknown addresses, as a router would.
-        let Some(to) = self.receiver(packet) else {
+        let Some(destination) = packet::destination(packet) else {
             return;
         };
+        if destination.is_multicast() || destination.is_broadcast() || destination == BROADCAST {
+            // Each copy meets the faults of its own edge.
+            for to in (0..self.ports.len()).filter(|to| *to != from) {
+                self.carry_to(matrix, from, to, packet);
+            }
+        } else if let Some(to) = self.port_of(destination) {
+            self.carry_to(matrix, from, to, packet);
+        }
+    }
+
+    fn carry_to(&mut self, matrix: &Matrix, from: usize, to: usize, packet: &[u8]) {
         if !self.passes(matrix, from, to) {
             return;
         }
@@ -235,8 +246,8 @@ impl Carrier {
         let shared = Arc::clone(&self.shared);
         let packets = std::mem::take(&mut *lock(&shared.released));
         for (edge, packet) in packets {
-            let from = endpoint_index(edge.from).into();
-            self.carry_packet(&lock(&shared.matrix), from, &packet);
+            let [from, to] = [edge.from, edge.to].map(endpoint_index);
+            self.carry_to(&lock(&shared.matrix), from.into(), to.into(), &packet);
         }
     }
 
@@ -337,17 +348,12 @@ impl Carrier {
         };
     }
 
-    /// Returns the index of the destination port of an IPv4 packet.
-    fn receiver(&self, packet: &[u8]) -> Option<usize> {
-        let is_ipv4 = packet.first().is_some_and(|byte| byte >> 4 == 4);
-        let destination: [u8; 4] = packet.get(DESTINATION)?.try_into().ok()?;
-        if !is_ipv4 {
-            return None;
-        }
-        if destination == CLIENT_ADDRESS.octets() {
+    /// Returns the index of the port that has `address`.
+    fn port_of(&self, address: Ipv4Addr) -> Option<usize> {
+        if address == CLIENT_ADDRESS {
             return Some(0);
         }
-        match destination {
+        match address.octets() {
             [10, 77, 0, node] if (1..self.ports.len()).contains(&node.into()) => Some(node.into()),
             _ => None,
         }

@@ -3,7 +3,16 @@
 //! The exported functions accept arbitrary bytes, and leave packets that they do not apply to
 //! unchanged.
 
+use std::net::Ipv4Addr;
+
 use crate::{network::tap::Segment, node::Edge};
+
+/// Returns the destination address, if `packet` is an IPv4 packet.
+pub(super) fn destination(packet: &[u8]) -> Option<Ipv4Addr> {
+    let header = packet.first_chunk::<20>()?;
+    let address = *header.last_chunk::<4>()?;
+    (header[0] >> 4 == 4).then_some(address.into())
+}
 
 /// Returns the offset of the IP payload, if `packet` is an unfragmented IPv4 packet.
 fn transport_at(packet: &[u8]) -> Option<usize> {

@@ -51,6 +51,8 @@ impl Port {
             .map_err(|error| failed(of, error))?;
         netlink::set_queue_length(INTERFACE, QUEUE_PACKETS)
             .map_err(|source| failed(of, ("set the queue length", source)))?;
+        netlink::route_group_traffic(INTERFACE)
+            .map_err(|source| failed(of, ("add the multicast routes", source)))?;
         let header = Vec::new();
         Ok((Self { device, header }, bounds_tcp_backoff))
     }
