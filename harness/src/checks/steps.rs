@@ -7,7 +7,7 @@ use super::survey::Survey;
 use crate::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::scenario::{Step, StepEvent, StepStatus};
+use ordeal_nemesis::scenario::{Condition, Step, StepEvent, StepStatus};
 
 /// Returns the steps that ended with `status`.
 fn failed_steps(steps: &[StepEvent], status: StepStatus) -> Vec<FailedStep> {
@@ -52,7 +52,8 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 
 /// Checks that no `expect` step failed. Returns `None` if the plan has no such step.
 ///
-/// Expectations have deadlines, so an overload makes their failure inconclusive.
+/// Expectations have deadlines, so an overload makes their failure inconclusive. It cannot
+/// explain an operation that succeeded although `no ok` was expected.
 pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let scenario = evidence.plan.scenario.as_ref()?;
     let is_expectation = |step: &&Step| matches!(step, Step::Expect { .. });
@@ -60,6 +61,17 @@ pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Find
     let (load, at) = (&evidence.record.machine_load, &evidence.record.phases);
     let overload = load.overload(at.main, at.stopped);
     let failed = failed_steps(&evidence.steps, StepStatus::Failed);
+    let forbids_success = |failed: &FailedStep| {
+        let step = scenario.script.steps.get(failed.step.wrapping_sub(1));
+        matches!(
+            step,
+            Some(Step::Expect {
+                that: Condition::NoOk(_),
+                ..
+            })
+        )
+    };
+    let overload = overload.filter(|_| !failed.iter().any(forbids_success));
     let (validity, overload) = match overload {
         _ if failed.is_empty() => (Validity::Valid, None),
         Some(_) => (Validity::Unknown, overload),

@@ -143,6 +143,11 @@ fn scenario_checks_apply_only_to_a_scenario() {
     );
     ended(open, "missed", Run::interrupt);
     let failed = "3 progress.expectations! coverage.scenario";
+    ended(failed, "failed", |run| {
+        let scenario = "name = 's'\nsummary = 's'\nstep = [{ expect = 'no ok', for = '1s' }]";
+        run.evidence.plan.scenario = Some(toml::from_str(scenario).unwrap());
+        run.overload();
+    });
     let details = &ended(failed, "failed", |_| {}).progress.findings[1].details;
     assert_eq!(details["first"]["text"], "x");
     let untriggered = || unconfirmed(2, "kill n2 on new-leader");
