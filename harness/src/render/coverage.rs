@@ -98,7 +98,9 @@ impl Display for UnconfirmedFault {
 
 impl Display for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let successes = format!("{} succeeded", counted(self.ok, "operation"));
+        // The verdict's own counts include the other phases.
+        let operations = counted(self.ok, "operation");
+        let successes = format!("{operations} of the main phase succeeded");
         let share = match (self.ok_during_faults, self.ok_after_outage) {
             (Some(count), _) => format!(", {} of them during faults", grouped(count)),
             (_, Some(count)) => format!(", {} of them after an outage", grouped(count)),

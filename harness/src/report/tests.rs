@@ -138,6 +138,25 @@ fn worst_verdict_fits_in_thirty_lines() {
 }
 
 #[test]
+fn shortened_verdict_still_names_the_undecided_checks() {
+    let mut sample = routed();
+    let undecided = |check| {
+        let finding = Finding::new(check, Validity::Unknown, &"many words ".repeat(200));
+        AxisVerdict::of(vec![finding])
+    };
+    sample.verdict.progress = undecided(RECOVERY);
+    let text_with_one = sample.render(text);
+    sample.verdict.coverage = undecided("operations");
+    for (text, row) in [
+        (text_with_one, "progress unknown many words"),
+        (sample.render(text), "others unknown progress, coverage"),
+    ] {
+        let words = Vec::from_iter(text.split_whitespace()).join(" ");
+        assert!(words.contains(row), "{text}");
+    }
+}
+
+#[test]
 fn dominant_errors_and_lost_files_are_named() {
     let mut sample = routed();
     let window = (Time(4_500_000_000), Time(4_600_000_000));

@@ -27,7 +27,7 @@ struct Layout {
     merges_rows: bool,
     /// Whether checks that passed are left out, except for those of the workloads and faults.
     hides_passed: bool,
-    /// Whether the notes on the limits of a failed run's coverage are left out too.
+    /// Whether a failed run omits the notes on its coverage, and has one line for undecided checks.
     hides_limits: bool,
     /// Whether each workload has a status line, which is wider than a cell of the table.
     flattens_table: bool,
@@ -167,14 +167,15 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
         blocks.push(table(summary, &rows, layout));
     }
     let merged = merged_rows(&merged);
+    let is_essential = |line: &StatusLine| ["workloads", "faults"].contains(&line.label);
     let lines = merged.iter().chain(&summary.lines).filter(|line| {
-        let is_essential = ["workloads", "faults"].contains(&line.label);
-        match line.validity {
-            Validity::Valid => !layout.hides_passed || is_essential,
-            Validity::Unknown => !hides_limits || is_essential,
-            Validity::Invalid => true,
-        }
+        line.validity != Validity::Valid || !layout.hides_passed || is_essential(line)
     });
+    let (undecided, lines): (Vec<_>, Vec<_>) = lines.partition(|line| {
+        hides_limits && line.validity == Validity::Unknown && !is_essential(line)
+    });
+    let undecided = merged_lines(&undecided);
+    let lines = lines.into_iter().chain(&undecided);
     checks.extend(lines.map(|line| (line.label, line.validity, line.text.as_str())));
     blocks.push(status_lines(&checks, layout));
     blocks.extend(anomalies);
@@ -254,6 +255,25 @@ fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
         label: "workloads",
         validity: Validity::Valid,
         text: format!("{} checked: {list}", rows.len()),
+    })
+}
+
+/// Returns one line for the undecided checks in `lines`. If there are several, it only names them.
+fn merged_lines(lines: &[&StatusLine]) -> Option<StatusLine> {
+    let (label, text) = match lines {
+        [] => return None,
+        [only] => (only.label, only.text.clone()),
+        several => {
+            let mut labels = Vec::from_iter(several.iter().map(|line| line.label));
+            labels.dedup();
+            ("others", labels.join(", "))
+        }
+    };
+    let validity = Validity::Unknown;
+    Some(StatusLine {
+        label,
+        validity,
+        text,
     })
 }
 
