@@ -25,6 +25,7 @@ mod setting;
 // The cluster and its monitors.
 mod audit;
 mod backoff;
+mod backward_step;
 mod cluster_view;
 mod deployed_cluster;
 mod deployment;
@@ -35,7 +36,6 @@ mod log_times;
 mod mortality;
 mod namespace;
 mod observer;
-mod oversleep;
 mod revival;
 mod site;
 mod tasks;
@@ -56,6 +56,7 @@ mod scenario;
 
 // Recording and the live log.
 mod live;
+mod reboot;
 mod recorder;
 mod recording;
 mod watch;

@@ -6,6 +6,7 @@ mod approvals;
 pub(crate) mod confined;
 mod files;
 mod history;
+mod hosts;
 mod log;
 mod node_logs;
 mod packing;
@@ -16,6 +17,7 @@ pub(crate) use alarm::Alarm;
 pub(crate) use approvals::{Approvals, is_of_another_user};
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
+pub(crate) use hosts::add_host_names;
 pub(crate) use log::tail;
 pub(crate) use node_logs::{
     JOURNAL_FILE, LOG_TIMES_FILE, LogLine, LogMark, MessageRecord, NodeLogs,
@@ -94,6 +96,25 @@ impl RunDirectory {
             _held: held.map(Arc::new),
             ..RunDirectory::existing(path)
         })
+    }
+
+    /// Removes the directory of a run that could not start, and points `latest` at the run before.
+    ///
+    /// # Errors
+    /// If the directory or the link cannot be removed.
+    pub(crate) fn discard(&self) -> io::Result<()> {
+        fs::remove_dir_all(&self.path)?;
+        let runs = self.path.parent().unwrap_or(&self.path);
+        let latest = runs.join("latest");
+        // Another run may have started since.
+        if latest.exists() {
+            return Ok(());
+        }
+        let entries = fs::read_dir(runs)?.flatten().map(|entry| entry.path());
+        match entries.filter(|run| run.join("plan.toml").is_file()).max() {
+            Some(last) => link_latest(runs, &last).map_err(io::Error::other),
+            None => fs::remove_file(&latest),
+        }
     }
 
     /// Refers to the directory of a finished run, without locking it.

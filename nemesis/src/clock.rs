@@ -8,17 +8,30 @@
 //! (`clock/follow.rs`), so a server started by a wrapper script is covered from its first
 //! instruction. Forked children inherit the patch, and are discovered when the skew changes.
 //!
-//! System calls that bypass the vDSO are not affected, nor are sleeps until an absolute wall-clock
-//! time. Monotonic clocks are deliberately left alone, because kernels never let them jump.
+//! The kernel's clock stays correct, so a seccomp listener translates the system calls that pass a
+//! wall-clock time to or from the kernel (`clock/calls.rs`). Monotonic clocks are deliberately left
+//! alone, because kernels never let them jump.
 
+#[cfg(target_arch = "x86_64")]
+mod calls;
 #[cfg(target_arch = "x86_64")]
 mod follow;
 #[cfg(target_arch = "x86_64")]
 mod patch;
+#[cfg(target_arch = "x86_64")]
+mod reads;
 mod skew;
 pub(crate) mod time_report;
 #[cfg(target_arch = "x86_64")]
+mod timespec;
+#[cfg(target_arch = "x86_64")]
+mod untranslated;
+mod usage;
+#[cfg(target_arch = "x86_64")]
 mod vdso;
+#[cfg(target_arch = "x86_64")]
+mod waits;
+mod wall_clock;
 
 #[cfg(not(target_arch = "x86_64"))]
 #[path = "clock/unsupported.rs"]
@@ -33,7 +46,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use self::patch::PatchedProcess;
+#[cfg(not(target_arch = "x86_64"))]
+use self::patch::{interceptor, restart_waits};
+#[doc(hidden)]
+pub use self::usage::{ClockUsage, TimeInterface, UntranslatedUse};
+pub(crate) use self::wall_clock::WallClock;
+#[cfg(target_arch = "x86_64")]
+use self::{calls::interceptor, waits::restart_waits};
+use self::{patch::PatchedProcess, skew::SkewParameters};
 pub use self::{skew::Skew, time_report::ClockReport};
 use crate::{
     intercept::{Interceptor, filter},
@@ -66,6 +86,13 @@ pub trait Clocks: Send + Sync {
 
     /// Returns the nodes whose clocks are currently skewed.
     fn wrong(&self) -> Vec<Node>;
+
+    /// Returns what the system calls of `node` have shown since its skew was applied. The skew must
+    /// still be active.
+    #[doc(hidden)]
+    fn usage(&self, _node: Node) -> ClockUsage {
+        ClockUsage::default()
+    }
 }
 
 /// The offset of a node's wall clock at one point in time.
@@ -108,49 +135,6 @@ pub enum ClockError {
     },
 }
 
-/// A skew in the form in which it is stored in a patched process.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct SkewParameters {
-    offset_ns: i64,
-    base_ns: i64,
-    /// The drift per real nanosecond since `base_ns`, in units of 2^-32 ns.
-    rate: i64,
-    /// The length of the alternating skewed and correct phases since `base_ns`, or 0 if the clock
-    /// is always skewed.
-    period_ns: i64,
-}
-
-impl SkewParameters {
-    fn of(skew: Skew, now_ns: i64) -> Self {
-        let (offset_ns, rate, period_ns) = match skew {
-            Skew::Offset { ns } => (ns, 0, 0),
-            Skew::Rate { millionths } => {
-                let gain = i64::from(millionths) - 1_000_000;
-                (0, (gain << 32) / 1_000_000, 0)
-            }
-            Skew::Strobe { ns, period_ns } => (ns, 0, period_ns),
-        };
-        Self {
-            offset_ns,
-            base_ns: now_ns,
-            rate,
-            period_ns,
-        }
-    }
-
-    /// Returns the clock's offset at real time `now_ns`, computed as the injected code does.
-    fn ahead_ns(&self, now_ns: i64) -> i64 {
-        let since = now_ns.wrapping_sub(self.base_ns);
-        if self.period_ns != 0 && (since.cast_unsigned() / self.period_ns.cast_unsigned()) & 1 == 1
-        {
-            return 0;
-        }
-        let drifted = (i128::from(since) * i128::from(self.rate)) >> 32;
-        self.offset_ns
-            .saturating_add(i64::try_from(drifted).unwrap_or(i64::MAX))
-    }
-}
-
 /// Returns the real wall-clock time in nanoseconds since the Unix epoch.
 #[allow(
     clippy::disallowed_types,
@@ -182,9 +166,14 @@ impl VdsoClocks {
         self.nodes.get(&node).cloned()
     }
 
-    /// Returns the handler for the exec calls of `node`.
+    /// Returns a handler for the system calls of one process tree of `node`.
     pub(crate) fn interceptor(&self, node: Node) -> Option<Box<dyn Interceptor>> {
-        Some(Box::new(self.of(node)?))
+        self.of(node).map(interceptor)
+    }
+
+    /// Returns the time as `node` sees it.
+    pub(crate) fn wall_clock(&self, node: Node) -> Option<Arc<WallClock>> {
+        Some(Arc::clone(&self.nodes.get(&node)?.wall))
     }
 
     fn node(&self, node: Node) -> Result<&NodeClock, ClockError> {
@@ -203,8 +192,16 @@ impl Clocks for VdsoClocks {
     }
 
     fn wrong(&self) -> Vec<Node> {
-        let wrong = self.nodes.iter().filter(|(_, clock)| clock.is_skewed());
+        let wrong = self
+            .nodes
+            .iter()
+            .filter(|(_, clock)| clock.wall.is_skewed());
         wrong.map(|(node, _)| *node).collect()
+    }
+
+    fn usage(&self, node: Node) -> ClockUsage {
+        let usage = self.node(node).map(|clock| clock.wall.usage(node));
+        usage.unwrap_or_default()
     }
 }
 
@@ -212,12 +209,13 @@ impl Clocks for VdsoClocks {
 #[derive(Debug)]
 pub(crate) struct NodeClock {
     node: Node,
+    wall: Arc<WallClock>,
+    /// Lock it before `wall`.
     state: Mutex<ClockState>,
 }
 
 #[derive(Debug, Default)]
 struct ClockState {
-    parameters: SkewParameters,
     /// The node's process tree, once it has been started.
     tree: Option<ProcessTree>,
     /// The processes known to be patched, by pid.
@@ -239,11 +237,12 @@ impl NodeClock {
     fn new(node: Node) -> Self {
         Self {
             node,
+            wall: Arc::default(),
             state: Mutex::default(),
         }
     }
 
-    /// Configures `command` to stop at its first exec, and to report later execs by its process
+    /// Configures `command` to stop at its first exec, and to report later calls by its process
     /// tree. The thread that spawns it must then call [`NodeClock::adopt`].
     ///
     /// # Errors
@@ -251,23 +250,23 @@ impl NodeClock {
     /// Fails if a socket or thread cannot be created.
     pub(crate) fn trace(self: &Arc<Self>, command: &mut Command) -> io::Result<()> {
         patch::trace(command);
-        // If another backend has installed the listener, that one reports the exec calls.
-        filter(vec![Box::new(Arc::clone(self))], false).map(|it| it.install_before_exec(command))
+        // If another backend has installed the listener, that one reports the calls.
+        filter(vec![interceptor(Arc::clone(self))], false)?.install_before_exec(command);
+        Ok(())
     }
 
     /// Patches the newly spawned process `pid` and lets it run.
     pub(crate) fn adopt(&self, pid: u32, tree: &ProcessTree) -> Result<(), ClockError> {
         let mut state = lock(&self.state);
-        *state = ClockState {
-            parameters: state.parameters,
-            ..ClockState::default()
-        };
-        let patched =
-            PatchedProcess::adopt(pid, &state.parameters).map_err(|why| ClockError::Patch {
+        *state = ClockState::default();
+        self.wall.begin_incarnation(pid);
+        let patched = PatchedProcess::adopt(pid, &self.wall.parameters()).map_err(|why| {
+            ClockError::Patch {
                 node: self.node,
                 pid,
                 why,
-            })?;
+            }
+        })?;
         let raw = i32::try_from(pid).expect("a pid fits in i32");
         state.patched.insert(raw, patched);
         state.tree = Some(tree.clone());
@@ -278,8 +277,19 @@ impl NodeClock {
         let parameters = skew.map_or_else(SkewParameters::default, |skew| {
             SkewParameters::of(skew, now_ns())
         });
+        let waits = self.wall.begin_step(parameters);
+        let reading = self.update_processes(skew.is_some());
+        self.wall.end_step();
+        if restart_waits(waits).is_err() {
+            self.wall
+                .note_untranslated(TimeInterface::WaitInProgress, now_ns());
+        }
+        reading
+    }
+
+    /// Writes the current parameters into every process of the node, including new ones.
+    fn update_processes(&self, is_skewed: bool) -> Result<Option<Reading>, ClockError> {
         let began = Instant::now();
-        lock(&self.state).parameters = parameters;
         // Repeat until a pass changes nothing, because a process can fork before it is updated.
         loop {
             let mut state = lock(&self.state);
@@ -287,7 +297,7 @@ impl NodeClock {
                 SweepOutcome::Done => return self.reading(&state),
                 SweepOutcome::Changed => {}
                 // An unpatched process already has the correct time.
-                SweepOutcome::Unpatched(_) if skew.is_none() => return self.reading(&state),
+                SweepOutcome::Unpatched(_) if !is_skewed => return self.reading(&state),
                 SweepOutcome::Unpatched(pid) if began.elapsed() > PATCH_TIMEOUT => {
                     let why = state.failures.remove(&pid);
                     return Err(ClockError::Patch {
@@ -306,12 +316,8 @@ impl NodeClock {
 
     /// Writes the current parameters into every process of the node that lacks them.
     fn sweep(&self, state: &mut ClockState) -> Result<SweepOutcome, ClockError> {
-        let ClockState {
-            parameters,
-            tree,
-            patched,
-            ..
-        } = state;
+        let ClockState { tree, patched, .. } = state;
+        let parameters = &self.wall.parameters();
         let mut outcome = SweepOutcome::Done;
         let write = |pid: i32, patched: &PatchedProcess| match patched.write(parameters) {
             Ok(()) => Ok(()),
@@ -347,10 +353,6 @@ impl NodeClock {
             }
         }
         Ok(outcome)
-    }
-
-    fn is_skewed(&self) -> bool {
-        lock(&self.state).parameters != SkewParameters::default()
     }
 
     fn reading(&self, state: &ClockState) -> Result<Option<Reading>, ClockError> {
@@ -393,30 +395,4 @@ fn is_gone(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::UnexpectedEof
         || error.kind() == io::ErrorKind::WriteZero
         || error.raw_os_error() == Some(libc::ESRCH)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parameters_give_the_expected_offsets() {
-        const S: i64 = 1_000_000_000;
-        let offset = SkewParameters::of(Skew::Offset { ns: -11 }, 5 * S);
-        assert_eq!((offset.ahead_ns(5 * S), offset.ahead_ns(9 * S)), (-11, -11));
-        let rate = |millionths, base_ns| SkewParameters::of(Skew::Rate { millionths }, base_ns);
-        let fast = rate(1_100_000, 5 * S);
-        assert_eq!(fast.ahead_ns(5 * S), 0);
-        let ahead = fast.ahead_ns(15 * S);
-        assert!((ahead - S).abs() < 10, "{ahead}");
-        assert_eq!(rate(500_000, 0).ahead_ns(10 * S), -5 * S);
-        let strobe = Skew::Strobe {
-            ns: 7,
-            period_ns: 10,
-        };
-        let strobe = SkewParameters::of(strobe, 100);
-        let seen = [100, 109, 110, 119, 120].map(|now| strobe.ahead_ns(now));
-        assert_eq!(seen, [7, 7, 0, 0, 7]);
-        assert_eq!(SkewParameters::default().ahead_ns(1_700_000_000 * S), 0);
-    }
 }

@@ -6,6 +6,7 @@
 //! | [`LoopDisks`] | real ext4 or XFS on a loop device | a shutdown of the file system |
 //! | [`SeccompDisks`] | a real directory, behind a system call filter | unsupported |
 
+mod allocation;
 mod backend;
 mod change;
 mod content;
@@ -23,6 +24,7 @@ mod journal;
 mod loop_disks;
 mod mount;
 mod page_store;
+mod ranges;
 mod reach;
 mod rename;
 mod seccomp;

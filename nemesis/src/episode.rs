@@ -11,6 +11,7 @@
 mod check;
 mod deck;
 mod demand;
+mod pace;
 mod packer;
 mod player;
 mod record;

@@ -279,6 +279,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn slow_fsync_accepts_seconds() {
+        let parse = |delay| {
+            format!("disk n1: slow-fsync {delay}")
+                .parse::<FaultAction>()
+                .unwrap()
+        };
+        assert_eq!(parse("2s"), parse("2000ms"));
+    }
+
+    #[test]
     fn notation_round_trips() {
         for text in [
             "kill n1 n3",

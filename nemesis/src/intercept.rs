@@ -24,8 +24,9 @@ pub(crate) trait Interceptor: Send {
 
 /// Returns a [`Filter`] whose calls `all` handle.
 pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::Result<Filter> {
-    let mut all = Vec::from_iter(all.into_iter().map(|it| (it.rules(), it)));
-    let rules = Vec::from_iter(all.iter().flat_map(|(rules, _)| rules).copied());
+    let with_rules = |interceptor: Box<dyn Interceptor>| (interceptor.rules(), interceptor);
+    let mut all = Vec::from_iter(all.into_iter().map(with_rules));
+    let rules = Vec::from_iter(all.iter().flat_map(|(rules, _)| rules).cloned());
     // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
     // so a node never sees a false success.
     Filter::new(&rules, is_required, move |listener| {
@@ -33,7 +34,10 @@ pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::R
         let mut timeout = None;
         while let Ok(call) = sys::receive_syscall(listener, timeout) {
             for (rules, interceptor) in &mut all {
-                let is_own = |call: &&Syscall| rules.iter().any(|it| it.number == call.number);
+                let is_own = |call: &&Syscall| {
+                    let mut rules = rules.iter();
+                    rules.any(|rule| rule.matches(call.number, &call.args))
+                };
                 if let Some(call) = call.as_ref().filter(is_own) {
                     interceptor.handle(listener, call);
                 }

@@ -5,6 +5,7 @@
 pub use crate::{
     aim::{Aim, Region},
     backend::declared::{CustomStep, DeclaredFaults},
+    clock::{ClockUsage, TimeInterface, UntranslatedUse},
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
     disk::{
         crash_points::CrashPoints,
@@ -42,6 +43,7 @@ pub use crate::{
     sandbox::guard::{enter_unprivileged, namespace_obstacle},
     scenario::play::FaultRequest,
     schedule::fault_plan::FaultPlan,
+    sys::{Machine, show_boot_id},
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{
         SendTrigger, Trigger,

@@ -33,6 +33,7 @@ use crate::{
     network::Network,
     node::Node,
     proof::{Killed, Paused, Slowed, Starved, Stopped},
+    sys::{Boot, Machine},
 };
 
 /// Log parsing for the `ordeal` crate. Not a stable API.
@@ -172,6 +173,16 @@ pub trait Lifecycle: Send + Sync {
     /// Fails if the node is not running, is not limited, or remains limited.
     fn allow_memory(&self, node: Node) -> Result<(), ProcessError>;
 
+    /// Gives the next processes of `node`, which is down, the boot id `id` and empty shared memory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a namespace or a mount cannot be created.
+    #[doc(hidden)]
+    fn reboot(&self, _node: Node, _id: u128) -> Result<(), ProcessError> {
+        Ok(())
+    }
+
     /// Returns the lifecycle state of `node`.
     fn state(&self, node: Node) -> State;
 }
@@ -251,6 +262,7 @@ pub struct SpawnOptions {
 #[derive(Debug)]
 pub struct Processes {
     supervisors: BTreeMap<Node, Arc<Supervisor>>,
+    machines: BTreeMap<Node, Machine>,
 }
 
 impl Processes {
@@ -305,7 +317,16 @@ impl Processes {
         });
         Self {
             supervisors: supervisors.collect(),
+            machines: BTreeMap::new(),
         }
+    }
+
+    /// Makes a power loss reboot the nodes in `machines`. The network must have namespaces.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_machines(mut self, machines: BTreeMap<Node, Machine>) -> Self {
+        self.machines = machines;
+        self
     }
 
     /// Sends SIGTERM, then SIGKILL after `deadline`, and returns the exit status. Resumes a paused
@@ -376,6 +397,16 @@ impl Lifecycle for Processes {
 
     fn allow_memory(&self, node: Node) -> Result<(), ProcessError> {
         self.supervisor(node)?.allow_memory()
+    }
+
+    fn reboot(&self, node: Node, id: u128) -> Result<(), ProcessError> {
+        let supervisor = self.supervisor(node)?;
+        if let Some(machine) = self.machines.get(&node) {
+            let boot =
+                Boot::new(machine, id).map_err(|source| supervisor.call("reboot", source))?;
+            supervisor.namespace.set_boot(boot);
+        }
+        Ok(())
     }
 
     fn state(&self, node: Node) -> State {

@@ -6,6 +6,10 @@
 #![allow(unsafe_code)]
 
 mod block;
+mod boot;
+mod call_rule;
+#[cfg(target_arch = "x86_64")]
+mod kernel_clock;
 mod packet_socket;
 mod priority;
 #[cfg(target_arch = "x86_64")]
@@ -31,13 +35,20 @@ use nix::{
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 pub(crate) use block::{attach_loop_device, shut_down_file_system, spawn_isolated};
+pub(crate) use boot::Boot;
+pub use boot::{Machine, show_boot_id};
+pub(crate) use call_rule::CallRule;
+#[cfg(target_arch = "x86_64")]
+pub(crate) use kernel_clock::KernelClock;
 pub(crate) use packet_socket::{open_packet_socket, overrun};
 pub(crate) use priority::set_realtime_priority;
 #[cfg(target_arch = "x86_64")]
-pub(crate) use ptrace::{PendingExec, TracedProcess, trace_from_exec};
+pub(crate) use ptrace::{
+    PendingExec, RESTART_UNLESS_HANDLED, TracedProcess, restart_calls, trace_from_exec,
+};
 pub(crate) use seccomp::{
-    CallRule, EXEC_CALLS, Filter, HANDOVER, Syscall, SyscallReply, can_filter_calls,
-    receive_syscall, reply_to_syscall,
+    EXEC_CALLS, Filter, HANDOVER, Syscall, SyscallReply, can_filter_calls, receive_syscall,
+    reply_to_syscall,
 };
 pub(crate) use socket_drops::{drop_packets, dropped_packets};
 pub(crate) use tun::{
@@ -115,6 +126,13 @@ pub(crate) fn mark_before_exec(command: &mut Command, mark: u64) {
     };
     // SAFETY: as in `enter_before_exec`, with setrlimit in place of setns.
     unsafe { command.pre_exec(prepare) };
+}
+
+/// Configures `command` to enter `boot` before exec.
+pub(crate) fn boot_before_exec(command: &mut Command, boot: Arc<Boot>) {
+    // SAFETY: `Boot::enter` calls only setns, unshare, mount and umount2, on paths that were
+    // allocated earlier. It does not allocate or lock.
+    unsafe { command.pre_exec(move || boot.enter()) };
 }
 
 /// Makes spawning `command` fail with the error number of `error`.

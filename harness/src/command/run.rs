@@ -315,7 +315,7 @@ fn runtime_with_signals(interrupt: &Interrupt) -> io::Result<Runtime> {
 }
 
 /// Runs the plan. If it is interrupted during startup, removes the node data unless `keep_data` is
-/// set.
+/// set. If the target cannot run here, removes the run directory.
 async fn run_plan(
     plan: ResolvedPlan,
     setting: &RunSetting,
@@ -333,6 +333,11 @@ async fn run_plan(
                 setting.directory.remove_node_data()?;
             }
             Err(Failure::new(Exit::Interrupted(signal), error))
+        }
+        (RunError::Unfit(_), _) => {
+            // No node has started. The error matters more than a directory that stays.
+            drop(setting.directory.discard());
+            Err(error.into())
         }
         _ => Err(error.into()),
     }

@@ -104,6 +104,7 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
             healed: last.what != FaultPhase::Indeterminate || start.is_none(),
             met_by: Vec::new(),
             began_ns: None,
+            clock_usage: Default::default(),
         })
     };
     planned.iter().filter_map(record).collect()

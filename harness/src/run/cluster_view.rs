@@ -1,7 +1,7 @@
 //! The latest status of every node, which observers write and faults read.
 
+use super::backward_step::SteppedBack;
 use super::mortality::Mortality;
-use super::oversleep::Oversleepers;
 use super::revival::Revival;
 use crate::evidence::NodeDeath;
 use crate::plan::Plan;
@@ -52,7 +52,7 @@ pub(crate) struct ClusterView {
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
     pub(super) mortality: Mutex<Mortality>,
-    pub(super) oversleepers: Oversleepers,
+    pub(super) stepped_back: SteppedBack,
     pub(super) revival: Revival,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,

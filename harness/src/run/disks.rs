@@ -79,7 +79,11 @@ impl DiskKind {
             DiskKind::Fuse => {
                 let points = plan.faults().holds_disks().then(Arc::default);
                 let disks = FuseDisks::mount_with(sandbox, paths, plan.directories, points)?;
-                let disks = Arc::new(disks.with_capacity(plan.disk_bytes()));
+                let disks = disks.with_capacity(plan.disk_bytes());
+                let disks = Arc::new(match &clocks {
+                    Some(clocks) => disks.with_clocks(clocks),
+                    None => disks,
+                });
                 let shared = disks.clone();
                 let prepare = move |node, command: &mut Command| {
                     shared.intercept_syncs(node, command, clocks.as_deref())

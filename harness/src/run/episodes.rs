@@ -104,6 +104,7 @@ fn limits(plan: &Plan, election: Duration, is_backoff_bounded: bool) -> Limits {
         delay_max: DELAY_MAX.min(plan.op_timeout.0 / 20),
         served: served.into_iter().map(Node).collect(),
         repeats: plan.episodes.fills_time(),
+        time: (!plan.episodes.fills_time()).then_some(plan.time.0),
     }
 }
 
@@ -201,11 +202,11 @@ impl Cluster for LiveCluster<'_, '_> {
         })
     }
 
-    fn oversleepers(&mut self, time_ns: u64) -> Vec<Node> {
+    fn stepped_back(&mut self, time_ns: u64) -> Vec<Node> {
         let context = self.runner.context;
-        let oversleepers = &context.cluster.oversleepers;
-        let nodes = oversleepers.select(&self.finished, time_ns, &context.plan, &*context.nodes);
-        context.live.announce_oversleepers(&nodes);
+        let stepped_back = &context.cluster.stepped_back;
+        let nodes = stepped_back.select(&self.finished, time_ns, &context.plan, &*context.nodes);
+        context.live.announce_stepped_back(&nodes);
         nodes
     }
 

@@ -197,10 +197,10 @@ impl Live {
         self.print(event_line(label, message));
     }
 
-    /// Warns that `nodes` get a restart because they may be oversleeping.
-    pub(super) fn announce_oversleepers(&self, nodes: &[Node]) {
+    /// Warns that `nodes` get a restart because a heal has stepped their clock back.
+    pub(super) fn announce_stepped_back(&self, nodes: &[Node]) {
         for node in nodes {
-            let reason = "its clock was ahead, so it may sleep until a skewed time";
+            let reason = "the heal stepped its clock back, which delays its deadlines";
             self.log(
                 "warning",
                 format!("no recovery; restarting {node}: {reason}"),

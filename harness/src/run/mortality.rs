@@ -42,6 +42,7 @@ impl Mortality {
             healed: matches!(update.what, Healed | NoEffect | Skipped),
             met_by: Vec::new(),
             began_ns: None,
+            clock_usage: Default::default(),
         };
         self.faults.insert(update.fault, report);
     }

@@ -194,7 +194,7 @@ impl<'a> Runner<'a> {
         let (mut record, deployed, observers) = (self.record, self.deployed, self.observers);
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployed.irregularity());
-        record.facts.extend(self.cluster.oversleepers.fact());
+        record.facts.extend(self.cluster.stepped_back.fact());
         let points = deployed.disks.as_ref().and_then(|it| it.crash_points());
         record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {

@@ -208,6 +208,7 @@ pub(super) fn end(fault: RunningFault<'_>) -> FaultReport {
         healed: false,
         met_by: Vec::new(),
         began_ns: None,
+        clock_usage: Default::default(),
     });
     if let Some((from, to)) = record.window_ns {
         record.planned.for_ms = (to.saturating_sub(from) / 1_000_000).max(1);

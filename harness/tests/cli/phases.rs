@@ -18,6 +18,7 @@ tests! {
     cluster_that_never_serves_gets_no_verdict,
     exit_during_startup_gets_no_verdict,
     exit_during_the_warm_up_ends_the_run,
+    stall_during_the_warm_up_gets_a_warning,
     unplanned_defect_gets_no_verdict,
     data_of_the_warm_up_is_durable,
     outage_beyond_the_bound_violates_progress,
@@ -139,6 +140,16 @@ fn exit_during_the_warm_up_ends_the_run() {
     assert_exit(&output, 3);
     assert!(transcript(&output).contains("NO PROGRESS: a node exited"));
     assert!(results.main_ms() < 100);
+}
+
+fn stall_during_the_warm_up_gets_a_warning() {
+    let warnings = |behavior| {
+        let (_results, output) = run(behavior, "warm_up = '6s'");
+        assert_exit(&output, 0);
+        transcript(&output).matches("of the warm-up").count()
+    };
+    assert_eq!(warnings(stalled(seconds(1)..seconds(5))), 1);
+    assert_eq!(warnings(Behavior::default()), 0);
 }
 
 fn unplanned_defect_gets_no_verdict() {

@@ -8,6 +8,7 @@ tests! {
     acknowledged_writes_survive_power_losses,
     lying_fsync_loses_acknowledged_writes,
     missing_fsync_names_its_files_and_recurs_on_ext4: Cluster(7),
+    power_loss_reboots_the_node_and_a_kill_does_not: Cluster(3),
     seccomp_supports_disk_faults_but_not_power_loss: Slow("takes 20 s"),
 }
 
@@ -54,6 +55,44 @@ fn missing_fsync_names_its_files_and_recurs_on_ext4() {
     }
     let mut replay = ordeal(&["replay", "--disk", "ext4", "--times", "1", "--results"]);
     replay.arg(results.path()).arg(results.latest("")).exits(1);
+}
+
+/// Logs the boot id. After a reboot, also logs the shared memory, and leaves some behind.
+const BOOT_LOGGER: &str = r#"#!/bin/sh
+id=$(cat /proc/sys/kernel/random/boot_id)
+if [ "$id" = MACHINE ]; then
+    echo "boot $id"
+else
+    echo "boot $id $(ls /dev/shm | grep -c left) $(tail -n +2 /proc/sysvipc/shm | wc -l)"
+    touch /dev/shm/left && ipcmk --shmem 4096
+fi
+exec ORDEAL "$@"
+"#;
+
+fn power_loss_reboots_the_node_and_a_kill_does_not() {
+    prerequisite::fuse();
+    let results = Results::new();
+    let machine = crate::read("/proc/sys/kernel/random/boot_id");
+    let logger = BOOT_LOGGER.replace("MACHINE", machine.trim());
+    let node = results.program(
+        "node",
+        &logger.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal")),
+    );
+    let step = |fault| format!("inject = '{fault} n1'\nheal = 'all'\nwait = 'ok 2'\n");
+    let steps = ["power-loss", "kill", "power-loss"].map(step).concat();
+    let plan = results.plan(&script("nodes = 1\nworkload = 'set'\nrate = 30", &steps));
+    let output = results.run(&[&plan, "--node-binary", &node]);
+    let log = results.read("nodes/n1/log.txt");
+    let boots = log.lines().filter_map(|line| line.strip_prefix("boot "));
+    let boots = Vec::from_iter(boots.map(words));
+    assert!(boots.len() >= 4, "{}", transcript(&output));
+    let (second, third) = (boots[1][0], boots[3][0]);
+    assert_eq!(boots[0], [machine.trim()]);
+    assert_eq!(
+        boots[1..4],
+        [[second, "0", "0"], [second, "1", "1"], [third, "0", "0"]]
+    );
+    assert_ne!(second, third);
 }
 
 fn seccomp_supports_disk_faults_but_not_power_loss() {

@@ -12,7 +12,7 @@ tests! {
     worker_operations_show_recovery_after_an_early_heal,
     crash_explains_the_failure_to_recover,
     wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(6),
-    node_that_oversleeps_after_a_clock_fault_is_restarted: Cluster(6),
+    node_that_stalls_after_a_backward_step_is_restarted: Cluster(6),
     sidecar_stops_after_the_main_process,
 }
 
@@ -118,7 +118,7 @@ fn wrapped_node_gets_its_signals_and_its_panic_is_reported() {
 
 /// A script that stops its node for good once it has read a clock that is ahead, and that fails in
 /// the final shutdown if it is n3.
-const OVERSLEEPER: &str = r#"#!/bin/sh
+const STALLING_WRAPPER: &str = r#"#!/bin/sh
 ORDEAL "$@" &
 node=$! limit=$(($(date +%s) + 1800))
 case " $* " in *" --id=3 "*) trap 'exit 1' TERM ;; esac
@@ -127,12 +127,12 @@ kill -STOP $node
 exec sleep 3600
 "#;
 
-fn node_that_oversleeps_after_a_clock_fault_is_restarted() {
+fn node_that_stalls_after_a_backward_step_is_restarted() {
     if !cfg!(target_arch = "x86_64") {
         crate::prerequisite::missing("x86_64", "clock faults need it");
     }
     let results = Results::new();
-    let wrapper = OVERSLEEPER.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
+    let wrapper = STALLING_WRAPPER.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
     let node = results.program("node", &wrapper);
     let settings = "nodes = 3\nworkload = 'set'\nrate = 30\nrecovery_bound = '8s'";
     let steps = "wait = 'ok 10'\ninject = 'clock n2: +3600s'\nwait = '2s'\nheal = 'all'";

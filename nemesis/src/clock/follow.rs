@@ -6,27 +6,14 @@
 //!                                          ▼ patches its vDSO and detaches
 //! ```
 
-use std::{fs, os::fd::OwnedFd, sync::Arc};
+use std::{fs, os::fd::OwnedFd};
 
 use super::{NodeClock, lock, patch::PatchedProcess};
-use crate::{
-    intercept::Interceptor,
-    sys::{self, CallRule, PendingExec, Syscall, SyscallReply},
-};
-
-impl Interceptor for Arc<NodeClock> {
-    fn rules(&self) -> Vec<CallRule> {
-        sys::EXEC_CALLS.map(CallRule::from).into()
-    }
-
-    fn handle(&mut self, listener: &OwnedFd, call: &Syscall) {
-        self.follow(listener, call);
-    }
-}
+use crate::sys::{self, PendingExec, Syscall, SyscallReply};
 
 impl NodeClock {
     /// Continues the intercepted exec `call`, and patches the new executable before it runs.
-    fn follow(&self, listener: &OwnedFd, call: &Syscall) {
+    pub(super) fn follow(&self, listener: &OwnedFd, call: &Syscall) {
         let traced = i32::try_from(call.thread).ok().and_then(|thread| {
             let (process, parent) = origin(thread)?;
             PendingExec::seize(thread, process, parent == std::process::id())
@@ -38,7 +25,7 @@ impl NodeClock {
         };
         let pid = traced.pid();
         let mut state = lock(&self.state);
-        match PatchedProcess::inject(&traced, pid, &state.parameters) {
+        match PatchedProcess::inject(&traced, pid, &self.wall.parameters()) {
             Ok(patched) => {
                 state.failures.remove(&pid);
                 state.patched.insert(pid, patched);

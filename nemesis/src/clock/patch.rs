@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use super::{SkewParameters, vdso::Vdso};
+use super::{skew::SkewParameters, vdso::Vdso};
 use crate::sys::{TracedProcess, skew::SkewCode, trace_from_exec};
 
 /// A process whose vDSO contains the skew code.
@@ -132,14 +132,18 @@ fn patch(
     code: &SkewCode,
     parameters: &SkewParameters,
 ) -> Result<VdsoPatch, String> {
-    let parse = |vdso: Vdso<'_>| Ok((vdso.functions()?, vdso.free_space(code.bytes.len())?));
+    let parse = |vdso: Vdso<'_>| {
+        let code_at = vdso.free_space(code.bytes.len())?;
+        let sizes = vdso.cover(code_at + code.bytes.len())?;
+        Ok((vdso.functions()?, code_at, sizes))
+    };
     let parsed = Vdso::new(bytes).and_then(parse);
-    let (functions, code_at) = parsed.map_err(|error| error.to_string())?;
+    let (functions, code_at, sizes) = parsed.map_err(|error| error.to_string())?;
     let mut blob = code.bytes.to_vec();
     let mut put =
         |offset: usize, bytes: &[u8]| blob[offset..offset + bytes.len()].copy_from_slice(bytes);
     put(code.copies, &copy(parameters));
-    let mut writes = Vec::new();
+    let mut writes = Vec::from(sizes.map(|(at, size)| (at, size.to_le_bytes().to_vec())));
     for (name, entry, real) in [
         (
             "clock_gettime",
@@ -201,7 +205,8 @@ fn vdso_of(pid: i32, thread: i32) -> Result<(u64, File, Vec<u8>), String> {
     Ok((from, memory, bytes))
 }
 
-fn vdso_in(maps: &str) -> Result<(u64, u64), String> {
+/// Returns the start and the end of the vDSO in a memory map.
+pub(super) fn vdso_in(maps: &str) -> Result<(u64, u64), String> {
     let line = maps.lines().find(|line| line.ends_with("[vdso]"));
     let range = line.and_then(|line| {
         let (from, rest) = line.split_once('-')?;

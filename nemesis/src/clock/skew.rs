@@ -55,3 +55,72 @@ fn signed(f: &mut fmt::Formatter<'_>, ns: i64) -> fmt::Result {
         _ => write!(f, "{ms:+}ms"),
     }
 }
+
+/// A skew in the form in which it is stored in a patched process.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct SkewParameters {
+    pub(super) offset_ns: i64,
+    pub(super) base_ns: i64,
+    /// The drift per real nanosecond since `base_ns`, in units of 2^-32 ns.
+    pub(super) rate: i64,
+    /// The length of the alternating skewed and correct phases since `base_ns`, or 0 if the clock
+    /// is always skewed.
+    pub(super) period_ns: i64,
+}
+
+impl SkewParameters {
+    pub(super) fn of(skew: Skew, now_ns: i64) -> Self {
+        let (offset_ns, rate, period_ns) = match skew {
+            Skew::Offset { ns } => (ns, 0, 0),
+            Skew::Rate { millionths } => {
+                let gain = i64::from(millionths) - 1_000_000;
+                (0, (gain << 32) / 1_000_000, 0)
+            }
+            Skew::Strobe { ns, period_ns } => (ns, 0, period_ns),
+        };
+        Self {
+            offset_ns,
+            base_ns: now_ns,
+            rate,
+            period_ns,
+        }
+    }
+
+    /// Returns the clock's offset at real time `now_ns`, computed as the injected code does.
+    pub(super) fn ahead_ns(&self, now_ns: i64) -> i64 {
+        let since = now_ns.wrapping_sub(self.base_ns);
+        if self.period_ns != 0 && (since.cast_unsigned() / self.period_ns.cast_unsigned()) & 1 == 1
+        {
+            return 0;
+        }
+        let drifted = (i128::from(since) * i128::from(self.rate)) >> 32;
+        self.offset_ns
+            .saturating_add(i64::try_from(drifted).unwrap_or(i64::MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameters_give_the_expected_offsets() {
+        const S: i64 = 1_000_000_000;
+        let offset = SkewParameters::of(Skew::Offset { ns: -11 }, 5 * S);
+        assert_eq!((offset.ahead_ns(5 * S), offset.ahead_ns(9 * S)), (-11, -11));
+        let rate = |millionths, base_ns| SkewParameters::of(Skew::Rate { millionths }, base_ns);
+        let fast = rate(1_100_000, 5 * S);
+        assert_eq!(fast.ahead_ns(5 * S), 0);
+        let ahead = fast.ahead_ns(15 * S);
+        assert!((ahead - S).abs() < 10, "{ahead}");
+        assert_eq!(rate(500_000, 0).ahead_ns(10 * S), -5 * S);
+        let strobe = Skew::Strobe {
+            ns: 7,
+            period_ns: 10,
+        };
+        let strobe = SkewParameters::of(strobe, 100);
+        let seen = [100, 109, 110, 119, 120].map(|now| strobe.ahead_ns(now));
+        assert_eq!(seen, [7, 7, 0, 0, 7]);
+        assert_eq!(SkewParameters::default().ahead_ns(1_700_000_000 * S), 0);
+    }
+}

@@ -1,4 +1,4 @@
-//! A stub of `patch.rs` for architectures that have no skew code.
+//! A stub of the patch and the listener, for architectures that have no skew code.
 
 use std::{convert::Infallible, io, os::fd::OwnedFd, process::Command, sync::Arc};
 
@@ -38,4 +38,12 @@ impl Interceptor for Arc<NodeClock> {
     }
 
     fn handle(&mut self, _: &OwnedFd, _: &Syscall) {}
+}
+
+pub(super) fn interceptor(clock: Arc<NodeClock>) -> Box<dyn Interceptor> {
+    Box::new(clock)
+}
+
+pub(super) fn restart_waits(_: Vec<Syscall>) -> io::Result<()> {
+    Ok(())
 }

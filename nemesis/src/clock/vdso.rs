@@ -35,7 +35,10 @@ pub(super) struct Vdso<'a> {
 }
 
 const SECTION_BYTES: usize = 64;
+const SEGMENT_BYTES: usize = 56;
 const SYMBOL_BYTES: usize = 24;
+/// The type of a loadable segment.
+const LOAD: u32 = 1;
 /// The section type of a dynamic symbol table.
 const DYNSYM: u32 = 11;
 /// The symbol type of a function.
@@ -103,6 +106,22 @@ impl<'a> Vdso<'a> {
         } else {
             Err(VdsoError::NoSpace { free, needed })
         }
+    }
+
+    /// Returns the writes that extend the loadable segment up to the offset `end`, each as the
+    /// offset of a size and its new value. rustix rejects a symbol outside that segment.
+    pub(super) fn cover(&self, end: usize) -> Result<[(usize, u64); 2], VdsoError> {
+        let count = usize::from(u16::from_le_bytes([self.bytes[56], self.bytes[57]]));
+        let table_at = read_offset(&self.bytes[32..40]);
+        let what = "program header table";
+        let table = part(self.bytes, table_at, count * SEGMENT_BYTES, what)?;
+        let mut segments = table.chunks_exact(SEGMENT_BYTES).enumerate();
+        let loadable = segments.rfind(|(_, segment)| word32(&segment[..4]) == LOAD);
+        let (index, segment) = loadable.ok_or(VdsoError::Missing("loadable segment"))?;
+        let size = (end as u64).saturating_sub(word64(&segment[8..16]));
+        let at = table_at + index * SEGMENT_BYTES;
+        // The size in the file, and in memory.
+        Ok([(at + 32, size), (at + 40, size)])
     }
 
     fn name(&self, at: usize) -> Result<String, VdsoError> {
@@ -199,7 +218,8 @@ mod tests {
         for offset in 6..bytes.len() {
             let mut wrong = bytes.clone();
             wrong[offset] ^= 0xff;
-            let _ = Vdso::new(&wrong).map(|vdso| (vdso.functions(), vdso.free_space(16)));
+            let _ = Vdso::new(&wrong)
+                .map(|vdso| (vdso.functions(), vdso.free_space(16), vdso.cover(16)));
         }
     }
 }

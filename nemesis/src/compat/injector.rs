@@ -166,6 +166,7 @@ impl From<FaultRecord> for FaultReport {
             healed: record.healed,
             met_by: record.met_by,
             began_ns: None,
+            clock_usage: Default::default(),
         }
     }
 }

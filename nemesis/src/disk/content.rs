@@ -32,9 +32,10 @@ impl Content {
         self.len
     }
 
-    /// Returns the number of bytes allocated for pages.
-    pub(super) fn stored(&self) -> u64 {
-        (self.pages.len() * PAGE) as u64
+    /// Returns the bytes of each stored page, up to the end of the file.
+    pub(super) fn stored_ranges(&self) -> impl Iterator<Item = Range<u64>> {
+        let begins = self.pages.keys().map(|page| page * PAGE as u64);
+        begins.map(|begin| begin..self.len.min(begin + PAGE as u64))
     }
 
     /// Returns true if page number `page` is stored, as opposed to being a hole.
@@ -211,7 +212,7 @@ mod tests {
         expected[4090..4094].fill(7);
         assert_eq!(content.read(0, 9000), expected);
         assert_eq!(
-            content.stored(),
+            content.written(),
             4096,
             "the page after the truncation point is freed"
         );
@@ -226,7 +227,7 @@ mod tests {
         assert!(read[..10].iter().all(|byte| *byte == 1));
         assert!(read[10..2 * PAGE + 10].iter().all(|byte| *byte == 0));
         assert!(read[2 * PAGE + 10..].iter().all(|byte| *byte == 1));
-        assert_eq!(content.stored(), 2 * PAGE as u64);
+        assert_eq!(content.written(), 2 * PAGE as u64);
     }
 
     #[test]

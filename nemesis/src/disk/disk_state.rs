@@ -2,12 +2,14 @@
 
 use std::{
     collections::BTreeMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use nix::errno::Errno;
 
 use super::{DiskFaultId, DiskFaultKind, volume::Volume};
+use crate::clock::WallClock;
 
 /// The default capacity of a disk in bytes. It ensures that a runaway node gets ENOSPC instead of
 /// filling the machine's disk.
@@ -22,6 +24,8 @@ pub(super) struct DiskState {
     pub(super) power: u64,
     /// The capacity in bytes.
     pub(super) capacity: u64,
+    /// The clock of the disk's node, which dates its files.
+    pub(super) clock: Arc<WallClock>,
     created: Instant,
     /// The number of bits flipped in reads so far.
     flips: u64,
@@ -39,11 +43,11 @@ pub(super) struct ActiveDiskFault {
 }
 
 impl ActiveDiskFault {
-    /// Activates `kind`. `length` returns the current total size of the disk's files.
-    pub(super) fn new(kind: DiskFaultKind, length: impl FnOnce() -> u64) -> Self {
+    /// Activates `kind`. `used` returns the space that the disk's files take, in bytes.
+    pub(super) fn new(kind: DiskFaultKind, used: impl FnOnce() -> u64) -> Self {
         let capacity = match kind {
             DiskFaultKind::Full => Some(0),
-            DiskFaultKind::FullAfter(kb) => Some(length().saturating_add(u64::from(kb) << 10)),
+            DiskFaultKind::FullAfter(kb) => Some(used().saturating_add(u64::from(kb) << 10)),
             _ => None,
         };
         Self {
@@ -71,6 +75,7 @@ impl DiskState {
             checkpoint: None,
             power: 0,
             capacity: DEFAULT_CAPACITY,
+            clock: Arc::default(),
             created: Instant::now(),
             flips: 0,
             faults: BTreeMap::new(),
@@ -82,8 +87,13 @@ impl DiskState {
         self.volume.advance(self.created.elapsed());
     }
 
+    /// Returns the node's wall-clock time since the Unix epoch.
+    pub(super) fn now(&self) -> Duration {
+        Duration::from_nanos(self.clock.now_ns().try_into().unwrap_or_default())
+    }
+
     pub(super) fn install(&mut self, id: DiskFaultId, kind: DiskFaultKind) {
-        let active = ActiveDiskFault::new(kind, || self.volume.length());
+        let active = ActiveDiskFault::new(kind, || self.volume.allocated());
         self.faults.insert(id, active);
     }
 
@@ -131,70 +141,50 @@ impl DiskState {
         }))
     }
 
-    /// Applies the active faults to a write of `bytes` bytes that extends its file by `grows`
-    /// bytes, including any hole. Returns the number of bytes that fit: a write that crosses the
-    /// capacity is short, and the next one fails with ENOSPC.
-    pub(super) fn write(&mut self, bytes: u64, grows: u64) -> Result<u64, Errno> {
+    /// Applies the active faults to a change of a file's contents.
+    pub(super) fn write(&mut self) -> Result<(), Errno> {
         if self.record_hit(DiskFaultKind::WriteError) {
             return Err(Errno::EIO);
         }
-        let short = grows - self.space_for(grows);
-        match bytes.saturating_sub(short) {
-            0 if short > 0 => Err(Errno::ENOSPC),
-            fits => Ok(fits),
-        }
+        Ok(())
     }
 
-    /// Applies the active faults to an all-or-nothing allocation of `bytes` bytes.
-    pub(super) fn allocate(&mut self, bytes: u64) -> Result<(), Errno> {
-        if self.record_hit(DiskFaultKind::WriteError) {
-            return Err(Errno::EIO);
-        }
-        let free = self.capacity.saturating_sub(self.volume.stored());
-        if self.space_for(bytes).min(free) >= bytes {
-            Ok(())
-        } else {
-            Err(Errno::ENOSPC)
-        }
-    }
-
-    /// Returns how many of `bytes` additional bytes fit on the disk. Counts the request as affected
-    /// by each fault that leaves too little space for it.
-    fn space_for(&mut self, bytes: u64) -> u64 {
-        if bytes == 0 || self.volume.stored() >= self.capacity {
+    /// Returns how many of the `needed` bytes of space are free. Counts the request as affected by
+    /// each fault that leaves too little.
+    pub(super) fn space_for(&mut self, needed: u64) -> u64 {
+        if needed == 0 {
             return 0;
         }
-        let Some(length) = self.limited_length() else {
-            return bytes;
-        };
+        let used = self.volume.allocated();
         let left = |active: &ActiveDiskFault| {
             let capacity = active.capacity;
-            capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(length))
+            capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(used))
         };
-        let space = self.faults.values().map(left).min();
-        let _ = self.record_hits(|active| left(active) < bytes);
-        bytes.min(space.unwrap_or(u64::MAX))
+        let _ = self.record_hits(|active| left(active) < needed);
+        let free = self.capacity.saturating_sub(used);
+        self.faults
+            .values()
+            .map(left)
+            .fold(needed.min(free), u64::min)
     }
 
-    /// Returns the total size of all files, if an active fault limits it.
-    fn limited_length(&self) -> Option<u64> {
-        let mut faults = self.faults.values();
-        let counts = faults.any(|active| active.kind.limits_space());
-        counts.then(|| self.volume.length())
+    /// Returns the free space in bytes. A fault that reduces it has affected the request, because a
+    /// server may stop writing before any write fails.
+    pub(super) fn free_space(&mut self) -> u64 {
+        self.space_for(self.capacity)
     }
 
     /// Applies the active faults to the creation of a directory entry, which uses no space but
     /// fails on a full disk.
     pub(super) fn make(&mut self) -> Result<(), Errno> {
-        let Some(length) = self.limited_length() else {
-            return Ok(());
-        };
-        let is_full = |active: &ActiveDiskFault| active.capacity.is_some_and(|most| most <= length);
-        if self.record_hits(is_full).is_empty() {
-            Ok(())
-        } else {
-            Err(Errno::ENOSPC)
+        let is_limited = self
+            .faults
+            .values()
+            .any(|active| active.kind.limits_space());
+        if is_limited && self.space_for(1) == 0 {
+            return Err(Errno::ENOSPC);
         }
+        Ok(())
     }
 
     pub(super) fn sync(&mut self) -> FsyncVerdict {

@@ -17,6 +17,7 @@ use rand::rngs::ChaCha8Rng;
 
 use super::{
     Keep,
+    allocation::Allocation,
     change::{FileChange, Moment, Pending},
     content::Content,
     page_store::{PAGE, PageStore},
@@ -32,6 +33,7 @@ pub(super) struct File {
     current: Content,
     durable: Content,
     pending: Vec<Pending>,
+    pub(super) allocation: Allocation,
     /// The total number of bytes written by `pending`.
     pending_bytes: u64,
     /// The number of bytes that lying writes have put in `current` only.
@@ -53,6 +55,7 @@ impl File {
             current: empty.clone(),
             durable: empty,
             pending: Vec::new(),
+            allocation: Allocation::default(),
             pending_bytes: 0,
             volatile_bytes: 0,
             unwritten: BTreeSet::new(),
@@ -68,6 +71,8 @@ impl File {
 
     /// Performs a lying write, which is visible to reads but never becomes durable.
     pub(super) fn write_volatile(&mut self, at: u64, bytes: &[u8]) {
+        self.allocation
+            .write(&(at..at + bytes.len() as u64), self.current.len());
         self.current.write(at, bytes);
         self.volatile_bytes += bytes.len() as u64;
     }
@@ -83,6 +88,7 @@ impl File {
             let bytes = self.current.read(at, PAGE);
             self.queue(moment, FileChange::Write { at, bytes });
         }
+        self.allocation.change(&change, self.current.len());
         change.apply(&mut self.current);
         self.queue(moment, change);
     }
@@ -178,6 +184,7 @@ impl File {
         self.unwritten.clear();
         (self.pending_bytes, self.volatile_bytes) = (0, 0);
         self.current = self.durable.clone();
+        self.allocation.reset(&self.current);
         is_changed.then_some(if has_failed_writes { differ } else { dropped })
     }
 
@@ -199,6 +206,7 @@ impl File {
         self.write_back(Moment::MAX);
         change(&mut self.durable);
         self.current = self.durable.clone();
+        self.allocation.reset(&self.current);
     }
 }
 

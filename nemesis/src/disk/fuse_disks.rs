@@ -113,6 +113,15 @@ impl FuseDisks {
         self
     }
 
+    /// Makes the times of each node's files follow its clock in `clocks`.
+    #[must_use]
+    pub fn with_clocks(self, clocks: &VdsoClocks) -> Self {
+        for (node, disk) in &self.disks {
+            disk.state().clock = clocks.wall_clock(*node).unwrap_or_default();
+        }
+        self
+    }
+
     /// Makes sync(2) and syncfs(2) work for `command`, which starts `node`. The kernel does not
     /// forward them to FUSE, so they are intercepted with seccomp. A process can have only one
     /// seccomp listener, so pass `clocks` if the nodes have clock faults too.

@@ -13,6 +13,7 @@ mod extended_attributes;
 mod points;
 mod reply;
 mod requests;
+mod transfers;
 
 use std::{
     collections::BTreeMap,
@@ -21,23 +22,20 @@ use std::{
 };
 
 use fuser::{
-    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, RenameFlags, ReplyCreate,
-    ReplyEmpty, Request,
+    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, Owner, RenameFlags,
+    ReplyCreate, ReplyEmpty, Request,
 };
 use nix::errno::Errno;
 
 pub(super) use self::points::MountPoints;
 use self::points::Passage;
-use self::reply::{CACHE_FOREVER, file_attr, file_type, fuse_errno, now, reply_empty};
+use self::reply::{CACHE_FOREVER, file_attr, file_type, fuse_errno, new_attributes, reply_empty};
 use super::{
-    DiskFaultKind,
-    change::FileChange,
     crash_points::is_killed,
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     file::File,
-    page_store::PAGE,
-    volume::{Attributes, NewInode, Volume},
+    volume::{NewInode, Volume},
 };
 use crate::{crash_point::DiskOperation, sync::lock};
 
@@ -139,7 +137,7 @@ impl FuseServer {
         request: &Request,
         (parent, name): (INodeNo, &OsStr),
         new: NewInode<'_>,
-        with: Attributes,
+        (owner, mode): (Owner, u32),
     ) -> Result<FileAttr, Errno> {
         let operation = match new {
             NewInode::Directory => DiskOperation::Mkdir,
@@ -147,6 +145,7 @@ impl FuseServer {
         };
         let make = |state: &mut DiskState| {
             state.make()?;
+            let with = new_attributes(owner, mode, state.now());
             let number = state.volume.make(parent.0, name, new, with)?;
             self.note_name(&state.volume, (parent.0, name));
             Ok(number)
@@ -156,7 +155,8 @@ impl FuseServer {
         })
     }
 
-    fn list(&self, number: u64) -> Result<u64, Errno> {
+    /// Takes a new snapshot of the directory `number`, for the open `handle`.
+    fn list(&self, number: u64, handle: FileHandle) -> Result<(), Errno> {
         let state = self.state()?;
         let directory = state.volume.directory(number)?;
         let kind = |number: u64| {
@@ -169,11 +169,15 @@ impl FuseServer {
         ];
         let entries = directory.current.iter();
         listing.extend(entries.map(|(name, child)| (*child, kind(*child), name.clone())));
+        lock(&self.handles).listings.insert(handle.0, listing);
+        Ok(())
+    }
+
+    fn open_directory(&self, number: u64) -> Result<FileHandle, Errno> {
+        self.state()?.volume.directory(number)?;
         let mut handles = lock(&self.handles);
         handles.next += 1;
-        let handle = handles.next;
-        handles.listings.insert(handle, listing);
-        Ok(handle)
+        Ok(FileHandle(handles.next))
     }
 
     fn open_file(&self, number: u64) -> Result<FileHandle, Errno> {
@@ -204,8 +208,9 @@ impl FuseServer {
         flags: RenameFlags,
     ) -> Result<(), Errno> {
         let mut state = self.state()?;
+        let now = state.now();
         if flags.contains(RenameFlags::RENAME_EXCHANGE) {
-            state.volume.exchange(from, to, now())?;
+            state.volume.exchange(from, to, now)?;
             self.note_name(&state.volume, from);
             self.note_name(&state.volume, to);
             return Ok(());
@@ -214,61 +219,9 @@ impl FuseServer {
         if flags.contains(RenameFlags::RENAME_NOREPLACE) && exists {
             return Err(Errno::EEXIST);
         }
-        state.volume.rename(from, to, now())?;
+        state.volume.rename(from, to, now)?;
         self.note_name(&state.volume, to);
         Ok(())
-    }
-
-    /// Returns the capacity and the used space in pages, and the number of inodes.
-    fn usage(&self) -> Result<(u64, u64, u64), Errno> {
-        let (state, pages) = (self.state()?, |bytes| bytes / PAGE as u64);
-        let inodes = state.volume.inodes.len() as u64;
-        Ok((pages(state.capacity), pages(state.volume.stored()), inodes))
-    }
-
-    fn read_at(&self, number: u64, at: u64, size: u32) -> Result<Vec<u8>, Errno> {
-        let mut state = self.state()?;
-        let flipped_bit = state.read()?;
-        let size = usize::try_from(size).expect("32 bits fit");
-        let mut bytes = state.volume.file(number)?.current().read(at, size);
-        let bits = bytes.len() as u64 * 8;
-        if let Some(bit) = flipped_bit.and_then(|flipped_bit| flipped_bit.checked_rem(bits)) {
-            bytes[usize::try_from(bit / 8).expect("a read is small")] ^= 1 << (bit % 8);
-        }
-        Ok(bytes)
-    }
-
-    /// Writes `bytes` to file `number` at offset `at`. Returns the number of bytes written.
-    fn write_at(
-        &self,
-        number: u64,
-        at: u64,
-        bytes: &[u8],
-        is_direct: bool,
-    ) -> Result<usize, Errno> {
-        let mut state = self.state()?;
-        let (length, count) = (
-            state.volume.file(number)?.current().len(),
-            bytes.len() as u64,
-        );
-        let grows = at.saturating_add(count).saturating_sub(length);
-        let fits = state.write(count, grows)?;
-        let bytes =
-            &bytes[..usize::try_from(fits).expect("the result is at most the write's length")];
-        if state.record_hit(DiskFaultKind::LyingWrite) {
-            state.volume.file_mut(number)?.write_volatile(at, bytes);
-        } else {
-            let bytes = bytes.to_vec();
-            state
-                .volume
-                .change(number, FileChange::Write { at, bytes })?;
-            if is_direct {
-                state.volume.change(number, FileChange::Submit)?;
-            }
-        }
-        let attributes = &mut state.volume.inode_mut(number)?.attributes;
-        (attributes.modified, attributes.changed) = (now(), now());
-        Ok(bytes.len())
     }
 
     /// Handles an fsync by the thread `caller`. A slow fsync persists nothing until its delay has
@@ -321,30 +274,5 @@ impl FuseServer {
             let earlier = has_earlier_failure.then_some(Errno::EIO);
             reply_empty(Passage::leave(passage, earlier.map_or(result, Err)), reply);
         });
-    }
-
-    fn fallocate_at(&self, number: u64, at: u64, length: u64, mode: i32) -> Result<(), Errno> {
-        const KEEP_SIZE: i32 = libc::FALLOC_FL_KEEP_SIZE;
-        const PUNCH: i32 = libc::FALLOC_FL_PUNCH_HOLE | KEEP_SIZE;
-        const ZERO: i32 = libc::FALLOC_FL_ZERO_RANGE;
-        let mut state = self.state()?;
-        let end = at.checked_add(length).ok_or(Errno::EFBIG)?;
-        let file_length = state.volume.file(number)?.current().len();
-        // Every allocation needs some space for metadata, even if the file does not grow.
-        if mode & PUNCH == PUNCH {
-            state.write(0, 0)?;
-        } else {
-            state.allocate(end.saturating_sub(file_length).max(1))?;
-        }
-        if ![0, KEEP_SIZE, PUNCH, ZERO, ZERO | KEEP_SIZE].contains(&mode) {
-            return Err(Errno::EOPNOTSUPP);
-        }
-        if mode & KEEP_SIZE == 0 && end > file_length {
-            state.volume.change(number, FileChange::Resize(end))?;
-        }
-        if mode != 0 && mode != KEEP_SIZE {
-            state.volume.change(number, FileChange::Zero(at..end))?;
-        }
-        Ok(())
     }
 }

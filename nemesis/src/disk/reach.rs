@@ -2,10 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{
-    content::Content,
-    volume::{InodeKind, ROOT, Volume},
-};
+use super::volume::{InodeKind, ROOT, Volume};
 
 impl Volume {
     /// Increments the FUSE lookup count of inode `number`.
@@ -42,21 +39,13 @@ impl Volume {
         }
     }
 
-    /// Returns the total length of all files in bytes.
-    pub(super) fn length(&self) -> u64 {
-        self.contents().map(Content::len).sum()
-    }
-
     /// Returns the number of bytes allocated for all files.
-    pub(super) fn stored(&self) -> u64 {
-        self.contents().map(Content::stored).sum()
-    }
-
-    fn contents(&self) -> impl Iterator<Item = &Content> {
-        self.inodes.values().filter_map(|inode| match &inode.kind {
-            InodeKind::File(file) => Some(file.current()),
-            _ => None,
-        })
+    pub(super) fn allocated(&self) -> u64 {
+        let sizes = self.inodes.values().map(|inode| match &inode.kind {
+            InodeKind::File(file) => file.allocation.bytes(),
+            _ => 0,
+        });
+        sizes.sum()
     }
 
     /// Returns the path and inode number of every entry, with directories before their contents.

@@ -12,15 +12,18 @@
 //! - It cannot discard stored data. Power loss and damage are unsupported, and the data of a failed
 //!   fsync stays on the disk.
 //! - It cannot execute half of a call, so an `O_DSYNC` write is not affected by a lying fsync.
+//! - It cannot complete an asynchronous request, so a fault fails or delays `io_submit` itself.
 //! - sync(2) reports no errors, so it is not affected by a failing fsync.
 //! - I/O through mapped memory or through another process's socket descriptor is not intercepted.
 //!
 //! Only the calls that a planned fault can affect are intercepted, but they are intercepted even
 //! while no fault is active. For failing and slow fsyncs, this includes all writes.
 
+mod aio;
 mod growth;
 mod listener;
 mod operation;
+mod space;
 mod syscall_target;
 
 use std::{
@@ -34,7 +37,7 @@ use std::{
     },
 };
 
-use self::{listener::DiskCalls, operation::DiskOperation};
+use self::{listener::DiskCalls, operation::DiskOperation, space::Reservations};
 use super::{
     Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep, disk_state::ActiveDiskFault, lock,
 };
@@ -60,6 +63,14 @@ pub struct SeccompDisks {
 struct FilteredDisk {
     path: PathBuf,
     faults: Mutex<BTreeMap<DiskFaultId, ActiveDiskFault>>,
+    reservations: Mutex<Reservations>,
+}
+
+impl FilteredDisk {
+    /// Returns the space that the node's files take, in bytes.
+    fn used(&self) -> u64 {
+        lock(&self.reservations).used(&self.path)
+    }
 }
 
 impl SeccompDisks {
@@ -86,6 +97,7 @@ impl SeccompDisks {
             let filtered = FilteredDisk {
                 path: real.map_err(DiskError::call(&path, "resolve the path"))?,
                 faults: Mutex::default(),
+                reservations: Mutex::default(),
             };
             disks.insert(node, Arc::new(filtered));
         }
@@ -100,8 +112,8 @@ impl SeccompDisks {
         })
     }
 
-    /// Makes the filter also report exec calls to `clocks`. This is required if the nodes have
-    /// clock faults too, because a process can have only one seccomp listener.
+    /// Makes the filter also report the calls that concern `clocks`. This is required if the nodes
+    /// have clock faults too, because a process can have only one seccomp listener.
     #[must_use]
     pub fn with_clocks(self, clocks: Arc<VdsoClocks>) -> Self {
         let clocks = Some(clocks);
@@ -154,7 +166,7 @@ impl Disks for SeccompDisks {
             });
         }
         let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
-        let installed = ActiveDiskFault::new(kind, || operation::length(&disk.path));
+        let installed = ActiveDiskFault::new(kind, || disk.used());
         lock(&disk.faults).insert(id, installed);
         Ok(id)
     }

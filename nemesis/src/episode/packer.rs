@@ -22,7 +22,7 @@ const PLANNED_MAX: Duration = Duration::from_secs(1200);
 /// nodes, so a larger cluster gets fewer.
 const USUAL_NODES: usize = 3;
 /// The fewest rounds to which a required theme is reduced. One could fail to count by chance.
-const ROUNDS_MIN: usize = 2;
+pub(super) const ROUNDS_MIN: usize = 2;
 
 /// The time that a run may take, and the target's timeouts from which it is estimated.
 #[derive(Debug, Clone, Copy)]

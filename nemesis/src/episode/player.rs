@@ -2,6 +2,7 @@
 //!
 //! The player only decides. [`Cluster`] supplies the time, the observations and the faults.
 
+mod healing;
 #[cfg(test)]
 mod tests;
 mod waiting;
@@ -12,11 +13,12 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
     demand::Demand,
+    pace::Pace,
     record::{EpisodeRecord, Halt, Outage, RoundRecord},
     step::{EARLIER, Episode, RoundStep, hands_on_leader, timed},
 };
 use crate::{
-    fault::{ClusterModel, CommandTarget, FaultAction, FaultKind, FaultSpec},
+    fault::{ClusterModel, FaultKind, FaultSpec},
     node::{Edge, Node},
     scenario::{Action, Heal, Observation, Step, Template, Workload, play::FaultRequest},
 };
@@ -57,9 +59,9 @@ pub trait Cluster {
     /// Restarts the nodes that exited because of a fault. Returns false if a node has crashed.
     fn revive(&mut self) -> bool;
 
-    /// Returns the nodes that need a restart because a clock fault may have made them oversleep at
-    /// `time_ns`, when they failed to recover.
-    fn oversleepers(&mut self, time_ns: u64) -> Vec<Node>;
+    /// Returns the nodes to restart, because the backward step of a clock's heal may still have
+    /// delayed their deadlines at `time_ns`, when the cluster failed to recover.
+    fn stepped_back(&mut self, time_ns: u64) -> Vec<Node>;
 
     /// Adapts the clients to `episode`.
     fn begin(&mut self, episode: &Episode);
@@ -105,6 +107,8 @@ pub struct Limits {
     pub served: Vec<Node>,
     /// Whether to start over after the last episode, until the run ends.
     pub repeats: bool,
+    /// The time at which a run that does not repeat is cut off.
+    pub time: Option<Duration>,
 }
 
 /// The reason why the remaining steps of a round do not run.
@@ -138,8 +142,9 @@ struct Player<'a> {
     round: usize,
     record: RoundRecord,
     is_held: bool,
-    /// Whether the cluster recovered in this episode only after oversleeping nodes were restarted.
-    has_overslept: bool,
+    /// Whether the cluster recovered in this episode only after a restart for a backward step.
+    has_restarted: bool,
+    pace: Pace,
     /// Whether a wait has ended without service since the faults last changed.
     has_given_up: bool,
     /// The number of writes that had been answered when the faults last changed.
@@ -158,6 +163,7 @@ pub fn play(
     seed: u64,
     cluster: &mut dyn Cluster,
 ) -> Vec<EpisodeRecord> {
+    let pace = Pace::new(limits.time, cluster.now().time_ns);
     let mut player = Player {
         cluster,
         model,
@@ -169,7 +175,8 @@ pub fn play(
         round: 0,
         record: RoundRecord::default(),
         is_held: false,
-        has_overslept: false,
+        has_restarted: false,
+        pace,
         has_given_up: false,
         answered_at_mark: 0,
         substitute_leaders: BTreeMap::new(),
@@ -182,6 +189,10 @@ pub fn play(
     };
     let mut records = Vec::new();
     for (number, episode) in (1..).zip(episodes).cycle().take(count) {
+        player.pace.reserve_for(&episodes[number..]);
+        if !player.pace.admits(episode, 1, player.cluster.now().time_ns) {
+            continue;
+        }
         let record = player.episode(number, episode);
         player.cluster.end(&record);
         let has_halted = record.halt.is_some();
@@ -205,13 +216,23 @@ impl Player<'_> {
         };
         let mut result = self.round(0, &episode.setup);
         for (number, round) in (1..).zip(&episode.rounds) {
-            if result.is_ok() {
-                result = self.round(number, &round.steps);
-                if number == episode.rounds.len() {
-                    result = result.and_then(|()| self.judge_open_faults());
-                }
-                self.record.end_ns = self.cluster.now().time_ns;
-                record.rounds.push(std::mem::take(&mut self.record));
+            if result.is_err() {
+                break;
+            }
+            let start_ns = self.cluster.now().time_ns;
+            result = self.round(number, &round.steps);
+            let end_ns = self.cluster.now().time_ns;
+            self.pace
+                .note_round(Duration::from_nanos(end_ns - start_ns));
+            let is_last =
+                number == episode.rounds.len() || !self.pace.admits(episode, number + 1, end_ns);
+            if is_last {
+                result = result.and_then(|()| self.judge_open_faults());
+            }
+            self.record.end_ns = self.cluster.now().time_ns;
+            record.rounds.push(std::mem::take(&mut self.record));
+            if is_last {
+                break;
             }
         }
         match result {
@@ -224,7 +245,8 @@ impl Player<'_> {
         {
             record.halt = Some(halt);
         }
-        if std::mem::take(&mut self.has_overslept) {
+        // The restart has shown that a backward step caused this outage.
+        if std::mem::take(&mut self.has_restarted) {
             record.outage = None;
         }
         record.end_ns = self.cluster.now().time_ns;
@@ -351,50 +373,6 @@ impl Player<'_> {
         };
         self.await_confirmation(id, limit)?;
         Ok((id, class))
-    }
-
-    /// Heals the faults that `select` accepts if one of them changed the members. Only the cluster
-    /// can undo such a fault, so it owes service meanwhile, whichever members it has.
-    fn restore_members(&mut self, select: impl Fn(&Open) -> bool) -> Flow {
-        let (mut ids, mut has_change) = (Vec::new(), false);
-        for open in self.open.iter_mut().filter(|it| select(it)) {
-            ids.push(open.id);
-            if let FaultAction::Member(change) = &mut open.fault.action {
-                // Healing reconnects an isolated leader at once.
-                (change.asked, has_change) = (CommandTarget::Leader, true);
-            }
-        }
-        if !has_change {
-            return Ok(());
-        }
-        self.cluster.perform(Action::Heal(ids.clone()));
-        let have_ended =
-            |it: &mut Self| ids.iter().all(|id| it.cluster.fault(*id).healed.is_some());
-        while !have_ended(self) {
-            self.tick()?;
-            self.await_service(have_ended)?;
-        }
-        // A heal can give up before the bound has passed.
-        if ids
-            .iter()
-            .any(|id| self.cluster.fault(*id).healed == Some(false))
-        {
-            self.mark();
-            self.await_owed_service()?;
-        }
-        Ok(())
-    }
-
-    /// Heals the faults that `select` accepts, all at once.
-    fn heal(&mut self, select: impl Fn(&Open) -> bool) -> Flow {
-        let ids = Vec::from_iter(self.open.iter().filter(|it| select(it)).map(|it| it.id));
-        if ids.is_empty() {
-            return Ok(());
-        }
-        self.cluster.perform(Action::Heal(ids));
-        self.await_ends(select)?;
-        self.mark();
-        Ok(())
     }
 
     fn set_held(&mut self, is_held: bool) -> Flow {

@@ -6,9 +6,9 @@
 //! | `clock all: rate 1.05`, `clock n1: rate 0.5` | the clock runs at this rate from now on |
 //! | `clock n1: strobe +200ms every 10ms` | the offset is switched on and off every 10 ms |
 
+mod backward_step;
 pub(crate) mod generators;
 mod injection;
-mod oversleep;
 pub(crate) mod probe;
 
 use std::fmt;

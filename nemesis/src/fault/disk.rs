@@ -147,7 +147,9 @@ fn parse_kind(text: &str) -> Result<DiskFaultKind, &'static str> {
         ["lying-write"] => DiskFaultKind::LyingWrite,
         ["read-flip"] => DiskFaultKind::ReadFlip,
         ["slow-fsync", delay] => {
-            let ms = number(delay, "ms", 1..=SLOW_MS_MAX).ok_or(SLOW)?;
+            let seconds = || number(delay, "s", 1..=SLOW_MS_MAX / 1000);
+            let ms = number(delay, "ms", 1..=SLOW_MS_MAX);
+            let ms = ms.or_else(|| Some(seconds()? * 1000)).ok_or(SLOW)?;
             DiskFaultKind::SlowFsync(Duration::from_millis(ms))
         }
         ["slow-fsync", ..] => return Err(SLOW),

@@ -35,6 +35,7 @@ pub(crate) use self::{
 };
 use crate::{
     backend::Admin,
+    clock::ClockUsage,
     disk::Disks,
     fault::ScheduledFault,
     network::Network,
@@ -77,6 +78,7 @@ pub(crate) struct Injection<'a> {
     /// The node and pid of each process that was affected by the fault. Recorded only for faults
     /// that can make a process exit, so that such an exit can be attributed to them.
     pub(crate) met_by: Vec<(Node, u32)>,
+    pub(crate) clock_usage: ClockUsage,
     /// The crash point at which the fault is injected, once it has been reached.
     reached: Option<point::Reached>,
     /// The node on which the fault's trigger fired.
@@ -110,6 +112,7 @@ impl<'a> Injection<'a> {
             window_ns: None,
             is_installed: false,
             met_by: Vec::new(),
+            clock_usage: ClockUsage::default(),
             reached: None,
             source: None,
             noticed: None,
@@ -372,6 +375,7 @@ impl<'a> Injection<'a> {
             healed,
             began_ns: self.began_ns.filter(|_| !self.met_by.is_empty()),
             met_by: self.met_by,
+            clock_usage: self.clock_usage,
         }
     }
 

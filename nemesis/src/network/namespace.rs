@@ -1,7 +1,7 @@
 //! Anonymous network namespaces, and running threads and commands inside them.
 
 use std::{
-    cell::Cell,
+    cell::{Cell, RefCell},
     fmt::Debug,
     fs::File,
     io,
@@ -15,11 +15,18 @@ use std::{
 use nix::sched::{CloneFlags, setns, unshare};
 
 use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed, sockets::listening};
-use crate::{mark::Mark, node::Node, sync::lock, sys};
+use crate::{
+    mark::Mark,
+    node::Node,
+    sync::lock,
+    sys::{self, Boot},
+};
 
 thread_local! {
     /// The mark of the substitute namespace that this thread has entered.
     static ENTERED: Cell<Option<Mark>> = const { Cell::new(None) };
+    /// The boot of the node whose namespace this thread has entered.
+    static ENTERED_BOOT: RefCell<Option<Arc<Boot>>> = const { RefCell::new(None) };
 }
 
 /// A substitute for a node's namespace, on a machine that forbids namespaces.
@@ -50,10 +57,13 @@ struct NamespaceHandle {
     /// Whether all threads are inside already. Entering it again would need a privilege.
     is_current: bool,
     substitute: Option<Arc<dyn SubstituteNamespace>>,
+    /// The current boot of the node's machine, once it has lost power.
+    boot: Option<Arc<Boot>>,
 }
 
 impl NamespaceHandle {
     fn enter(&self) -> io::Result<()> {
+        ENTERED_BOOT.set(self.boot.clone());
         match &self.substitute {
             Some(substitute) => substitute
                 .enter()
@@ -139,6 +149,7 @@ impl Namespace {
             renewals,
             is_current: false,
             substitute: None,
+            boot: None,
         };
         Ok(Self(Arc::new(Mutex::new(handle))))
     }
@@ -188,6 +199,27 @@ impl Namespace {
         let mut handle = lock(&self.0);
         handle.fd = fd;
         handle.renewals += 1;
+    }
+
+    /// Replaces the boot of this namespace's node.
+    pub(crate) fn set_boot(&self, boot: Boot) {
+        lock(&self.0).boot = Some(Arc::new(boot));
+    }
+
+    /// Gives `command` the boot id and the shared memory of this namespace's node.
+    pub(crate) fn share_boot(&self, command: &mut Command) {
+        if let Some(boot) = self.handle().boot {
+            sys::boot_before_exec(command, boot);
+        }
+    }
+
+    /// Gives `command` the boot id and the shared memory of the node whose namespace the calling
+    /// thread has entered.
+    #[doc(hidden)]
+    pub fn share_current_boot(command: &mut Command) {
+        if let Some(boot) = ENTERED_BOOT.with_borrow(Clone::clone) {
+            sys::boot_before_exec(command, boot);
+        }
     }
 
     fn handle(&self) -> NamespaceHandle {

@@ -33,7 +33,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{runtime, sync::oneshot};
 
 use self::{
-    address::{BLOCKS, Block},
+    address::{BLOCKS, Block, machine_addresses},
     engine::{Engine, Shared},
     redirect::Redirector,
 };
@@ -96,12 +96,14 @@ impl Relay {
                 .enable_all()
                 .build()?;
             let engine = Engine::start(block, faults, tasks.handle());
+            let machine: Arc<[_]> = machine_addresses().into();
             let namespaces = Node::first(nodes).map(|node| {
                 let others = others.clone();
                 Namespace::with_substitute(Arc::new(Redirector {
                     node: node.into(),
                     mark: mark.of_node(node),
                     block,
+                    machine: Arc::clone(&machine),
                     engine: Arc::clone(&engine),
                     others: Arc::new(move || others(node)),
                     sockets: BTreeMap::new(),

@@ -194,6 +194,7 @@ impl Supervisor {
         // are being forked.
         command.process_group(0);
         self.namespace.contain(&mut command);
+        self.namespace.share_boot(&mut command);
         if let Some(prepare) = &self.prepare {
             prepare(self.node, &mut command)
                 .map_err(|source| failed("command setup".to_owned(), source))?;

@@ -1,10 +1,17 @@
-//! Stops a process after exec and before its first instruction, so that its memory can be patched.
+//! Stops a process after exec and before its first instruction, so that its memory can be patched,
+//! and makes blocked threads repeat their system calls.
 //!
 //! The thread that spawns a node traces its first exec. Later execs in the node's process tree are
 //! intercepted by a seccomp filter (`seccomp.rs`), and traced only from there until the new
 //! executable is loaded. Tracing is kept this short because a traced process stops at every signal.
 
-use std::{io, os::unix::process::CommandExt, process::Command, ptr, thread, time::Duration};
+use std::{
+    io,
+    os::unix::process::CommandExt,
+    process::Command,
+    ptr, thread,
+    time::{Duration, Instant},
+};
 
 use nix::{
     errno::Errno,
@@ -15,6 +22,8 @@ use nix::{
     },
     unistd::Pid,
 };
+
+use super::Syscall;
 
 /// Configures `command` to stop after exec. The thread that spawns it must then call
 /// [`TracedProcess::await_first_exec`].
@@ -148,4 +157,74 @@ impl PendingExec {
 fn poll_stop(pid: Pid) -> Result<WaitStatus, Errno> {
     let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WNOHANG | WaitPidFlag::__WALL;
     waitid(Id::Pid(pid), flags)
+}
+
+/// `ERESTARTNOHAND`: the result with which an interrupted call fails with EINTR if a signal handler
+/// runs, and otherwise starts over. The kernel converts it only if the thread has been interrupted.
+pub(crate) const RESTART_UNLESS_HANDLED: i32 = 514;
+/// `ERESTART_RESTARTBLOCK`: likewise, but the kernel resumes the call without a filter seeing it.
+const RESUME_UNLESS_HANDLED: i32 = 516;
+
+/// The time that interrupted threads get to stop. Each only needs to be scheduled once.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Makes each thread that is blocked in one of `calls` issue it again, which its program cannot
+/// notice.
+///
+/// # Errors
+///
+/// Fails if a live thread cannot be traced, or does not stop. The others are still restarted.
+pub(crate) fn restart_calls(calls: &[Syscall]) -> io::Result<()> {
+    // The exit of the tracing thread releases any thread that it has left attached.
+    thread::scope(|scope| {
+        let tracer = thread::Builder::new().spawn_scoped(scope, || interrupt_all(calls))?;
+        tracer.join().expect("tracing does not panic")
+    })
+}
+
+fn interrupt_all(calls: &[Syscall]) -> io::Result<()> {
+    let (mut interrupted, mut result) = (Vec::new(), Ok(()));
+    for call in calls {
+        let thread = Pid::from_raw(call.thread.cast_signed());
+        match ptrace::seize(thread, Options::empty()).and_then(|()| ptrace::interrupt(thread)) {
+            Ok(()) => interrupted.push((thread, call)),
+            Err(Errno::ESRCH) => {}
+            Err(errno) => result = Err(errno.into()),
+        }
+    }
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while !interrupted.is_empty() {
+        if Instant::now() > deadline {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        thread::sleep(POLL_INTERVAL);
+        interrupted.retain(|(thread, call)| !release(*thread, call));
+    }
+    result
+}
+
+/// Lets `thread` repeat `call`, if it has stopped. Returns false if it has yet to stop.
+fn release(thread: Pid, call: &Syscall) -> bool {
+    let undelivered = match poll_stop(thread) {
+        Ok(WaitStatus::StillAlive) => return false,
+        Ok(WaitStatus::PtraceEvent(_, signal, 0)) => Some(signal),
+        Ok(_) => None,
+        // The thread has exited.
+        Err(_) => return true,
+    };
+    // The following requests fail only if it has been killed in the meantime.
+    if let Ok(mut registers) = ptrace::getregs(thread) {
+        let number = registers.orig_rax.cast_signed();
+        let args = [registers.rdi, registers.rsi, registers.rdx, registers.r10];
+        let is_in_call =
+            [call.number, libc::SYS_restart_syscall].contains(&number) && args == call.args[..4];
+        let result = |errno: i32| i64::from(-errno).cast_unsigned();
+        if is_in_call && registers.rax == result(RESUME_UNLESS_HANDLED) {
+            registers.orig_rax = call.number.cast_unsigned();
+            registers.rax = result(RESTART_UNLESS_HANDLED);
+            let _ = ptrace::setregs(thread, registers);
+        }
+    }
+    let _ = ptrace::detach(thread, undelivered);
+    true
 }

@@ -5,6 +5,7 @@
 //! parent over a socket. See `linux/seccomp.h` and seccomp_unotify(2).
 
 use std::{
+    fs::File,
     io::{self, IoSlice, IoSliceMut},
     mem::MaybeUninit,
     os::{
@@ -24,13 +25,7 @@ use rustix::{
     },
 };
 
-/// The audit architecture (`linux/audit.h`) for which the `libc::SYS_…` numbers are valid.
-#[cfg(target_arch = "x86_64")]
-const AUDIT_ARCH: Option<u32> = Some(0xc000_003e);
-#[cfg(target_arch = "aarch64")]
-const AUDIT_ARCH: Option<u32> = Some(0xc000_00b7);
-#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-const AUDIT_ARCH: Option<u32> = None;
+use super::call_rule::{AUDIT_ARCH, CallRule, low_half, program};
 
 /// Returns true if filters are implemented for this CPU architecture.
 pub(crate) fn can_filter_calls() -> bool {
@@ -40,34 +35,6 @@ pub(crate) fn can_filter_calls() -> bool {
 /// The flags with which a process sends its listener. They mean nothing for a Unix socket. A filter
 /// must let this one call pass, because nobody can reply to it yet.
 pub(crate) const HANDOVER: SendFlags = SendFlags::CONFIRM.union(SendFlags::DONTROUTE);
-
-/// The condition under which a filter suspends a system call.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct CallRule {
-    /// The system call number, one of `libc::SYS_…`.
-    pub(crate) number: i64,
-    /// The index of an argument, a value for its low 32 bits, and whether the two must be equal.
-    argument: Option<(u32, u32, bool)>,
-}
-
-impl CallRule {
-    pub(crate) fn only_if(number: i64, argument: u32, value: u32) -> Self {
-        let argument = Some((argument, value, true));
-        Self { number, argument }
-    }
-
-    pub(crate) fn unless(number: i64, argument: u32, value: u32) -> Self {
-        let argument = Some((argument, value, false));
-        Self { number, argument }
-    }
-}
-
-impl From<i64> for CallRule {
-    fn from(number: i64) -> Self {
-        let argument = None;
-        Self { number, argument }
-    }
-}
 
 /// A suspended system call.
 #[derive(Debug, Clone, Copy)]
@@ -80,6 +47,21 @@ pub(crate) struct Syscall {
     pub(crate) number: i64,
     /// The raw arguments.
     pub(crate) args: [u64; 6],
+    /// The address of the instruction after the call.
+    pub(crate) instruction_pointer: u64,
+}
+
+impl Syscall {
+    /// Returns the argument `index` as a C `int`, without the upper half of its register.
+    pub(crate) fn int(&self, index: usize) -> i32 {
+        low_half(self.args[index]).cast_signed()
+    }
+
+    /// Opens the caller's memory for reading and writing.
+    pub(crate) fn memory(&self) -> io::Result<File> {
+        let path = format!("/proc/{}/mem", self.thread);
+        File::options().read(true).write(true).open(path)
+    }
 }
 
 /// The listener's decision for a suspended call.
@@ -91,6 +73,8 @@ pub(crate) enum SyscallReply {
     Errno(i32),
     /// Return 0 without executing the call.
     FakeSuccess,
+    /// Return this value without executing the call.
+    Value(i64),
 }
 
 /// The system calls that replace the calling process's executable.
@@ -149,64 +133,6 @@ impl Filter {
         // on memory that was allocated earlier. It does not allocate or lock.
         unsafe { command.pre_exec(move || self.install()) };
     }
-}
-
-/// Builds a BPF program that suspends `calls`, fails `blocked` with ENOSYS, and allows everything
-/// else.
-fn program(calls: &[CallRule], blocked: &[i64]) -> Vec<libc::sock_filter> {
-    const LOAD: u32 = libc::BPF_LD | libc::BPF_W | libc::BPF_ABS;
-    const IS: u32 = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
-    const RETURN: u32 = libc::BPF_RET | libc::BPF_K;
-    // Offsets in `struct seccomp_data`.
-    const NUMBER: u32 = 0;
-    const ARCH: u32 = 4;
-    const ARGUMENTS: u32 = 16;
-    let code = |code: u32| u16::try_from(code).expect("codes are 16 bits");
-    let step = |opcode: u32, k: u32| libc::sock_filter {
-        code: code(opcode),
-        jt: 0,
-        jf: 0,
-        k,
-    };
-    let skip = |k: u32, [jt, jf]: [u8; 2]| libc::sock_filter {
-        jt,
-        jf,
-        ..step(IS, k)
-    };
-    let number = |call: i64| u32::try_from(call).expect("numbers of calls are small");
-    let missing = libc::SECCOMP_RET_ERRNO | u32::try_from(libc::ENOSYS).expect("a small number");
-    let [allow, suspend] = [libc::SECCOMP_RET_ALLOW, libc::SECCOMP_RET_USER_NOTIF];
-    // Other architectures number their calls differently. Such a program may escape a disk fault,
-    // which is then not confirmed, but it must not escape a partition.
-    let guards_network = calls.iter().any(|it| it.number == libc::SYS_connect);
-    let foreign = if guards_network {
-        libc::SECCOMP_RET_KILL_PROCESS
-    } else {
-        allow
-    };
-    let mut steps = vec![
-        step(LOAD, ARCH),
-        skip(AUDIT_ARCH.unwrap_or_default(), [1, 0]),
-        step(RETURN, foreign),
-        step(LOAD, NUMBER),
-    ];
-    for call in blocked {
-        steps.extend([skip(number(*call), [0, 1]), step(RETURN, missing)]);
-    }
-    for call in calls {
-        match call.argument {
-            None => steps.extend([skip(number(call.number), [0, 1]), step(RETURN, suspend)]),
-            Some((index, value, is_equal)) => steps.extend([
-                skip(number(call.number), [0, 4]),
-                step(LOAD, ARGUMENTS + 8 * index),
-                skip(value, [(!is_equal).into(), is_equal.into()]),
-                step(RETURN, suspend),
-                step(RETURN, allow),
-            ]),
-        }
-    }
-    steps.push(step(RETURN, allow));
-    steps
 }
 
 fn install(filter: &[libc::sock_filter]) -> io::Result<OwnedFd> {
@@ -302,20 +228,22 @@ pub(crate) fn receive_syscall(
         thread: notification.pid,
         number: notification.data.nr.into(),
         args: notification.data.args,
+        instruction_pointer: notification.data.instruction_pointer,
     }))
 }
 
 /// Replies to the suspended call `id`. Returns false if its caller has exited.
 pub(crate) fn reply_to_syscall(listener: &OwnedFd, id: u64, reply: SyscallReply) -> bool {
     let continues = u32::try_from(libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE).unwrap_or(1);
-    let (error, flags) = match reply {
-        SyscallReply::Continue => (0, continues),
-        SyscallReply::Errno(number) => (-number, 0),
-        SyscallReply::FakeSuccess => (0, 0),
+    let (val, error, flags) = match reply {
+        SyscallReply::Continue => (0, 0, continues),
+        SyscallReply::Errno(number) => (0, -number, 0),
+        SyscallReply::FakeSuccess => (0, 0, 0),
+        SyscallReply::Value(value) => (value, 0, 0),
     };
     let mut response = libc::seccomp_notif_resp {
         id,
-        val: 0,
+        val,
         error,
         flags,
     };

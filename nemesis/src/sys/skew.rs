@@ -84,6 +84,8 @@ ordeal_skew_clock_gettime:
     jz   1f                         # CLOCK_REALTIME
     cmp  edi, 5
     je   1f                         # CLOCK_REALTIME_COARSE
+    cmp  edi, 8
+    je   1f                         # CLOCK_REALTIME_ALARM
     cmp  edi, 11
     jne  2f                         # not CLOCK_TAI either: leave other clocks unchanged
 1:  push rsi

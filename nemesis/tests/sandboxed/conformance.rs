@@ -18,7 +18,12 @@
 
 #[cfg(target_arch = "x86_64")]
 mod clock;
+#[cfg(target_arch = "x86_64")]
+mod clock_calls;
+#[cfg(target_arch = "x86_64")]
+mod clock_programs;
 mod disk;
+mod multicast;
 mod packets;
 mod partition;
 mod power;
@@ -48,6 +53,8 @@ pub(crate) fn cases() -> Vec<Case> {
         Program lifecycle_node,
         Program syscall_server,
     ];
+    #[cfg(target_arch = "x86_64")]
+    cases.extend(clock_calls::programs());
     cases.extend(measured().iter().map(Measured::case));
     cases
 }
@@ -173,7 +180,7 @@ fn process_rows() -> Vec<Measured> {
 
 #[cfg(target_arch = "x86_64")]
 fn clock_rows() -> Vec<Measured> {
-    clock::rows()
+    [clock::rows(), clock_calls::rows()].concat()
 }
 
 #[cfg(not(target_arch = "x86_64"))]
@@ -190,7 +197,9 @@ fn seccomp_rows() -> Vec<Measured> {
             "seccomp": seccomp::write_error;
         "`disk n1: fsync-error`": "fsync and fdatasync fail with EIO; written data is kept",
             "seccomp": seccomp::fsync_error;
-        "`disk n1: full`": "writes that extend a file fail with ENOSPC; overwrites succeed",
+        "`disk n1: fsync-error`, Linux AIO": "the submission of a sync fails with EIO",
+            "seccomp": seccomp::asynchronous_fsync_error;
+        "`disk n1: full`": "writes that need space fail with ENOSPC; overwrites succeed",
             "seccomp": seccomp::full;
         "`disk n1: full after 1kb`": "1024 more bytes fit, then ENOSPC; overwrites succeed",
             "seccomp": seccomp::full_after;
@@ -208,6 +217,8 @@ fn network_rows() -> Vec<Measured> {
             partition::partition_blocks_exactly_its_edges on Tun Packet Iptables IptablesLegacy;
         "two partitions": "their union is blocked; each heals independently",
             partition::overlapping_partitions_block_the_union on Tun Packet Iptables IptablesLegacy;
+        "multicast and broadcast": "every other node gets a copy, unless its edge is blocked",
+            multicast::copies_meet_their_own_faults on Tun Packet Iptables IptablesLegacy;
         "`delay 50ms`": "every packet takes at least 50 ms; the reverse direction is unaffected",
             packets::delay on Tun Packet, netem Iptables IptablesLegacy;
         "`delay 30ms ±10ms`": "the minimum and the 10th, 50th and 90th percentiles are at \

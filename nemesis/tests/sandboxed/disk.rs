@@ -8,6 +8,7 @@ mod damage;
 mod differential;
 mod durable;
 mod filesystem;
+mod like_ext4;
 mod real;
 mod sequence;
 mod special;
@@ -28,6 +29,7 @@ use damage::*;
 use differential::model_keeps_what_ext4_keeps;
 use durable::{node_sync_calls_make_data_durable, only_fsync_variants_make_data_durable};
 use filesystem::simulated_disk_behaves_like_tmpfs;
+use like_ext4::*;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
 use ordeal_nemesis::{
     DiskFaultKind, Keep,
@@ -59,6 +61,10 @@ pub(crate) fn cases() -> Vec<Case> {
         OnDisks node_sync_calls_make_data_durable,
         OnDisks supports_sockets_fifos_attributes_and_unnamed_files,
         OnDisks capacity_is_configurable,
+        OnDisks simulated_disk_fills_like_ext4,
+        Inside seccomp_disk_fills_like_ext4,
+        OnDisks ext4_gives_the_expected_results: 2,
+        Program fills_its_disk,
         OnDisks real_file_systems_lose_power_and_fail_fsyncs: 5,
         OnDisks model_keeps_what_ext4_keeps: 10,
         Outside killed_sandbox_releases_its_loop_device,

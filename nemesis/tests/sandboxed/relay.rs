@@ -1,5 +1,7 @@
 //! Tests the network that needs no namespaces. Threads replace the nodes' processes.
 
+mod addresses;
+
 use std::{
     io::{ErrorKind, Read, Write},
     net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket},
@@ -7,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use addresses::*;
 use ordeal_nemesis::{
     Edge, Endpoint, Node,
     internal::{Mark, Relay, create_relay},
@@ -32,6 +35,9 @@ pub(crate) fn cases() -> Vec<Case> {
         Unprivileged delayed_reply_survives_a_failed_write,
         Unprivileged datagrams_are_forwarded_and_cut,
         Unprivileged traffic_around_the_relay_voids_a_partition,
+        Unprivileged local_datagram_to_an_unbound_socket_voids_a_partition,
+        Unprivileged connected_datagram_socket_shows_the_nodes_address,
+        Inside addresses_of_the_machine_lead_to_the_node_itself,
     ]
 }
 

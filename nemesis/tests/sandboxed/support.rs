@@ -198,3 +198,8 @@ impl Drop for BusyLoops {
         }
     }
 }
+
+/// Returns a mark for a relay inside a sandbox, whose pid namespace has no other run.
+pub(crate) fn mark_in_sandbox() -> Mark {
+    Mark::from_number(1 << 62 | 0xff).unwrap()
+}

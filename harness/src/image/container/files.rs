@@ -281,6 +281,7 @@ fn mount_system(root: &Path) -> io::Result<()> {
             bind_read_only(&path, &path)?;
         }
     }
+    ordeal_nemesis::internal::show_boot_id(&proc).map_err(context("cannot set the boot id"))?;
     // A user namespace cannot mount it if parts of it are masked. Few programs need it.
     let _ = mount_new(
         "sysfs",

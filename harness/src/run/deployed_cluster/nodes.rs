@@ -187,6 +187,7 @@ impl Lifecycle for Nodes {
         memory() -> Result<u64, ProcessError>;
         refused_memory() -> Option<String>;
         allow_memory() -> Result<(), ProcessError>;
+        reboot(id: u128) -> Result<(), ProcessError>;
         state() -> State;
     }
 }

@@ -33,7 +33,7 @@ const PROBE_EXTENSIONS_MAX: usize = 8;
 const LOG_LINES: usize = 3;
 
 impl Runner<'_> {
-    /// Probes the nodes. If that fails, restarts any that may be oversleeping, and probes again.
+    /// Probes the nodes. If that fails, restarts any whose clock was stepped back, and retries.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
         self.probe().await?;
         let record = &self.record;
@@ -45,12 +45,12 @@ impl Runner<'_> {
         {
             return Ok(());
         }
-        let (oversleepers, start) = (&self.cluster.oversleepers, record.phases.last_heal);
-        let nodes = oversleepers.select(&record.faults, start.0, &self.plan, &*self.deployed.nodes);
+        let (stepped_back, start) = (&self.cluster.stepped_back, record.phases.last_heal);
+        let nodes = stepped_back.select(&record.faults, start.0, &self.plan, &*self.deployed.nodes);
         if nodes.is_empty() {
             return Ok(());
         }
-        self.live.announce_oversleepers(&nodes);
+        self.live.announce_stepped_back(&nodes);
         let mut reports = Vec::new();
         for node in nodes {
             self.extra_step(&format!("kill {node}"), None, &mut reports)

@@ -16,7 +16,11 @@ use ordeal_nemesis::internal::{FaultReport, ScheduledFault};
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
+
+/// The time without a successful operation after which the warm-up has stalled.
+const WARM_UP_STALL: Duration = Duration::from_millis(900);
 
 const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
 const UNRECOVERED: &str = "the cluster did not recover from an episode";
@@ -37,6 +41,7 @@ impl Runner<'_> {
         tokio::select! {
             _ = async { tokio::join!(sleep(self.plan.warm_up.0), self.use_each_workload()) } => {}
             () = self.setting.interrupt.requested() => {}
+            () = self.warn_of_a_stall() => {}
         }
         // Faults would only obscure a crash that needed none.
         let mut crashes = self.deployed.deaths().into_iter();
@@ -52,6 +57,25 @@ impl Runner<'_> {
         self.control.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
         Ok(())
+    }
+
+    /// Warns once if clients wait in vain for [`WARM_UP_STALL`], and never returns.
+    async fn warn_of_a_stall(&self) {
+        let counters = &self.context.recorder.counters;
+        loop {
+            let ([ok, fail, info], was_waiting) = (counters.read(), counters.in_flight() > 0);
+            sleep(WARM_UP_STALL).await;
+            let now = counters.read();
+            let has_tried = was_waiting || now != [ok, fail, info];
+            if has_tried && now[0] == ok {
+                let warning = format!(
+                    "no operation has succeeded for {WARM_UP_STALL:?} of the warm-up, before any \
+                     fault; see the nodes' logs"
+                );
+                self.live.log("warning", warning);
+                return std::future::pending().await;
+            }
+        }
     }
 
     /// Creates a connected session for each worker. This precedes the timed phases, because
@@ -226,12 +250,12 @@ impl Runner<'_> {
 
 /// Returns the time at which the last fault stopped having an effect. For a partition, this
 /// includes the TCP backoff that delayed existing connections, which is not the target's
-/// responsibility. For a clock that was ahead, it includes any oversleeping until `now`.
+/// responsibility. For a clock that was ahead, it includes the heal's backward step, until `now`.
 fn last_heal(records: &[FaultReport], now: Time) -> Option<Time> {
     let ends = records.iter().filter_map(|record| {
         let (_, to) = record.window_ns?;
         let backoff_ns = backoff_ms(record).unwrap_or(0) * 1_000_000;
-        let awake_ns = record.oversleep_end_ns().unwrap_or(0).min(now.0);
+        let awake_ns = record.backward_step_end_ns().unwrap_or(0).min(now.0);
         Some(Time(to.saturating_add(backoff_ns).max(awake_ns)))
     });
     ends.max()

@@ -7,9 +7,10 @@ use crate::run::disks::{DiskKind, seccomp_disks};
 use crate::run::error::RunError;
 use crate::run::guard::disk_full_error;
 use crate::run::load_monitor::{CpuMeter, meter_of};
+use crate::run::reboot::machines;
 use crate::run::setting::{RunSetting, Site, Watchers};
+use crate::store::add_host_names;
 use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
-use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskError, Disks};
@@ -20,10 +21,10 @@ use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::seed;
 use rand::Rng;
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 /// The time that a node has to stop gracefully before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -89,6 +90,7 @@ impl Site for LocalSite {
                 command.env = vec![(NODE_IP_VARIABLE.into(), ip.to_string().into())];
             }
         }
+        let machines = machines(plan, &commands);
         let options = SpawnOptions {
             prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
             clocks: clocks.clone(),
@@ -101,6 +103,7 @@ impl Site for LocalSite {
             (watchers.on_exit)(exit);
         };
         let processes = Processes::with_options(&*network, commands, on_exit, &options);
+        let processes = processes.with_machines(machines);
         Ok(Box::new(LocalMachines {
             facts: facts(plan, &*network, kind),
             processes: Arc::new(processes),
@@ -208,16 +211,9 @@ fn prepare_files(
 
 /// Adds the nodes' names to `/etc/hosts`, within the sandbox's mount namespace only.
 fn name_hosts(setting: &RunSetting, addresses: &[Ipv4Addr]) -> io::Result<()> {
-    let (hosts, path) = ("/etc/hosts", setting.directory.file("hosts"));
-    let lines = (1..)
-        .zip(addresses)
-        .map(|(id, ip)| format!("{ip} {}\n", Node(id)));
-    fs::write(
-        &path,
-        [lines.collect::<String>().into_bytes(), fs::read(hosts)?].concat(),
-    )?;
-    let none = None::<&str>;
-    Ok(mount(Some(&path), hosts, none, MsFlags::MS_BIND, none)?)
+    let numbered = (1..).zip(addresses);
+    let lines = numbered.map(|(id, ip)| format!("{ip} {}\n", Node(id)));
+    add_host_names(setting.directory.path(), &String::from_iter(lines))
 }
 
 /// Fails if another program listens on the port of `address` on all interfaces. It would receive

@@ -3,12 +3,12 @@
 use super::description::{Placeholders, SHARED};
 use super::{ASSERTIONS_DIR, System};
 use crate::image::{self, Container, Running, TMPFS};
+use crate::store::add_host_names;
 use crate::target::{BoxFuture, NodeReport, Probe};
-use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
+use std::path::PathBuf;
 
 /// The file that shows that the command of a `one_shot` node has succeeded. It is in the node's
 /// directory as the container sees it.
@@ -106,13 +106,7 @@ impl System {
         if site.roles.iter().all(|role| role.hostnames.is_empty()) {
             return Ok(());
         }
-        let (machine, path) = (Path::new("/etc/hosts"), site.run_dir.join("hostnames"));
-        fs::write(
-            &path,
-            [hosts(&values).into_bytes(), fs::read(machine)?].concat(),
-        )?;
-        let none = None::<&str>;
-        Ok(mount(Some(&path), machine, none, MsFlags::MS_BIND, none)?)
+        add_host_names(&site.run_dir, &hosts(&values))
     }
 
     /// Discards what the containers, which have exited, wrote outside their volumes.

@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 
 /// The directories that each node has for itself, with their names in the node's directory.
 const PRIVATE: [(&str, &str); 2] = [("/tmp", "tmp"), ("/dev/shm", SHARED_MEMORY)];
-const SHARED_MEMORY: &str = "shm";
+/// The name, in a node's directory, of the mount point of its `/dev/shm`.
+pub(crate) const SHARED_MEMORY: &str = "shm";
 
 /// The parts of a machine that a node does not share.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -28,7 +29,7 @@ pub(super) struct Host {
 
 /// Returns the files and directories directly in the machine's temporary directories that `text`
 /// mentions.
-pub(super) fn mentioned_in(text: &str) -> Vec<PathBuf> {
+pub(crate) fn mentioned_in(text: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for (directory, _) in PRIVATE {
         for (at, prefix) in text.match_indices(&format!("{directory}/")) {

@@ -13,6 +13,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommand;
+use ordeal_nemesis::network::Namespace;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, Write};
@@ -205,7 +206,9 @@ fn execute(
     // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
     let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
     let (stdout, stderr) = (create()?, create()?);
-    let mut child = Command::new("/proc/self/exe")
+    let mut command = Command::new("/proc/self/exe");
+    Namespace::share_current_boot(&mut command);
+    let mut child = command
         .args(["launch", &launch.to_json()])
         .stdin(stdin)
         .stdout(stdout.try_clone()?)

@@ -7,7 +7,7 @@ use nix::errno::Errno;
 
 use super::{
     FuseServer,
-    reply::{file_attr, now, time},
+    reply::{file_attr, time},
 };
 use crate::{
     crash_point::DiskOperation,
@@ -34,20 +34,22 @@ impl FuseServer {
         let set = || {
             let mut state = self.state()?;
             if let Some(size) = new.size {
-                state.write(0, 0)?;
+                state.write()?;
                 state.volume.change(number.0, FileChange::Resize(size))?;
             }
+            let now = state.now();
             let inode = state.volume.inode_mut(number.0)?;
             let attributes = &mut inode.attributes;
-            attributes.changed = now();
+            attributes.changed = now;
             if let Some(mode) = new.mode {
                 attributes.mode = u16::try_from(mode & 0o7777).expect("twelve bits");
             }
             attributes.uid = new.owner.0.unwrap_or(attributes.uid);
             attributes.gid = new.owner.1.unwrap_or(attributes.gid);
             if new.size.is_some() {
-                attributes.modified = now();
+                attributes.modified = now;
             }
+            let time = |given| time(given, now);
             attributes.accessed = new.times.0.map_or(attributes.accessed, time);
             attributes.modified = new.times.1.map_or(attributes.modified, time);
             Ok(file_attr(number.0, inode))
@@ -67,7 +69,8 @@ impl FuseServer {
     ) -> Result<FileAttr, Errno> {
         let make = |state: &mut DiskState| {
             state.make()?;
-            state.volume.link(number.0, parent.0, name, now())?;
+            let now = state.now();
+            state.volume.link(number.0, parent.0, name, now)?;
             self.note_name(&state.volume, (parent.0, name));
             Ok(number.0)
         };
@@ -82,7 +85,11 @@ impl FuseServer {
         (parent, name): (INodeNo, &OsStr),
         remove: fn(&mut Volume, u64, &OsStr, std::time::Duration) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
-        let remove = || remove(&mut self.state()?.volume, parent.0, name, now());
+        let remove = || {
+            let mut state = self.state()?;
+            let now = state.now();
+            remove(&mut state.volume, parent.0, name, now)
+        };
         self.change(request, DiskOperation::Unlink, (parent, Some(name)), remove)
     }
 

@@ -2,28 +2,26 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use fuser::{FileAttr, FileType, Generation, INodeNo, Owner, ReplyEmpty, ReplyEntry, TimeOrNow};
+use fuser::{
+    FileAttr, FileType, Generation, INodeNo, Owner, ReplyEmpty, ReplyEntry, ReplyStatfs, TimeOrNow,
+};
 use nix::errno::Errno;
 
+use super::transfers::Usage;
 use crate::disk::{
     page_store::PAGE,
-    volume::{Attributes, Inode, InodeKind, Special},
+    volume::{Attributes, Inode, InodeKind, ROOT, Special},
 };
 
 /// The cache lifetime of attributes and entries. While a disk is mounted, all changes go through
 /// the kernel.
 pub(super) const CACHE_FOREVER: Duration = Duration::from_secs(1 << 30);
 
-pub(super) fn now() -> Duration {
-    since_epoch(SystemTime::now())
-}
-
 fn since_epoch(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-pub(super) fn new_attributes(owner: Owner, mode: u32) -> Attributes {
-    let now = now();
+pub(super) fn new_attributes(owner: Owner, mode: u32, now: Duration) -> Attributes {
     Attributes {
         mode: u16::try_from(mode & 0o7777).expect("twelve bits"),
         uid: owner.uid,
@@ -47,7 +45,7 @@ pub(super) fn file_type(inode: &Inode) -> FileType {
 /// Returns the attributes that `stat` reports for an inode.
 pub(super) fn file_attr(number: u64, inode: &Inode) -> FileAttr {
     let (size, stored) = match &inode.kind {
-        InodeKind::File(file) => (file.current().len(), file.current().stored()),
+        InodeKind::File(file) => (file.current().len(), file.allocation.bytes()),
         InodeKind::Directory(_) => (PAGE as u64, PAGE as u64),
         InodeKind::Symlink(target) => (target.as_os_str().len() as u64, 0),
         InodeKind::Special(_) => (0, 0),
@@ -56,14 +54,15 @@ pub(super) fn file_attr(number: u64, inode: &Inode) -> FileAttr {
     FileAttr {
         ino: INodeNo(number),
         size,
-        blocks: stored / 512,
+        blocks: stored.next_multiple_of(PAGE as u64) / 512,
         atime: UNIX_EPOCH + attributes.accessed,
         mtime: UNIX_EPOCH + attributes.modified,
         ctime: UNIX_EPOCH + attributes.changed,
         crtime: UNIX_EPOCH,
         kind: file_type(inode),
         perm: attributes.mode,
-        nlink: inode.links.max(1),
+        // No entry refers to the root directory.
+        nlink: if number == ROOT { 1 } else { inode.links },
         uid: attributes.uid,
         gid: attributes.gid,
         rdev: 0,
@@ -83,6 +82,14 @@ pub(super) fn reply_empty(result: Result<(), Errno>, reply: ReplyEmpty) {
     }
 }
 
+pub(super) fn reply_usage(usage: &Usage, reply: ReplyStatfs) {
+    const FREE_INODES: u64 = 1 << 20;
+    let [blocks, free] = [usage.capacity_bytes, usage.free_bytes].map(|bytes| bytes / PAGE as u64);
+    let inodes = usage.inodes + FREE_INODES;
+    let size = u32::try_from(PAGE).expect("a page is small");
+    reply.statfs(blocks, free, free, inodes, FREE_INODES, size, 255, size);
+}
+
 pub(super) fn reply_entry(result: Result<FileAttr, Errno>, reply: ReplyEntry) {
     match result {
         Ok(attributes) => reply.entry(&CACHE_FOREVER, &attributes, Generation(0)),
@@ -90,9 +97,9 @@ pub(super) fn reply_entry(result: Result<FileAttr, Errno>, reply: ReplyEntry) {
     }
 }
 
-pub(super) fn time(given: TimeOrNow) -> Duration {
+pub(super) fn time(given: TimeOrNow, now: Duration) -> Duration {
     match given {
         TimeOrNow::SpecificTime(time) => since_epoch(time),
-        TimeOrNow::Now => now(),
+        TimeOrNow::Now => now,
     }
 }

@@ -3,9 +3,10 @@
 use std::{ffi::OsStr, io, path::Path, time::SystemTime};
 
 use fuser::{
-    BsdFileFlags, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, KernelConfig, LockOwner,
-    OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
-    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, KernelConfig,
+    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
+    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow,
+    WriteFlags,
 };
 use nix::errno::Errno;
 
@@ -14,12 +15,12 @@ use super::{
     changes::NewAttributes,
     extended_attributes::reply_sized,
     lock,
-    reply::{file_attr, fuse_errno, new_attributes, reply_empty, reply_entry},
+    reply::{file_attr, fuse_errno, new_attributes, reply_empty, reply_entry, reply_usage},
+    transfers::Transfer,
 };
 use crate::crash_point::DiskOperation::{Fallocate, Rename, Write};
 use crate::disk::{
     disk_state::DiskState,
-    page_store::PAGE,
     volume::{InodeKind, NewInode, Special, Volume},
 };
 
@@ -107,7 +108,7 @@ impl Filesystem for FuseServer {
             // A mount from before a power loss must return its own error for every request.
             _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),
         };
-        let result = self.make(request, (parent, name), new, new_attributes(owner, mode));
+        let result = self.make(request, (parent, name), new, (owner, mode));
         reply_entry(result, reply);
     }
 
@@ -121,8 +122,7 @@ impl Filesystem for FuseServer {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let with = new_attributes(owner, mode);
-        let result = self.make(request, (parent, name), NewInode::Directory, with);
+        let result = self.make(request, (parent, name), NewInode::Directory, (owner, mode));
         reply_entry(result, reply);
     }
 
@@ -135,8 +135,9 @@ impl Filesystem for FuseServer {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (new, with) = (NewInode::Symlink(target), new_attributes(owner, 0o777));
-        reply_entry(self.make(request, (parent, name), new, with), reply);
+        let new = NewInode::Symlink(target);
+        let result = self.make(request, (parent, name), new, (owner, 0o777));
+        reply_entry(result, reply);
     }
 
     fn link(
@@ -189,8 +190,7 @@ impl Filesystem for FuseServer {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let with = new_attributes(owner, mode);
-        let result = self.make(request, (parent, name), NewInode::File, with);
+        let result = self.make(request, (parent, name), NewInode::File, (owner, mode));
         self.reply_created(result, reply);
     }
 
@@ -207,9 +207,12 @@ impl Filesystem for FuseServer {
     ) {
         let make = |state: &mut DiskState| {
             state.make()?;
-            Ok(state.volume.make_unnamed(new_attributes(owner, mode)))
+            let with = new_attributes(owner, mode, state.now());
+            Ok(state.volume.make_unnamed(with))
         };
-        self.reply_created(self.enter(make), reply);
+        // The kernel expects one link, which it then removes.
+        let created = self.enter(make).map(|file| FileAttr { nlink: 1, ..file });
+        self.reply_created(created, reply);
     }
 
     fn open(&self, _: &Request, number: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -243,11 +246,11 @@ impl Filesystem for FuseServer {
         _: FileHandle,
         at: u64,
         size: u32,
-        _: OpenFlags,
+        flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.read_at(number.0, at, size) {
+        match self.read_at(number.0, at, size, Transfer::of(flags)) {
             Ok(bytes) => reply.data(&bytes),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -265,11 +268,11 @@ impl Filesystem for FuseServer {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let write = || self.write_at(number.0, at, bytes, flags.0 & libc::O_DIRECT != 0);
         // The kernel writes mapped pages back on behalf of no thread.
         let result = if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            write()
+            self.write_at(number.0, at, bytes, Transfer::WriteBack)
         } else {
+            let write = || self.write_at(number.0, at, bytes, Transfer::of(flags));
             self.change(request, Write, (number, None), write)
         };
         match result {
@@ -305,8 +308,8 @@ impl Filesystem for FuseServer {
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        match self.list(number.0) {
-            Ok(handle) => reply.opened(FileHandle(handle), FopenFlags::empty()),
+        match self.open_directory(number.0) {
+            Ok(handle) => reply.opened(handle, FopenFlags::empty()),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
     }
@@ -314,11 +317,16 @@ impl Filesystem for FuseServer {
     fn readdir(
         &self,
         _: &Request,
-        _: INodeNo,
+        number: INodeNo,
         handle: FileHandle,
         from: u64,
         mut reply: ReplyDirectory,
     ) {
+        // After rewinddir(3), a listing shows the current entries.
+        let is_stale = from == 0 || !lock(&self.handles).listings.contains_key(&handle.0);
+        if is_stale && let Err(errno) = self.list(number.0, handle) {
+            return reply.error(fuse_errno(errno));
+        }
         let handles = lock(&self.handles);
         let listing = handles
             .listings
@@ -346,10 +354,7 @@ impl Filesystem for FuseServer {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let (blocks, used, files) = self.usage().unwrap_or_default();
-        let free = blocks.saturating_sub(used);
-        let size = u32::try_from(PAGE).expect("a page is small");
-        reply.statfs(blocks, free, free, files, 1 << 20, size, 255, size);
+        reply_usage(&self.usage().unwrap_or_default(), reply);
     }
 
     fn fallocate(

@@ -1,40 +1,34 @@
-//! Estimates the number of bytes by which a system call would extend its file.
+//! Estimates the disk space that a system call needs.
 
 use std::{fs, os::unix::fs::MetadataExt};
 
 use super::{
     operation::SyscallTarget,
+    space::Reservations,
     syscall_target::{self, descriptor, position},
 };
 use crate::sys::Syscall;
 
-/// Returns the growth in bytes. Creating a directory entry counts as one byte, so that it fails on
-/// a full disk. A vectored write also counts as one byte, because its length is in the caller's
+/// Returns the space in bytes. Creating a directory entry counts as one byte, so that it fails on a
+/// full disk. A vectored write also counts as one byte, because its length is in the caller's
 /// memory.
-pub(super) fn growth(call: &Syscall, target: SyscallTarget) -> u64 {
-    let arg = match target {
-        SyscallTarget::Descriptor(arg) => arg,
-        SyscallTarget::Name(at, name) => {
-            let length = syscall_target::resolve_path(call, at, name)
-                .and_then(|path| fs::metadata(path).ok());
-            // If the file does not exist, let the kernel fail the call.
-            return length.map_or(0, |file| call.args[1].saturating_sub(file.size()));
-        }
-        _ => return 1,
+pub(super) fn growth(call: &Syscall, target: SyscallTarget, reservations: &Reservations) -> u64 {
+    let SyscallTarget::Descriptor(arg) = target else {
+        return 1;
     };
-    let Some(length) = length(call, arg) else {
-        return u64::MAX;
+    let (at, count) = match call.number {
+        // Extending a file leaves a hole.
+        libc::SYS_ftruncate => return 0,
+        libc::SYS_fallocate if call.int(1) & libc::FALLOC_FL_PUNCH_HOLE != 0 => return 0,
+        libc::SYS_fallocate => (Some(call.args[2]), call.args[3]),
+        // An append starts at the end of the file.
+        _ => (
+            start_offset(call, arg).or_else(|| length(call, arg)),
+            count(call),
+        ),
     };
-    if call.number == libc::SYS_fallocate {
-        let end = call.args[2].saturating_add(call.args[3]);
-        return end.saturating_sub(length).max(1);
-    }
-    if call.number == libc::SYS_ftruncate {
-        return call.args[1].saturating_sub(length);
-    }
-    // An append starts at the end of the file.
-    let at = start_offset(call, arg).unwrap_or(length);
-    at.saturating_add(count(call)).saturating_sub(length)
+    let at = at.unwrap_or_default();
+    reservations.missing(&descriptor(call, arg), &(at..at.saturating_add(count)))
 }
 
 fn length(call: &Syscall, arg: usize) -> Option<u64> {

@@ -8,13 +8,14 @@ use std::{
 };
 
 use super::{
-    FilteredDisk,
+    FilteredDisk, aio,
     growth::growth,
-    operation::{self, DiskOperation, SyscallTarget},
+    operation::{DiskOperation, SyscallTarget},
+    space::report_free_space,
     syscall_target::is_below,
 };
 use crate::{
-    disk::{DiskFaultId, DiskFaultKind, lock},
+    disk::{DiskFaultId, DiskFaultKind, disk_state::ActiveDiskFault, lock},
     intercept::Interceptor,
     sys::{self, CallRule, Syscall, SyscallReply},
 };
@@ -36,6 +37,8 @@ struct SyscallVerdict {
     errno: Option<i32>,
     fakes_success: bool,
     delay: Duration,
+    /// The free space in bytes, if the call asks for it.
+    free_space: Option<u64>,
     causes: Vec<DiskFaultId>,
 }
 
@@ -75,11 +78,16 @@ impl Interceptor for DiskCalls {
 /// Replies to `call`, or returns it if the reply must be delayed.
 fn handle(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option<DelayedSyscall> {
     let verdict = decide(filtered, call);
-    let reply = match (verdict.errno, verdict.fakes_success) {
+    let report = |free| report_free_space(call, &filtered.path, free);
+    let is_answered = verdict.free_space.and_then(report).is_some();
+    let reply = match (verdict.errno, verdict.fakes_success || is_answered) {
         (Some(number), _) => SyscallReply::Errno(number),
         (None, true) => SyscallReply::FakeSuccess,
         (None, false) => SyscallReply::Continue,
     };
+    if reply == SyscallReply::Continue {
+        lock(&filtered.reservations).note(call);
+    }
     // Count the hit before the caller can act on the reply, and undo it if the caller has exited.
     add_hits(filtered, &verdict.causes, 1);
     if reply == SyscallReply::Continue && verdict.delay > Duration::ZERO {
@@ -98,37 +106,61 @@ fn handle(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
 fn decide(filtered: &FilteredDisk, call: &Syscall) -> SyscallVerdict {
     let mut verdict = SyscallVerdict::default();
     let faults = lock(&filtered.faults).clone();
+    if faults.is_empty() {
+        return verdict;
+    }
+    let requests = aio::requests(call);
     for (id, active) in faults {
-        let (kind, capacity) = (active.kind, active.capacity.unwrap_or(0));
-        let mut operations = DiskOperation::affected_by(kind).iter();
-        let target = operations.find_map(|operation| operation.target(call));
-        let Some(target) = target.filter(|target| is_below(&filtered.path, call, *target)) else {
+        // A submission cannot be skipped, because its completion would never arrive.
+        if active.kind == DiskFaultKind::LyingFsync && call.number == libc::SYS_io_submit {
             continue;
-        };
-        match kind {
-            // sync(2) cannot report an error.
-            DiskFaultKind::FsyncError if target == SyscallTarget::Everything => continue,
-            DiskFaultKind::ReadError | DiskFaultKind::WriteError | DiskFaultKind::FsyncError => {
-                verdict.errno = Some(libc::EIO);
-            }
-            DiskFaultKind::Full | DiskFaultKind::FullAfter(_)
-                if exceeds_capacity(filtered, growth(call, target), capacity) =>
-            {
-                verdict.errno = verdict.errno.or(Some(libc::ENOSPC));
-            }
-            DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => continue,
-            DiskFaultKind::LyingWrite | DiskFaultKind::ReadFlip => continue,
-            DiskFaultKind::SlowFsync(delay) => verdict.delay += delay,
-            DiskFaultKind::LyingFsync => verdict.fakes_success = true,
         }
-        verdict.causes.push(id);
+        let mut requests = requests.iter();
+        if requests.any(|request| apply(filtered, &active, request, &mut verdict)) {
+            verdict.causes.push(id);
+        }
     }
     verdict
 }
 
-/// Returns true if adding `growth` bytes would make the data directory exceed `capacity`.
-fn exceeds_capacity(filtered: &FilteredDisk, growth: u64, capacity: u64) -> bool {
-    growth > 0 && operation::length(&filtered.path).saturating_add(growth) > capacity
+/// Adds the effect of the fault `active` on `call` to `verdict`. Returns false if it has none.
+fn apply(
+    filtered: &FilteredDisk,
+    active: &ActiveDiskFault,
+    call: &Syscall,
+    verdict: &mut SyscallVerdict,
+) -> bool {
+    let mut operations = DiskOperation::affected_by(active.kind).iter();
+    let found = operations.find_map(|operation| Some((*operation, operation.target(call)?)));
+    let is_on_disk = |(_, target): &_| is_below(&filtered.path, call, *target);
+    let Some((operation, target)) = found.filter(is_on_disk) else {
+        return false;
+    };
+    let free_space = || match active.capacity {
+        Some(capacity @ 1..) => capacity.saturating_sub(filtered.used()),
+        _ => 0,
+    };
+    match active.kind {
+        // sync(2) cannot report an error.
+        DiskFaultKind::FsyncError if target == SyscallTarget::Everything => return false,
+        DiskFaultKind::ReadError | DiskFaultKind::WriteError | DiskFaultKind::FsyncError => {
+            verdict.errno = Some(libc::EIO);
+        }
+        DiskFaultKind::Full | DiskFaultKind::FullAfter(_) if operation == DiskOperation::Statfs => {
+            verdict.free_space = Some(free_space().min(verdict.free_space.unwrap_or(u64::MAX)));
+        }
+        DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => {
+            let needed = growth(call, target, &lock(&filtered.reservations));
+            if needed == 0 || needed <= free_space() {
+                return false;
+            }
+            verdict.errno = verdict.errno.or(Some(libc::ENOSPC));
+        }
+        DiskFaultKind::LyingWrite | DiskFaultKind::ReadFlip => return false,
+        DiskFaultKind::SlowFsync(delay) => verdict.delay += delay,
+        DiskFaultKind::LyingFsync => verdict.fakes_success = true,
+    }
+    true
 }
 
 fn add_hits(filtered: &FilteredDisk, ids: &[DiskFaultId], by: i64) {

@@ -1,8 +1,6 @@
 //! Classifies file system calls by operation, by the faults that affect them and by their target
 //! file.
 
-use std::{fs, path::Path};
-
 use super::syscall_target;
 use crate::{disk::DiskFaultKind, sys::Syscall};
 
@@ -13,6 +11,8 @@ pub(super) enum DiskOperation {
     Write,
     /// Allocation of space, for file data or a directory entry.
     Allocate,
+    /// A query of the free space.
+    Statfs,
     Sync,
     /// A synchronous write, requested by the flags of the descriptor or of the call.
     SyncedWrite,
@@ -61,10 +61,9 @@ const WRITES: [(i64, SyscallTarget); 8] = [
     (libc::SYS_splice, Descriptor(2)),
 ];
 
-const ALLOCATIONS: [(i64, SyscallTarget); 9] = [
+const ALLOCATIONS: [(i64, SyscallTarget); 8] = [
     (libc::SYS_fallocate, Descriptor(0)),
     (libc::SYS_ftruncate, Descriptor(0)),
-    (libc::SYS_truncate, Name(None, 0)),
     (libc::SYS_openat, Opened(Some(0), 1, 2)),
     (libc::SYS_openat2, Opened(Some(0), 1, 2)),
     (libc::SYS_mkdirat, NewName(Some(0), 1)),
@@ -86,6 +85,11 @@ const LEGACY_ALLOCATIONS: [(i64, SyscallTarget); 6] = [
 #[cfg(not(target_arch = "x86_64"))]
 const LEGACY_ALLOCATIONS: [(i64, SyscallTarget); 0] = [];
 
+const STATFS: [(i64, SyscallTarget); 2] = [
+    (libc::SYS_statfs, Name(None, 0)),
+    (libc::SYS_fstatfs, Descriptor(0)),
+];
+
 const SYNCS: [(i64, SyscallTarget); 5] = [
     (libc::SYS_fsync, Descriptor(0)),
     (libc::SYS_fdatasync, Descriptor(0)),
@@ -100,7 +104,9 @@ impl DiskOperation {
         match kind {
             DiskFaultKind::ReadError => &[Self::Read],
             DiskFaultKind::WriteError => &[Self::Write],
-            DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => &[Self::Write, Self::Allocate],
+            DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => {
+                &[Self::Write, Self::Allocate, Self::Statfs]
+            }
             DiskFaultKind::FsyncError | DiskFaultKind::SlowFsync(_) => {
                 &[Self::Sync, Self::SyncedWrite]
             }
@@ -117,13 +123,16 @@ impl DiskOperation {
             Self::Read => (&READS, &[]),
             Self::Write | Self::SyncedWrite => (&WRITES, &[]),
             Self::Allocate => (&ALLOCATIONS, &LEGACY_ALLOCATIONS),
+            Self::Statfs => (&STATFS, &[]),
             Self::Sync => (&SYNCS, &[]),
         };
         calls.iter().chain(legacy).copied()
     }
 
     pub(super) fn calls(self) -> impl Iterator<Item = i64> {
-        self.table().map(|(number, _)| number)
+        self.table()
+            .map(|(number, _)| number)
+            .chain([libc::SYS_io_submit])
     }
 
     /// Returns the target of `call` if it is an operation of this kind.
@@ -143,16 +152,4 @@ impl DiskOperation {
 /// Converts `flag` to its representation in a system call argument.
 pub(super) fn word(flag: i32) -> u64 {
     u64::from(flag.cast_unsigned())
-}
-
-/// Returns the total length of the files under `directory`.
-pub(super) fn length(directory: &Path) -> u64 {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let lengths = entries.map(|entry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => length(&entry.path()),
-        Ok(metadata) => metadata.len(),
-        // The file was deleted after it was listed.
-        Err(_) => 0,
-    });
-    lengths.sum()
 }

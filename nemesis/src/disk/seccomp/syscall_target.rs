@@ -98,6 +98,9 @@ pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Op
         return Some(root.join(base.strip_prefix("/").ok()?).join(name));
     }
     let path = base.join(name);
+    if path.is_dir() {
+        return fs::canonicalize(path).ok();
+    }
     // Canonicalize only the parent, because the file itself may not exist yet.
     let directory = fs::canonicalize(path.parent()?).ok()?;
     Some(directory.join(path.file_name()?))

@@ -21,7 +21,7 @@ struct Fake {
     /// Whether the cluster does not serve from the first fault to the first request to heal.
     is_fragile: bool,
     /// The node whose restart ends a stall.
-    oversleeper: Option<Node>,
+    delayed_node: Option<Node>,
     /// The time before which no write is answered.
     serves_at: Duration,
     /// The time at which the nodes return from a fault that has a duration.
@@ -68,7 +68,7 @@ impl Cluster for Fake {
     fn inject(&mut self, request: FaultRequest) {
         let fault = request.fault.to_string();
         self.stalls &= self
-            .oversleeper
+            .delayed_node
             .is_none_or(|it| fault != format!("kill {it}"));
         self.injected.push(fault);
         self.back_at = request.lasts.map(|_| self.now + RESTART);
@@ -96,8 +96,8 @@ impl Cluster for Fake {
         true
     }
 
-    fn oversleepers(&mut self, _: u64) -> Vec<Node> {
-        Vec::from_iter(self.oversleeper)
+    fn stepped_back(&mut self, _: u64) -> Vec<Node> {
+        Vec::from_iter(self.delayed_node)
     }
 
     fn mark(&mut self) {}
@@ -111,6 +111,24 @@ fn play_round(cluster: &mut Fake, steps: &[&str]) -> EpisodeRecord {
 }
 
 fn play_rounds(cluster: &mut Fake, rounds: &[&[&str]]) -> EpisodeRecord {
+    play_episodes(cluster, &[episode(rounds)], None).remove(0)
+}
+
+fn episode(rounds: &[&[&str]]) -> Episode {
+    let rounds = rounds.iter().map(|steps| Round {
+        steps: steps.iter().map(|step| step.parse().unwrap()).collect(),
+    });
+    Episode {
+        rounds: rounds.collect(),
+        ..Episode::default()
+    }
+}
+
+fn play_episodes(
+    cluster: &mut Fake,
+    episodes: &[Episode],
+    time: Option<Duration>,
+) -> Vec<EpisodeRecord> {
     let mut model = ClusterModel::new(Topology::uniform(3));
     model.admin = crate::backend::AdminCommandKind::ALL.into();
     model.topology.roles[0].reports_leader = true;
@@ -121,28 +139,44 @@ fn play_rounds(cluster: &mut Fake, rounds: &[&[&str]]) -> EpisodeRecord {
         delay_max: Duration::ZERO,
         served: Node::first(3).collect(),
         repeats: false,
+        time,
     };
-    let rounds = rounds.iter().map(|steps| Round {
-        steps: steps.iter().map(|it| it.parse().unwrap()).collect(),
-    });
-    let episode = Episode {
-        rounds: rounds.collect(),
-        ..Episode::default()
-    };
-    play(&[episode], (&model, &limits), 1, cluster).remove(0)
+    play(episodes, (&model, &limits), 1, cluster)
 }
 
 #[test]
-fn oversleeping_node_is_restarted_only_if_the_cluster_stalls() {
+fn slow_run_keeps_time_for_its_required_episodes() {
+    let optional = episode(&[&["wait 2s"][..]; 4]);
+    let required = Episode {
+        required: true,
+        ..optional.clone()
+    };
+    let episodes = [required.clone(), optional.clone(), optional, required];
+    for (limit, expected) in [
+        (40, &[(1, 4), (2, 4), (3, 4), (4, 4)][..]),
+        (19, &[(1, 4), (2, 2), (4, 4)]),
+        (9, &[(1, 2), (4, 4)]),
+    ] {
+        let limit = Some(Duration::from_secs(limit));
+        let records = play_episodes(&mut Fake::default(), &episodes, limit);
+        let played = records
+            .iter()
+            .map(|record| (record.number, record.rounds.len()));
+        assert_eq!(Vec::from_iter(played), expected, "{limit:?}");
+    }
+}
+
+#[test]
+fn node_with_a_backward_step_is_restarted_only_if_the_cluster_stalls() {
     let steps = ["inject clock n2: +3600s", "heal all", "wait ok 1"];
-    for (stalls, oversleeper, kills, halt) in [
+    for (stalls, delayed_node, kills, halt) in [
         (true, Some(Node(2)), 1, None),
         (true, None, 0, Some(Halt::Unrecovered)),
         (false, Some(Node(2)), 0, None),
     ] {
         let mut cluster = Fake {
             stalls,
-            oversleeper,
+            delayed_node,
             ..Fake::default()
         };
         let record = play_round(&mut cluster, &steps);

@@ -117,15 +117,15 @@ impl Player<'_> {
         are_healed.then_some(()).ok_or(Break::Run(Halt::Unhealed))
     }
 
-    /// Waits until the cluster has recovered. If it does not, restarts any nodes that may be
-    /// oversleeping, and waits again.
+    /// Waits until the cluster has recovered. If it does not, restarts any nodes whose clock a
+    /// heal has stepped back, and waits again.
     pub(super) fn await_recovery(&mut self) -> Flow {
         let start_ns = self.cluster.now().time_ns;
         let result = self.await_answers();
         if !matches!(result, Err(Break::Run(Halt::Unrecovered))) || !self.cluster.revive() {
             return result;
         }
-        let nodes = self.cluster.oversleepers(start_ns);
+        let nodes = self.cluster.stepped_back(start_ns);
         if nodes.is_empty() {
             return result;
         }
@@ -137,7 +137,7 @@ impl Player<'_> {
             self.heal(|it| it.id == id)?;
         }
         self.await_answers()?;
-        self.has_overslept = true;
+        self.has_restarted = true;
         Ok(())
     }
 

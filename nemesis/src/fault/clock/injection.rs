@@ -1,5 +1,6 @@
 //! Injection of clock faults. A skew is confirmed by reading it back from the node's process. If
-//! the node reports its time, it must also report a skewed one.
+//! the node reports its time, it must also report a skewed one. It is not confirmed if a node has
+//! used an interface that the skew does not reach.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,12 +9,12 @@ use std::{
 
 use super::ClockFault;
 use crate::{
-    clock::{Clocks, Reading, time_report::TimeReports},
+    clock::{ClockUsage, Clocks, Reading, time_report::TimeReports},
     fault::Skew,
     fault::injection::{Abort, Failures, FaultResult, Injection},
     node::Node,
     proof::{Confirmation, FaultEffect, SkewedClock},
-    text::spaced,
+    text::{joined, spaced},
 };
 
 /// The interval between polls of the nodes' reported times.
@@ -53,8 +54,9 @@ impl Injection<'_> {
         // A strobing clock may have been in its correct phase when it was read.
         let strobes = matches!(skew, Skew::Strobe { .. }) && !readings.is_empty();
         let all_unskewed = !strobes && readings.iter().all(is_unskewed);
-        let uncertainty =
-            contradiction(&readings, &reports).or_else(|| unconfirmed(&readings, &reports));
+        let uncertainty = escapes(&self.clock_usage)
+            .or_else(|| contradiction(&readings, &reports))
+            .or_else(|| unconfirmed(&readings, &reports));
         let proof = Confirmation::Clocks { nodes: readings };
         Ok(match uncertainty {
             Some(reason) if failures.is_empty() && !all_unskewed => {
@@ -98,6 +100,7 @@ impl Injection<'_> {
         readings: &mut Vec<SkewedClock>,
     ) {
         for node in reports.keys() {
+            self.clock_usage.extend(clocks.usage(*node));
             let Ok(Some(reading)) = clocks.read(*node) else {
                 continue;
             };
@@ -146,6 +149,19 @@ fn with_report(clock: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
         told_ns: own.contradictory_ns.or(own.skewed_ns),
         ..clock.clone()
     }
+}
+
+/// Returns an explanation if nodes are known to have used the kernel's unskewed clock.
+fn escapes(usage: &ClockUsage) -> Option<String> {
+    let mut by_node = BTreeMap::<Node, BTreeSet<_>>::new();
+    for used in &usage.untranslated {
+        if used.interface.is_certain() {
+            by_node.entry(used.node).or_default().insert(used.interface);
+        }
+    }
+    let describe = |(node, interfaces)| format!("{node} used {}", joined(interfaces, ", "));
+    let uses = joined(by_node.iter().map(describe), "; ");
+    (!uses.is_empty()).then(|| format!("{uses}, which the skew does not reach"))
 }
 
 /// Returns an explanation if a node reported a time that contradicts the injected skew. Such a node

@@ -2,7 +2,7 @@
 //! the replacement process.
 //!
 //! ```text
-//!  isolate ─▶ SIGKILL ─▶ drop unsynced writes ─▶ fresh network namespace
+//!  isolate ─▶ SIGKILL ─▶ drop unsynced writes ─▶ fresh network namespace ─▶ new boot id
 //!    … power is off … ─▶ remove the partition ─▶ start ─▶ wait until it serves
 //! ```
 //!
@@ -11,6 +11,8 @@
 //! real power loss.
 
 use std::collections::BTreeSet;
+
+use rand::{Rng, SeedableRng, rngs::ChaCha8Rng};
 
 use super::PowerLoss;
 use crate::{
@@ -48,6 +50,11 @@ impl Injection<'_> {
             abort
         })?;
         let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);
+        for node in lost.iter().map(|lost| lost.killed.node) {
+            if let Err(error) = processes.reboot(node, self.boot_id(node)) {
+                failures.push(error);
+            }
+        }
         self.mark_active_since(cut_ns);
         // It was not a power loss if the node survived, kept its unsynced writes or stayed
         // reachable.
@@ -64,6 +71,14 @@ impl Injection<'_> {
         }
         self.restart_all(processes, &mut lost, &mut failures);
         Ok(failures.confirm(Confirmation::PowerLost { nodes: lost }))
+    }
+
+    /// Returns the boot id that `node` has after this fault.
+    fn boot_id(&self, node: Node) -> u128 {
+        // The disk uses the first stream of the same seed.
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(node));
+        rng.set_stream(1);
+        u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())
     }
 
     /// Drops the unsynced writes and the network state of each killed node.

@@ -78,6 +78,7 @@ mod tests {
             healed: true,
             met_by: met_by.to_vec(),
             began_ns: None,
+            clock_usage: Default::default(),
         }
     }
 

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    clock::ClockUsage,
     crash_point::PointTrigger,
     fault::{FaultKind, FaultSpec, ScheduledFault},
     node::{Edge, Node},
@@ -73,13 +74,16 @@ pub struct FaultReport {
     pub effect: FaultEffect,
     /// Whether the fault is known to be inactive.
     pub healed: bool,
-    /// The node and pid of each process that the fault may have made exit or oversleep.
+    /// The node and pid of each process that the fault may have made exit, or whose clock it reset.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
     /// When the injection began, if the fault may have made a process exit. The first node can hit
     /// it from then on, whereas the window starts only when it is in place on all of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ns: Option<u64>,
+    /// For a clock fault, how the nodes used their clocks.
+    #[serde(default, skip_serializing_if = "ClockUsage::is_empty")]
+    pub clock_usage: ClockUsage,
 }
 
 impl FaultReport {

@@ -8,7 +8,10 @@
 //!   sender j, receiver j    the address on which node j really listens
 //! ```
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddrV4},
+    ops::RangeInclusive,
+};
 
 use crate::node::{Endpoint, NODES_MAX, Node};
 
@@ -24,6 +27,9 @@ const CLIENT_HOST: u8 = 254;
 const ANY_V6: u8 = 100;
 const LOCAL_V4: u8 = 101;
 const LOCAL_V6: u8 = 102;
+/// The receivers that replace the other loopback addresses, such as `127.0.0.2`.
+const ALIASES: RangeInclusive<u8> = 103..=LAST_ALIAS;
+const LAST_ALIAS: u8 = 252;
 
 /// The address that Debian gives to the name of the machine.
 const HOST_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
@@ -37,6 +43,9 @@ pub(super) struct Block(pub(super) u32);
 pub(super) enum Destination {
     /// The node itself, on the first of these addresses that has a socket.
     Own(Vec<Ipv4Addr>),
+    /// Likewise, but the address is also the machine's. If the node has no such socket, it means
+    /// another program, such as a DNS resolver.
+    OwnOrMachine(Vec<Ipv4Addr>),
     /// Another endpoint.
     Peer(Endpoint),
     /// An address that does not belong to the run.
@@ -77,7 +86,7 @@ impl Block {
     pub(super) fn owner(self, address: Ipv4Addr) -> Option<Endpoint> {
         let node = match self.split(address)? {
             (_, CLIENT_HOST) => return Some(Endpoint::Clients),
-            (node, ANY_V6..=LOCAL_V6) | (_, node) => node.into(),
+            (node, ANY_V6..=LAST_ALIAS) | (_, node) => node.into(),
         };
         (1..=NODES_MAX).contains(&node).then_some(Node(node).into())
     }
@@ -97,33 +106,76 @@ impl Block {
     }
 
     /// Returns the address that `node` binds in place of `address`, if that is one of its own.
-    pub(super) fn bound(self, node: Endpoint, address: IpAddr) -> Option<Ipv4Addr> {
+    /// `machine` has the addresses of the machine's interfaces.
+    pub(super) fn bound(
+        self,
+        node: Endpoint,
+        address: IpAddr,
+        machine: &[IpAddr],
+    ) -> Option<Ipv4Addr> {
         let receiver = match address.to_canonical() {
+            ip if machine.contains(&ip) => host(node),
             IpAddr::V6(ip) if ip.is_unspecified() => ANY_V6,
             IpAddr::V6(ip) => ip.is_loopback().then_some(LOCAL_V6)?,
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => host(node),
             IpAddr::V4(Ipv4Addr::LOCALHOST | HOST_NAME) => LOCAL_V4,
             IpAddr::V4(ip) if self.owner(ip) == Some(node) => self.split(ip)?.1,
-            IpAddr::V4(_) => return None,
+            IpAddr::V4(ip) => alias(ip)?,
         };
         Some(self.at(node, receiver))
     }
 
     /// Returns the place that `node` means by `address`.
-    pub(super) fn destination(self, node: Endpoint, address: IpAddr) -> Destination {
-        let own = |all: &[u8]| Destination::Own(all.iter().map(|it| self.at(node, *it)).collect());
+    pub(super) fn destination(
+        self,
+        node: Endpoint,
+        address: IpAddr,
+        machine: &[IpAddr],
+    ) -> Destination {
+        use Destination::{Foreign, Own, OwnOrMachine, Peer};
+        let own = |receivers: &[u8]| {
+            let addresses = receivers.iter().map(|receiver| self.at(node, *receiver));
+            addresses.collect()
+        };
         match address.to_canonical() {
-            IpAddr::V6(ip) if ip.is_unspecified() || ip.is_loopback() => own(&[LOCAL_V6, ANY_V6]),
-            IpAddr::V6(_) => Destination::Foreign,
-            IpAddr::V4(Ipv4Addr::UNSPECIFIED | Ipv4Addr::LOCALHOST | HOST_NAME) => {
-                own(&[LOCAL_V4, host(node), ANY_V6])
+            ip if machine.contains(&ip) => OwnOrMachine(own(&[host(node), ANY_V6])),
+            IpAddr::V6(ip) if ip.is_unspecified() || ip.is_loopback() => {
+                Own(own(&[LOCAL_V6, ANY_V6]))
             }
-            IpAddr::V4(ip) => match self.owner(ip) {
-                Some(owner) if owner == node => own(&[ip.octets()[3], ANY_V6]),
-                owner => owner.map_or(Destination::Foreign, Destination::Peer),
+            IpAddr::V6(_) => Foreign,
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED | Ipv4Addr::LOCALHOST | HOST_NAME) => {
+                Own(own(&[LOCAL_V4, host(node), ANY_V6]))
+            }
+            IpAddr::V4(ip) => match (self.owner(ip), alias(ip)) {
+                (Some(owner), _) if owner == node => Own(own(&[ip.octets()[3], ANY_V6])),
+                (Some(owner), _) => Peer(owner),
+                (None, Some(alias)) => OwnOrMachine(own(&[alias, host(node), ANY_V6])),
+                (None, None) => Foreign,
             },
         }
     }
+}
+
+/// Returns the receiver that replaces `ip`, if that is a loopback address outside all blocks.
+fn alias(ip: Ipv4Addr) -> Option<u8> {
+    let in_blocks = Block(0).at(Endpoint::Clients, 0)..Block(BLOCKS).at(Endpoint::Clients, 0);
+    if !ip.is_loopback() || in_blocks.contains(&ip) {
+        return None;
+    }
+    let mut receivers = ALIASES;
+    receivers.nth(u32::from(ip) as usize % ALIASES.len())
+}
+
+/// Returns the addresses of the machine's interfaces, except loopback addresses.
+pub(super) fn machine_addresses() -> Vec<IpAddr> {
+    // A sandbox that hides the interfaces leaves the nodes with their own addresses.
+    let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
+    let addresses = interfaces.filter_map(|interface| {
+        let address = interface.address?;
+        let four = address.as_sockaddr_in().map(|four| IpAddr::V4(four.ip()));
+        four.or_else(|| Some(IpAddr::V6(address.as_sockaddr_in6()?.ip())))
+    });
+    addresses.filter(|ip| !ip.is_loopback()).collect()
 }
 
 /// Returns the receiver that stands for `endpoint`.
@@ -137,6 +189,7 @@ mod tests {
     use super::*;
 
     const CLIENTS: Endpoint = Endpoint::Clients;
+    const MACHINE: [IpAddr; 1] = [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 9))];
 
     fn n(number: u16) -> Endpoint {
         Node(number).into()
@@ -158,11 +211,25 @@ mod tests {
 
     #[test]
     fn node_binds_only_its_own_addresses() {
-        let bound = |text: &str| Block(0).bound(n(2), text.parse().unwrap());
-        let own = ["0.0.0.0", "127.64.0.2", "::ffff:127.64.0.2", "127.64.2.2"];
-        assert_eq!(own.map(bound), [Some(Block(0).at(n(2), 2)); 4]);
-        let distinct = ["0.0.0.0", "::", "127.0.0.1", "::1"].map(|it| bound(it).unwrap());
-        assert_eq!(std::collections::BTreeSet::from(distinct).len(), 4);
+        let bound = |text: &str| Block(0).bound(n(2), text.parse().unwrap(), &MACHINE);
+        let own = [
+            "0.0.0.0",
+            "127.64.0.2",
+            "::ffff:127.64.0.2",
+            "127.64.2.2",
+            "192.0.2.9",
+        ];
+        assert_eq!(own.map(bound), [Some(Block(0).at(n(2), 2)); 5]);
+        let distinct = [
+            "0.0.0.0",
+            "::",
+            "127.0.0.1",
+            "::1",
+            "127.0.0.2",
+            "127.0.0.3",
+        ];
+        let distinct = distinct.map(|text| bound(text).unwrap());
+        assert_eq!(std::collections::BTreeSet::from(distinct).len(), 6);
         // A program may use its rewritten address again.
         assert_eq!(distinct.map(|it| bound(&it.to_string()).unwrap()), distinct);
         let foreign = ["127.64.0.1", "192.0.2.1", "2001:db8::1", "127.64.64.2"];
@@ -171,7 +238,7 @@ mod tests {
 
     #[test]
     fn every_address_of_a_peer_leads_to_it() {
-        let destination = |text: &str| Block(0).destination(n(2), text.parse().unwrap());
+        let destination = |text: &str| Block(0).destination(n(2), text.parse().unwrap(), &MACHINE);
         for peer in ["127.64.0.1", "127.64.1.1", "127.64.3.1", "127.64.1.100"] {
             assert_eq!(destination(peer), Destination::Peer(n(1)), "{peer}");
         }
@@ -179,7 +246,11 @@ mod tests {
         for own in ["127.0.0.1", "::1", "0.0.0.0", "127.64.0.2", "127.64.1.2"] {
             assert!(matches!(destination(own), Destination::Own(_)), "{own}");
         }
-        for foreign in ["127.0.0.53", "192.0.2.1", "127.64.64.1"] {
+        for shared in ["127.0.0.53", "192.0.2.9", "::ffff:192.0.2.9"] {
+            let is_shared = matches!(destination(shared), Destination::OwnOrMachine(_));
+            assert!(is_shared, "{shared}");
+        }
+        for foreign in ["192.0.2.1", "127.64.64.1"] {
             assert_eq!(destination(foreign), Destination::Foreign, "{foreign}");
         }
     }

@@ -38,6 +38,8 @@ pub(super) struct Datagrams {
     pub(super) crossed: BTreeSet<Edge>,
     /// The edges and ports to which nodes have sent since the sockets were listed.
     pub(super) addressed: BTreeSet<(Edge, u16)>,
+    /// The nodes that have sent since then, to any address, each with the port.
+    pub(super) sent: BTreeSet<(Endpoint, u16)>,
     /// The edges on which a node sends to the real port of an unbound socket, which has no proxy.
     pub(super) direct: BTreeSet<Edge>,
 }
@@ -51,12 +53,34 @@ struct Datagram {
 }
 
 impl Engine {
-    /// Opens and closes proxies, so that they match the sockets that exist.
-    pub(super) fn update_proxies(&mut self) -> io::Result<()> {
+    /// Records the edges on which recent datagrams have gone to an unbound socket directly.
+    fn note_direct_traffic(&mut self) -> io::Result<()> {
         for (edge, port) in std::mem::take(&mut self.datagrams.addressed) {
             let wildcard = self.listeners.find(Udp, &[Ipv4Addr::UNSPECIFIED], port);
             self.datagrams.direct.extend(wildcard.map(|_| edge));
         }
+        let mut sent = std::mem::take(&mut self.datagrams.sent);
+        let wildcard = |port| self.listeners.find(Udp, &[Ipv4Addr::UNSPECIFIED], port);
+        sent.retain(|(_, port)| wildcard(*port).is_some());
+        if sent.is_empty() {
+            return Ok(());
+        }
+        for socket in read_table("udp", None)? {
+            let Some(&owner) = self.datagrams.unbound.get(&socket.inode) else {
+                continue;
+            };
+            for &(sender, port) in &sent {
+                if port == socket.local.port() && sender != owner {
+                    self.datagrams.direct.insert(Edge::new(sender, owner));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Opens and closes proxies, so that they match the sockets that exist.
+    pub(super) fn update_proxies(&mut self) -> io::Result<()> {
+        let noted = self.note_direct_traffic();
         let proxies = &mut self.datagrams.proxies;
         let unused = proxies.extract_if(.., |(owner, port), (proxy, _, real)| {
             let [four, six] = self.block.reachable(*owner);
@@ -67,7 +91,7 @@ impl Engine {
         unused.for_each(|(_, (_, task, _))| task.abort());
         let bound = self.reachable(Udp).into_iter();
         let results = bound.map(|it| self.proxy(it).map(drop));
-        results.fold(Ok(()), io::Result::and)
+        results.fold(noted, io::Result::and)
     }
 
     /// Returns the proxy of a socket, and opens it if necessary.

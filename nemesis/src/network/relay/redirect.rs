@@ -22,7 +22,10 @@ use super::{
 use crate::{
     intercept::{Interceptor, filter},
     mark::Mark,
-    network::{namespace::SubstituteNamespace, sockets::Protocol},
+    network::{
+        namespace::SubstituteNamespace,
+        sockets::{Protocol, read_table},
+    },
     node::{Edge, Endpoint},
     sync::lock,
     sys::{self, CallRule, Syscall, SyscallReply},
@@ -35,11 +38,14 @@ pub(super) struct Redirector {
     pub(super) node: Endpoint,
     pub(super) mark: Mark,
     pub(super) block: Block,
+    /// The addresses of the machine's interfaces.
+    pub(super) machine: Arc<[IpAddr]>,
     pub(super) engine: Shared,
     /// Returns the other handlers for the system calls of the node.
     pub(super) others: Arc<dyn Fn() -> Vec<Box<dyn Interceptor>> + Send + Sync>,
     /// The sockets that have been bound or connected, by inode. Each has its answer to
-    /// `getsockname`, unless the kernel gives that.
+    /// `getsockname`, unless the kernel gives that. The port 0 stands for the one that the kernel
+    /// has chosen for a UDP socket.
     pub(super) sockets: BTreeMap<u64, Option<SocketAddr>>,
 }
 
@@ -89,11 +95,12 @@ impl Interceptor for Redirector {
             libc::SYS_sendmmsg,
             libc::SYS_getsockname,
         ];
-        let only_v6 = libc::IPV6_V6ONLY.unsigned_abs();
         let some = [
-            CallRule::unless(libc::SYS_sendto, 5, 0),
-            CallRule::unless(libc::SYS_sendmsg, 2, sys::HANDOVER.bits()),
-            CallRule::only_if(libc::SYS_setsockopt, 2, only_v6),
+            CallRule::from(libc::SYS_sendto).unless(5, 0),
+            CallRule::from(libc::SYS_sendmsg).unless(2, sys::HANDOVER.bits()),
+            CallRule::from(libc::SYS_setsockopt)
+                .only_if(1, libc::IPPROTO_IPV6)
+                .only_if(2, libc::IPV6_V6ONLY),
         ];
         always.map(CallRule::from).into_iter().chain(some).collect()
     }
@@ -125,13 +132,9 @@ impl Redirector {
         let int = |argument: u64| argument & u64::from(u32::MAX);
         if call.number == libc::SYS_setsockopt {
             // Every address becomes an IPv4 address, which an IPv6-only socket could not use.
-            return Ok(match int(second).try_into() {
-                Ok(libc::IPPROTO_IPV6) => SyscallReply::FakeSuccess,
-                _ => SyscallReply::Continue,
-            });
+            return Ok(SyscallReply::FakeSuccess);
         }
-        let path = format!("/proc/{}/mem", call.thread);
-        let memory = &File::options().read(true).write(true).open(path)?;
+        let memory = &call.memory()?;
         let (arguments, flags) = match call.number {
             libc::SYS_listen | libc::SYS_getsockname => return Ok(self.inspect(memory, call)),
             libc::SYS_sendto => (vec![Argument::read(memory, fifth, sixth)], fourth),
@@ -149,7 +152,7 @@ impl Redirector {
                     None => Ok(SyscallReply::Continue),
                     Some((it, (_, inode))) if number == libc::SYS_bind => self.bind(&it, inode),
                     Some((it, (Protocol::Tcp, inode))) => self.connect(&it, inode),
-                    Some((it, (Protocol::Udp, inode))) => self.send(&it, inode),
+                    Some((it, (Protocol::Udp, inode))) => self.associate(&it, inode),
                 };
             }
         };
@@ -172,7 +175,10 @@ impl Redirector {
             (libc::SYS_listen, Some((Protocol::Tcp, _))) if known.is_none() => {
                 return SyscallReply::Errno(libc::EDESTADDRREQ);
             }
-            (libc::SYS_getsockname, _) => known.copied().flatten(),
+            (libc::SYS_getsockname, Some((_, inode))) => known
+                .copied()
+                .flatten()
+                .and_then(|address| with_port(address, inode)),
             _ => None,
         };
         match address.map(|it| answer(memory, [call.args[1], call.args[2]], it)) {
@@ -189,7 +195,10 @@ impl Redirector {
     }
 
     fn bind(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
-        let Some(ip) = self.block.bound(self.node, argument.address.ip()) else {
+        let Some(ip) = self
+            .block
+            .bound(self.node, argument.address.ip(), &self.machine)
+        else {
             return Ok(SyscallReply::Errno(libc::EADDRNOTAVAIL));
         };
         // The kernel has yet to choose a port for 0.
@@ -199,8 +208,16 @@ impl Redirector {
 
     fn connect(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let (port, block) = (argument.address.port(), self.block);
-        let ip = match block.destination(self.node, argument.address.ip()) {
+        let ip = match self.destination(argument) {
             Destination::Foreign => return Ok(SyscallReply::Continue),
+            Destination::OwnOrMachine(addresses) => {
+                let mut engine = lock(&self.engine);
+                let Some(ip) = engine.find(Protocol::Tcp, &addresses, port) else {
+                    return Ok(SyscallReply::Continue);
+                };
+                engine.own_connections.insert(inode);
+                Some(ip)
+            }
             Destination::Own(addresses) => {
                 lock(&self.engine).own_connections.insert(inode);
                 lock(&self.engine).find(Protocol::Tcp, &addresses, port)
@@ -216,18 +233,46 @@ impl Redirector {
         ip.map_or(refusal, |ip| argument.replace(ip))
     }
 
+    fn destination(&self, argument: &Argument<'_>) -> Destination {
+        self.block
+            .destination(self.node, argument.address.ip(), &self.machine)
+    }
+
+    /// Returns the node's usual address, in the family of `peer`.
+    fn own_address(&self, peer: SocketAddr) -> IpAddr {
+        let own = self.block.public(self.node);
+        match peer {
+            SocketAddr::V4(_) => IpAddr::V4(own),
+            SocketAddr::V6(_) => own.to_ipv6_mapped().into(),
+        }
+    }
+
     /// Makes a connection to `peer` appear to come from the node's address, which a program may
     /// announce. The real one is 127.0.0.1, with a port that the kernel has yet to choose.
     fn show_own_address(&mut self, inode: u64, peer: SocketAddr) {
-        let own = self.block.public(self.node);
-        let ip = match peer {
-            SocketAddr::V4(_) => IpAddr::V4(own),
-            SocketAddr::V6(_) => own.to_ipv6_mapped().into(),
-        };
+        let ip = self.own_address(peer);
         let [low, high, ..] = inode.to_le_bytes();
         let invented = SocketAddr::new(ip, u16::from_le_bytes([low, high | 0x80]));
         let bound = self.sockets.get(&inode).copied().unwrap_or(Some(invented));
         self.remember(inode, bound.map(|it| SocketAddr::new(ip, it.port())));
+    }
+
+    /// Connects a UDP socket. Programs do that to learn the address at which others can reach them,
+    /// so the socket shows the node's unless it leads to the loopback interface.
+    fn associate(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+        let reply = self.send(argument, inode)?;
+        let peer = argument.address;
+        let leaves_loopback = match peer.ip().to_canonical() {
+            IpAddr::V4(ip) if self.block.owner(ip).is_some() => true,
+            IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_unspecified(),
+            IpAddr::V6(_) => false,
+        };
+        if leaves_loopback {
+            let bound = self.sockets.get(&inode).copied().flatten();
+            let port = bound.map_or(0, |address| address.port());
+            self.remember(inode, Some(SocketAddr::new(self.own_address(peer), port)));
+        }
+        Ok(reply)
     }
 
     /// Redirects a datagram. Programs compare the addresses of their peers, so those stay the same.
@@ -240,20 +285,37 @@ impl Redirector {
                 .unbound
                 .insert(inode, self.node);
         }
-        let (address, block) = (argument.address, self.block);
-        match block.destination(self.node, address.ip()) {
+        let (address, port) = (argument.address, argument.address.port());
+        let mut engine = lock(&self.engine);
+        // An unbound socket of another node would receive this, at any address of the machine.
+        engine.datagrams.sent.insert((self.node, port));
+        let ip = match self.destination(argument) {
             Destination::Peer(to) => {
-                let route = (Edge::new(self.node, to), address.port());
-                lock(&self.engine).datagrams.addressed.insert(route);
-                argument.replace(block.public(to))
+                let route = (Edge::new(self.node, to), port);
+                engine.datagrams.addressed.insert(route);
+                Some(self.block.public(to))
             }
-            Destination::Own(own) if address.ip().to_canonical() != block.public(self.node) => {
-                let found = lock(&self.engine).find(Protocol::Udp, &own, address.port());
-                argument.replace(found.unwrap_or(own[0]))
+            Destination::Own(own)
+                if address.ip().to_canonical() != self.block.public(self.node) =>
+            {
+                engine.find(Protocol::Udp, &own, port).or(Some(own[0]))
             }
-            Destination::Own(_) | Destination::Foreign => Ok(SyscallReply::Continue),
-        }
+            Destination::OwnOrMachine(own) => engine.find(Protocol::Udp, &own, port),
+            Destination::Own(_) | Destination::Foreign => None,
+        };
+        drop(engine);
+        ip.map_or(Ok(SyscallReply::Continue), |ip| argument.replace(ip))
     }
+}
+
+/// Returns `address`, with the real port of the UDP socket `inode` if it has none.
+fn with_port(address: SocketAddr, inode: u64) -> Option<SocketAddr> {
+    if address.port() != 0 {
+        return Some(address);
+    }
+    let sockets = read_table("udp", None).ok()?;
+    let socket = sockets.iter().find(|socket| socket.inode == inode)?;
+    Some(SocketAddr::new(address.ip(), socket.local.port()))
 }
 
 /// Returns the protocol and the inode of the socket in the first argument of `call`. Any protocol

@@ -78,7 +78,7 @@ fn numbers(line: &str) -> Vec<i64> {
     line.split(' ').map(|word| word.parse().unwrap()).collect()
 }
 
-fn now_ns() -> i64 {
+pub(super) fn now_ns() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     i64::try_from(since.as_nanos()).unwrap()
 }
@@ -238,7 +238,7 @@ pub(crate) fn affects_c_programs(sandbox: &Sandbox) {
 }
 
 /// Prepares `command` as node n1, with the clock backend.
-fn with_clocks(sandbox: &Sandbox, command: &Command) -> (Arc<VdsoClocks>, Single) {
+pub(super) fn with_clocks(sandbox: &Sandbox, command: &Command) -> (Arc<VdsoClocks>, Single) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let options = SpawnOptions {
         prepare: None,

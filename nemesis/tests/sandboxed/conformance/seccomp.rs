@@ -82,6 +82,7 @@ fn perform(operation: &str, path: &Path) -> io::Result<()> {
         "O_SYNC" => opened(libc::O_SYNC)?.write_all_at(b"over", 0),
         "RWF_DSYNC" => sys::write_and_sync(&file, b"over"),
         "msync" => sys::map_and_sync(&file, b"o"),
+        "io_submit" => sys::submit_fsync(&file),
         "syncfs" => sys::sync_file_system(&file),
         "sync" => {
             nix::unistd::sync();
@@ -211,27 +212,30 @@ pub(crate) fn fsync_error(sandbox: &Sandbox) {
     fixture.fails(DiskFaultKind::FsyncError, libc::EIO, &SYNC, &IO);
 }
 
+pub(crate) fn asynchronous_fsync_error(sandbox: &Sandbox) {
+    let fixture = Fixture::start(sandbox, &[DiskFaultKind::FsyncError]);
+    if errno("io_submit") == libc::ENOSYS {
+        return crate::support::lacks("aio", "the kernel has no io_submit");
+    }
+    fixture.fails(DiskFaultKind::FsyncError, libc::EIO, &["io_submit"], &[]);
+}
+
 pub(crate) fn full(sandbox: &Sandbox) {
     let fixture = Fixture::start(sandbox, &[DiskFaultKind::Full]);
     let id = fixture.install(DiskFaultKind::Full);
-    const GROW: [&str; 10] = [
-        "append",
-        "grow",
-        "longer",
-        "longer by name",
-        "copy",
-        "send",
-        "mkdir",
-        "file",
-        "link",
-        "name",
+    const GROW: [&str; 8] = [
+        "append", "grow", "copy", "send", "mkdir", "file", "link", "name",
     ];
-    let others = [&IN_PLACE[..], &["shorter", "fsync"]].concat();
+    let others = [
+        &IN_PLACE[..],
+        &["longer", "longer by name", "shorter", "fsync"],
+    ]
+    .concat();
     assert_outcomes(libc::ENOSPC, &GROW, &others);
     let path = fixture.directory.path().join("data/file");
     let length = fs::metadata(path).unwrap().len();
     assert_eq!(length, 4, "the file did not grow");
-    assert_eq!(fixture.disks.heal(id).unwrap(), 10);
+    assert_eq!(fixture.disks.heal(id).unwrap(), 8);
     for operation in GROW {
         assert_eq!(errno(operation), 0, "{operation} after the heal");
     }
@@ -242,7 +246,6 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
     let fixture = Fixture::start(sandbox, &[kilobyte]);
     let id = fixture.install(kilobyte);
     let append = || errno("append");
-    assert_eq!(errno("grow"), libc::ENOSPC);
     for already in (0..1024).step_by(4) {
         assert_eq!(append(), 0, "after growing by {already} bytes");
     }
@@ -254,7 +257,7 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
     let file = OpenOptions::new().write(true).open(&path).unwrap();
     file.set_len(1024).unwrap();
     assert_eq!((append(), append()), (0, libc::ENOSPC));
-    assert_eq!(fixture.disks.heal(id).unwrap(), 3);
+    assert_eq!(fixture.disks.heal(id).unwrap(), 2);
     assert_eq!(append(), 0);
 }
 

@@ -52,3 +52,37 @@ pub(crate) fn map_and_sync(file: &File, bytes: &[u8]) -> io::Result<()> {
         synced
     }
 }
+
+/// Syncs `file` through Linux AIO, and waits for the completion.
+pub(crate) fn submit_fsync(file: &File) -> io::Result<()> {
+    const IOCB_CMD_FSYNC: u64 = 2;
+    // A `struct iocb`, whose third word has the opcode and the descriptor.
+    let mut request = [0_u64; 8];
+    request[2] = IOCB_CMD_FSYNC | u64::from(file.as_raw_fd().cast_unsigned()) << 32;
+    let (list, mut context, mut event) = ([request.as_mut_ptr()], 0_u64, [0_i64; 4]);
+    // SAFETY: every pointer refers to a live local of the structure's size, and the request has no
+    // buffer. The context lasts until the process exits.
+    unsafe {
+        check(libc::syscall(libc::SYS_io_setup, 1_u64, &raw mut context))?;
+        check(libc::syscall(
+            libc::SYS_io_submit,
+            context,
+            1_u64,
+            list.as_ptr(),
+        ))?;
+        check(libc::syscall(
+            libc::SYS_io_getevents,
+            context,
+            1_u64,
+            1_u64,
+            event.as_mut_ptr(),
+            0_u64,
+        ))
+    }
+}
+
+/// Sends `signal` to one `thread` of the process `pid`, if that thread still exists.
+pub(crate) fn signal_thread(pid: u32, thread: u32, signal: i32) {
+    // SAFETY: the call takes no pointers.
+    unsafe { libc::syscall(libc::SYS_tgkill, pid, thread, signal) };
+}

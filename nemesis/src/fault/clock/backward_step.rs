@@ -1,14 +1,14 @@
 //! The effect of a clock fault that outlasts its heal.
 //!
-//! The kernel's clock is not skewed. A thread that sleeps until a time that it has derived from a
-//! clock that is ahead therefore oversleeps by the offset.
+//! Healing a clock that is ahead steps it backward. As on any Linux machine, every deadline that a
+//! process holds then moves into the future by the size of the step.
 
 use crate::fault::{FaultAction, Skew, injection::FaultReport};
 
 impl FaultReport {
-    /// Returns the time until which a process in `met_by` may oversleep, if this fault set its
-    /// clock ahead.
-    pub fn oversleep_end_ns(&self) -> Option<u64> {
+    /// Returns the time at which the clocks of the processes in `met_by` have made up for the
+    /// backward step of the heal, if there was one.
+    pub fn backward_step_end_ns(&self) -> Option<u64> {
         let (FaultAction::Clock(fault), (from, to)) = (&self.planned.fault.action, self.window_ns?)
         else {
             return None;
@@ -27,7 +27,7 @@ impl FaultReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fault::ScheduledFault, proof::FaultEffect};
+    use crate::{clock::ClockUsage, fault::ScheduledFault, proof::FaultEffect};
 
     #[test]
     fn only_a_clock_that_was_ahead_outlasts_its_heal() {
@@ -48,9 +48,10 @@ mod tests {
                 healed: true,
                 met_by: Vec::new(),
                 began_ns: None,
+                clock_usage: ClockUsage::default(),
             };
             let expected = end.map(|end| end * SECOND);
-            assert_eq!(report.oversleep_end_ns(), expected, "{fault}");
+            assert_eq!(report.backward_step_end_ns(), expected, "{fault}");
         }
     }
 }

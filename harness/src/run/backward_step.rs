@@ -1,5 +1,5 @@
-//! Selects the nodes that get a restart before a failed recovery counts, because a clock fault may
-//! have made them [oversleep](FaultReport::oversleep_end_ns).
+//! Selects the nodes that get a restart before a failed recovery counts, because the heal of a
+//! clock fault has [stepped their clock back](FaultReport::backward_step_end_ns).
 
 use crate::plan::Plan;
 use ordeal_nemesis::internal::FaultReport;
@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 
 /// The nodes that have been selected so far.
 #[derive(Debug, Default)]
-pub(super) struct Oversleepers(Mutex<BTreeSet<Node>>);
+pub(super) struct SteppedBack(Mutex<BTreeSet<Node>>);
 
-impl Oversleepers {
-    /// Returns the nodes that tolerate a kill, and whose current process may have overslept at
-    /// `time_ns` because of one of `faults`.
+impl SteppedBack {
+    /// Returns the nodes that tolerate a kill, and whose current process may have had a deadline
+    /// at `time_ns` that the heal of one of `faults` delayed.
     pub(super) fn select(
         &self,
         faults: &[FaultReport],
@@ -24,7 +24,7 @@ impl Oversleepers {
     ) -> Vec<Node> {
         let lasting = faults
             .iter()
-            .filter(|it| it.oversleep_end_ns() > Some(time_ns));
+            .filter(|fault| fault.backward_step_end_ns() > Some(time_ns));
         let mut selected: BTreeSet<Node> = lasting
             .flat_map(|fault| fault.met_by.iter().copied())
             .filter_map(|(node, pid)| (nodes.state(node) == State::Running { pid }).then_some(node))

@@ -1,0 +1,138 @@
+//! The space on a node's real disk: the ranges that its files already have, and the free space that
+//! statfs(2) reports while a fault limits it.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    ops::Range,
+    os::unix::fs::{FileExt, MetadataExt},
+    path::Path,
+    time::Duration,
+};
+
+use rustix::fs::{SeekFrom, seek, statfs};
+
+use super::syscall_target::descriptor;
+use crate::{disk::ranges::Ranges, sys::Syscall};
+
+/// A file's inode and creation time. The time tells it from a deleted file with the same inode.
+type FileId = (u64, Option<Duration>);
+
+/// The ranges that a node has reserved with fallocate(2). Not every file system can list them.
+#[derive(Default)]
+pub(super) struct Reservations(BTreeMap<FileId, Ranges>);
+
+impl Reservations {
+    /// Records the effect of `call`, which is about to be executed.
+    pub(super) fn note(&mut self, call: &Syscall) {
+        if ![libc::SYS_fallocate, libc::SYS_ftruncate].contains(&call.number) {
+            return;
+        }
+        let Ok(file) = fs::metadata(descriptor(call, 0)) else {
+            return;
+        };
+        let reserved = self.0.entry(id_of(&file)).or_default();
+        let range = call.args[2]..call.args[2].saturating_add(call.args[3]);
+        match call.number {
+            libc::SYS_ftruncate if call.args[1] > file.size() => {}
+            libc::SYS_ftruncate => reserved.remove(&(call.args[1]..u64::MAX)),
+            _ if call.int(1) & libc::FALLOC_FL_PUNCH_HOLE != 0 => reserved.remove(&range),
+            _ => reserved.insert(range),
+        }
+    }
+
+    /// Returns the number of bytes in `range` of the file at `path` that are neither reserved nor
+    /// written.
+    pub(super) fn missing(&self, path: &Path, range: &Range<u64>) -> u64 {
+        let Ok(file) = fs::metadata(path) else {
+            return 0;
+        };
+        let unreserved = match self.0.get(&id_of(&file)) {
+            Some(reserved) => reserved.gaps(range),
+            None => vec![range.clone()],
+        };
+        let missing = |gap: &Range<u64>| gap.end - gap.start - written(path, &file, gap);
+        unreserved.iter().map(missing).sum()
+    }
+
+    /// Returns the space that the files under `directory` take, in bytes.
+    pub(super) fn used(&self, directory: &Path) -> u64 {
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        let sizes = entries.map(|entry| match entry.metadata() {
+            Ok(file) if file.is_dir() => self.used(&entry.path()),
+            Ok(file) => {
+                let reserved = self.0.get(&id_of(&file));
+                let whole = 0..file.size();
+                let unreserved =
+                    reserved.map_or_else(|| vec![whole.clone()], |ranges| ranges.gaps(&whole));
+                let data = unreserved
+                    .iter()
+                    .map(|gap| written(&entry.path(), &file, gap));
+                reserved.map_or(0, Ranges::total) + data.sum::<u64>()
+            }
+            // The file was deleted after it was listed.
+            Err(_) => 0,
+        });
+        sizes.sum()
+    }
+}
+
+#[allow(clippy::disallowed_types, reason = "the time only identifies a file")]
+fn id_of(file: &fs::Metadata) -> FileId {
+    let created = file.created().ok();
+    let since_epoch = created.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+    (file.ino(), since_epoch)
+}
+
+/// Returns the number of bytes in `range` that are within the file and not in a hole.
+fn written(path: &Path, metadata: &fs::Metadata, range: &Range<u64>) -> u64 {
+    let end = range.end.min(metadata.size());
+    let all = end.saturating_sub(range.start);
+    // Opening anything but a regular file could block.
+    if all == 0 || !metadata.is_file() {
+        return all;
+    }
+    let Ok(file) = File::open(path) else {
+        return all;
+    };
+    let (mut at, mut total) = (range.start, 0);
+    // The search for data fails after the last of it.
+    while at < end
+        && let Ok(data) = seek(&file, SeekFrom::Data(at))
+    {
+        at = seek(&file, SeekFrom::Hole(data)).unwrap_or(end);
+        total += at.min(end).saturating_sub(data);
+    }
+    total
+}
+
+/// Executes the statfs or fstatfs `call` for `directory`, but reports at most `free` bytes.
+pub(super) fn report_free_space(call: &Syscall, directory: &Path, free: u64) -> Option<()> {
+    let real = statfs(directory).ok()?;
+    let size = u64::try_from(real.f_bsize).ok()?;
+    let blocks = free.checked_div(size)?;
+    let id = rustix::fs::statvfs(directory).ok()?.f_fsid;
+    // A `struct statfs` of a 64-bit machine.
+    let words: [u64; 15] = [
+        u64::try_from(real.f_type).ok()?,
+        size,
+        real.f_blocks,
+        real.f_bfree.min(blocks),
+        real.f_bavail.min(blocks),
+        real.f_files,
+        real.f_ffree,
+        id,
+        u64::try_from(real.f_namelen).ok()?,
+        u64::try_from(real.f_frsize).ok()?,
+        u64::try_from(real.f_flags).ok()?,
+        0,
+        0,
+        0,
+        0,
+    ];
+    let bytes = words.map(u64::to_ne_bytes);
+    call.memory()
+        .ok()?
+        .write_all_at(bytes.as_flattened(), call.args[1])
+        .ok()
+}

@@ -1,0 +1,62 @@
+//! Keeps time for the required episodes of a run that is slower than the packer's estimate.
+//!
+//! The packer knows only the target's timeouts. The first rounds show the system's real pace, long
+//! before the time limit would cut off a required episode and leave the run undecided.
+
+use std::time::Duration;
+
+use super::{packer::ROUNDS_MIN, step::Episode};
+
+/// The factor by which a required round may be longer than the mean of the rounds so far.
+const MARGIN: f64 = 1.5;
+
+/// The measured pace of a run.
+pub(super) struct Pace {
+    limit: Option<Duration>,
+    start_ns: u64,
+    /// The number of rounds that have ended.
+    rounds: u32,
+    longest_round: Duration,
+    /// The number of rounds that the episodes after the current one must get.
+    reserved_rounds: u32,
+}
+
+impl Pace {
+    /// Starts measuring a run that began at `start_ns`, and is cut off after `limit`.
+    pub(super) fn new(limit: Option<Duration>, start_ns: u64) -> Self {
+        Self {
+            limit,
+            start_ns,
+            rounds: 0,
+            longest_round: Duration::ZERO,
+            reserved_rounds: 0,
+        }
+    }
+
+    pub(super) fn note_round(&mut self, length: Duration) {
+        self.rounds += 1;
+        self.longest_round = self.longest_round.max(length);
+    }
+
+    /// Notes that the `later` episodes follow the current one.
+    pub(super) fn reserve_for(&mut self, later: &[Episode]) {
+        let required = later.iter().filter(|episode| episode.required);
+        let rounds = required.map(|episode| episode.rounds.len().min(ROUNDS_MIN));
+        self.reserved_rounds = rounds.sum::<usize>().try_into().unwrap_or(u32::MAX);
+    }
+
+    /// Returns true if the round `number` of `episode`, counted from 1, should begin at `now_ns`.
+    pub(super) fn admits(&self, episode: &Episode, number: usize, now_ns: u64) -> bool {
+        let Some(limit) = self.limit else {
+            return true;
+        };
+        let is_required = episode.required && number <= ROUNDS_MIN;
+        if is_required || self.rounds == 0 || self.reserved_rounds == 0 {
+            return true;
+        }
+        // The mean includes the recoveries between episodes.
+        let elapsed = Duration::from_nanos(now_ns - self.start_ns);
+        let reserved = (elapsed / self.rounds * self.reserved_rounds).mul_f64(MARGIN);
+        elapsed + self.longest_round + reserved <= limit
+    }
+}

@@ -1,0 +1,80 @@
+//! The addresses that a node learns from its sockets, and those of the machine.
+
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+
+use ordeal_nemesis::{
+    Edge,
+    internal::Mark,
+    network::{CLIENT_ADDRESS, Network, NetworkError},
+    sandbox::Sandbox,
+};
+use rustix::net::{AddressFamily, SocketType};
+
+use super::{cut, datagram_sockets, receive, relay, send};
+use crate::support::{self, N1, N2, PORT, in_node, matched};
+
+fn unbound() -> UdpSocket {
+    let socket = rustix::net::socket(AddressFamily::INET, SocketType::DGRAM, None);
+    socket.unwrap().into()
+}
+
+pub(super) fn local_datagram_to_an_unbound_socket_voids_a_partition(mark: Mark) {
+    let relay = relay(mark);
+    let ([_, second], socket) = (datagram_sockets(&relay), unbound());
+    send(
+        &relay,
+        &socket,
+        relay.address(N2),
+        "this makes the kernel choose a port",
+    );
+    let announced = (Ipv4Addr::LOCALHOST, socket.local_addr().unwrap().port());
+    let id = cut(&relay, &[Edge::new(N2, N1)]);
+    in_node(&relay, N2, move || second.send_to(b"direct", announced)).unwrap();
+    assert_eq!(receive(&socket).0, "direct");
+    matched!(relay.heal(id), Err(NetworkError::Bypassed(_)));
+}
+
+pub(super) fn connected_datagram_socket_shows_the_nodes_address(mark: Mark) {
+    let relay = relay(mark);
+    let peer = relay.address(N2);
+    let bind: fn() -> UdpSocket = || UdpSocket::bind(("0.0.0.0", PORT)).unwrap();
+    for open in [unbound, bind] {
+        let (socket, shown) = in_node(&relay, N1, move || {
+            let socket = open();
+            socket.connect((peer, PORT)).unwrap();
+            let shown = socket.local_addr().unwrap();
+            (socket, shown)
+        });
+        // This thread is outside the node, so it gets the kernel's answer.
+        let real_port = socket.local_addr().unwrap().port();
+        assert_eq!(shown, (relay.address(N1), real_port).into());
+    }
+}
+
+pub(super) fn addresses_of_the_machine_lead_to_the_node_itself(sandbox: &Sandbox) {
+    // The switch gives this namespace an address, as a container's host name has one.
+    let _switch = support::switch(sandbox, 1);
+    let relay = relay(support::mark_in_sandbox());
+    let alias = Ipv4Addr::new(127, 0, 0, 2);
+    let wildcard = Ipv4Addr::UNSPECIFIED;
+    let pairs = [
+        (CLIENT_ADDRESS, CLIENT_ADDRESS),
+        (wildcard, CLIENT_ADDRESS),
+        (alias, alias),
+    ];
+    for (port, (bound, dialed)) in (PORT..).zip(pairs) {
+        let connect = move || {
+            let listener = TcpListener::bind((bound, port)).unwrap();
+            assert_eq!(listener.local_addr().unwrap(), (bound, port).into());
+            let _stream = TcpStream::connect((dialed, port)).unwrap();
+            listener.accept().unwrap();
+            listener
+        };
+        let _both_at_once = [N1, N2].map(|node| in_node(&relay, node, connect));
+    }
+    // Another program of the machine stays reachable.
+    let other = TcpListener::bind((CLIENT_ADDRESS, 0)).unwrap();
+    let address = other.local_addr().unwrap();
+    in_node(&relay, N1, move || TcpStream::connect(address)).unwrap();
+    other.accept().unwrap();
+}
