@@ -6,9 +6,10 @@
 //! ```
 //!
 //! `checks/list.rs` has every check with its precondition. A check only adds findings, and sees
-//! none of another's.
+//! none of another's. Only `checks/clock_doubt.rs` can make the violations of an axis unknown.
 
 mod assertions;
+mod clock_doubt;
 mod corrupt_reads;
 mod coverage;
 mod distinct;

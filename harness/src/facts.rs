@@ -4,6 +4,7 @@
 //! of that format. `crate::render` supplies their wording.
 
 mod assertions;
+mod clock;
 mod coverage;
 mod episodes;
 mod events;
@@ -14,6 +15,7 @@ mod trace;
 pub(crate) use assertions::{
     AssertionSummary, CommandCounts, CommandCoverage, ReachedEvents, WithoutHistory,
 };
+pub(crate) use clock::{ClockCause, ClockDoubt, ClockDoubts};
 pub(crate) use coverage::{
     ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage,
     FaultOutcome, NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome,

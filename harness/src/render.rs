@@ -4,6 +4,7 @@
 //! reports use it as the headline of a violation.
 
 mod assertions;
+mod clock;
 mod coverage;
 mod episodes;
 mod progress;

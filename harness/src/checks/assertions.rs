@@ -2,8 +2,9 @@
 
 use super::excuse::Symptom;
 use super::survey::Survey;
+use crate::evidence::Evidence;
 use crate::facts::{AssertionSummary, ReachedEvents};
-use crate::facts::{AssertionType, CommandOutcome, NodeEventKind};
+use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use crate::signature::Signature;
 use crate::verdict::EVENTS;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -25,8 +26,7 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         let Some((kind, key)) = event.kind.anomaly() else {
             continue;
         };
-        let (error, faults) = (Symptom::Error(event.node), &evidence.record.faults);
-        if event.kind.is_excusable() && error.is_excused(faults, event.time) {
+        if is_excused(event, evidence) {
             excused += 1;
         } else if seen.insert((Signature::of_event(event), event.node)) {
             violations.push((kind, key, event));
@@ -64,6 +64,22 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         });
     finding.anomalies = anomalies.collect();
     Some(finding)
+}
+
+fn is_excused(event: &NodeEvent, evidence: &Evidence) -> bool {
+    let error = Symptom::Error(event.node);
+    event.kind.is_excusable() && error.is_excused(&evidence.record.faults, event.time)
+}
+
+/// Returns the events that are violations, and that no fault excuses.
+pub(super) fn unexcused(evidence: &Evidence) -> Vec<&NodeEvent> {
+    let violations = evidence
+        .events
+        .iter()
+        .filter(|event| event.kind.anomaly().is_some());
+    violations
+        .filter(|event| !is_excused(event, evidence))
+        .collect()
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.

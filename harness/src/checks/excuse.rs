@@ -11,7 +11,7 @@ use ordeal_nemesis::process::UnexpectedExit;
 use std::time::Duration;
 
 /// The time after a fault is healed during which a node may still give up because of it.
-const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
+pub(super) const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 
 /// A sign that a node has given up.
 #[derive(Clone, Copy)]

@@ -3,11 +3,11 @@
 
 use super::coverage::{self, closing, failover, triggers};
 use super::survey::{Survey, final_reads};
-use super::{assertions, page_cache, progress, steps, test_commands};
+use super::{assertions, clock_doubt, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
 use Rule::{Fsyncs, Maybe, One, Workload};
-use ordeal_checker::finding::Finding;
+use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Axis as WorkloadAxis;
 
 /// A category of findings in a verdict.
@@ -55,6 +55,7 @@ pub(super) const CHECKS: &[Check] = &[
     (Progress,    "groups",           always,            Maybe(progress::groups)),
     (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
     (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
+    (Progress,    "clock_faults",     always,            Maybe(clock_doubt::finding)),
     (Progress,    "outages",          has_episodes,      Maybe(super::episodes::outages)),
     (Progress,    "expectations",     has_scenario,      Maybe(steps::expectations)),
     (Progress,    "availability",     is_measured,       Maybe(availability)),
@@ -93,6 +94,16 @@ pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, 
                 let (own, faults) = (input.results.findings(axis), &input.evidence.record.faults);
                 found.extend(page_cache::finding(axis, own, faults, input.history)?);
             }
+        }
+    }
+    let is_in_doubt = match axis {
+        Progress => clock_doubt::covers_progress(survey),
+        Assertions => clock_doubt::covers_assertions(survey),
+        _ => false,
+    };
+    for finding in &mut found {
+        if is_in_doubt && finding.validity == Validity::Invalid {
+            finding.validity = Validity::Unknown;
         }
     }
     Ok(found)
