@@ -6,6 +6,7 @@ mod conformance;
 mod disk;
 mod doctor;
 mod injection;
+mod instruments;
 mod network;
 mod power;
 mod process;
@@ -27,6 +28,7 @@ fn main() -> ExitCode {
         disk::cases(),
         doctor::cases(),
         injection::cases(),
+        instruments::cases(),
         network::cases(),
         power::cases(),
         process::cases(),

@@ -65,6 +65,8 @@ pub(crate) struct Case {
     is_test: bool,
     /// Whether it runs alone, after all others.
     is_last: bool,
+    /// Whether it runs only with `--ignored`.
+    is_slow: bool,
     /// The approximate duration, which decides the order of the tests.
     seconds: u32,
     body: Body,
@@ -86,6 +88,7 @@ impl Case {
             name: name.to_owned(),
             is_test: false,
             is_last: false,
+            is_slow: false,
             seconds: 0,
             body: Box::new(body),
         }
@@ -96,6 +99,13 @@ impl Case {
     pub(crate) fn last(self) -> Self {
         let is_last = true;
         Self { is_last, ..self }
+    }
+
+    /// Makes the test run only with `--ignored`, which `.ci/long` passes.
+    #[allow(dead_code, reason = "the node's tests do not use it")]
+    pub(crate) fn slow(self) -> Self {
+        let is_slow = true;
+        Self { is_slow, ..self }
     }
 
     /// Declares that the test takes about `seconds`, so that it starts before shorter ones.
@@ -141,12 +151,11 @@ impl Options {
         case.name == filter || !self.has("--exact") && case.name.contains(filter)
     }
 
-    /// Returns true if `case` should run. `--ignored` selects nothing, because no test is ignored
-    /// in advance.
+    /// Returns true if `case` should run. `--ignored` selects the slow tests instead of the others.
     fn selects(&self, case: &Case) -> bool {
         let is_among = |filters: &[String]| filters.iter().any(|it| self.matches(case, it));
         case.is_test
-            && !self.has("--ignored")
+            && self.has("--ignored") == case.is_slow
             && (self.filters.is_empty() || is_among(&self.filters))
             && !is_among(&self.skipped)
     }
