@@ -264,7 +264,7 @@ where
     PossibleValuesParser::new(names).try_map(|name| serde_json::from_value(name.into()))
 }
 
-/// Reads a plan file.
+/// Reads a plan file. If its `target` is a path, that is relative to the file's directory.
 ///
 /// # Errors
 /// If the file is unreadable or is not a plan.
@@ -292,6 +292,9 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     if let Some(system) = &mut draft.system {
         let resolved = system.resolve_programs(directory);
         resolved.map_err(|error| PlanError::Invalid(error.to_string()))?;
+    } else if let Some(target) = draft.target.take_if(|name| crate::names::is_path(name)) {
+        let system = Description::read(&directory.join(target)).map_err(PlanError::Target)?;
+        (draft.target, draft.system) = (Some(system.name.clone()), Some(system));
     }
     Ok(draft)
 }

@@ -1,13 +1,16 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::leaks::processes_of;
-use crate::{Finish, Results, edit, ordeal, prerequisite, read, stderr, stdout};
+use crate::{Finish, Results, copy_files, edit, ordeal, prerequisite, read, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 tests! {
     invalid_description_is_rejected_before_anything_starts,
+    plan_names_a_target_relative_to_itself,
+    missing_installation_is_one_line_and_leaves_no_run,
+    check_of_several_services_leaves_nothing_behind,
     check_detects_faulty_clients_and_leaves_nothing_behind: SlowAlone("takes 30 s"),
 }
 
@@ -112,6 +115,39 @@ fn invalid_description_is_rejected_before_anything_starts() {
     }
     let absolute = starter.path().canonicalize().unwrap().display().to_string();
     insta::assert_snapshot!(errors.replace(&absolute, "DIR").replace(&target, "DIR"));
+}
+
+fn plan_names_a_target_relative_to_itself() {
+    let starter = StarterTarget::new();
+    let plan = starter.0.write("kv/plan.toml", "target = './'\nseed = 1");
+    let from_plan = ordeal(&["run", "--dry-run", &plan]).exits(0);
+    let mut from_flag = ordeal(&["run", "--dry-run", "--seed", "1", "--target"]);
+    let from_flag = from_flag.arg(starter.path()).exits(0);
+    assert_eq!(stdout(&from_plan), stdout(&from_flag));
+}
+
+fn missing_installation_is_one_line_and_leaves_no_run() {
+    let starter = StarterTarget::new();
+    starter.declare("version = ['python3', '-c', 'import absent_driver']");
+    let target = starter.path().display().to_string();
+    let error = stderr(&starter.0.command(&["--target", &target]).exits(64));
+    assert!(error.contains("No module named 'absent_driver'"), "{error}");
+    assert!(!error.contains("Traceback"), "{error}");
+    assert_eq!(fs::read_dir(starter.0.at("runs")).unwrap().count(), 0);
+}
+
+fn check_of_several_services_leaves_nothing_behind() {
+    prerequisite::python();
+    if !cfg!(target_arch = "x86_64") {
+        prerequisite::missing("x86_64", "the stored image has this architecture");
+    }
+    let (files, temporary) = (Results::new(), Results::new());
+    copy_files("tests/released/e3926801", files.path());
+    // The image lacks its program, so the check ends once the services have their host names.
+    let mut check = files.ordeal("target check ./image");
+    let error = stderr(&check.env("TMPDIR", temporary.path()).exits(70));
+    assert!(error.contains("exited during startup"), "{error}");
+    assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }
 
 /// Modifications of `client.py`: the old and the new code, the exit code of the check, and for exit

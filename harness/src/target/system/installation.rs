@@ -4,6 +4,7 @@ use super::description::Role;
 use super::{System, host};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{AccessFlags, Pid, access};
+use ordeal_nemesis::process::most_relevant_line;
 use std::env;
 use std::ffi::OsString;
 use std::io;
@@ -87,12 +88,12 @@ impl System {
             .lines()
             .map(str::trim)
             .filter(|line| !line.is_empty());
-        let first = lines.next().map(str::to_owned);
         if output.status.success() {
-            Ok(first)
-        } else {
-            Err(failed(&first.unwrap_or_else(|| output.status.to_string())))
+            return Ok(lines.next().map(str::to_owned));
         }
+        // The first line may only introduce a traceback.
+        let cause = most_relevant_line(lines).map(str::to_owned);
+        Err(failed(&cause.unwrap_or_else(|| output.status.to_string())))
     }
 }
 
