@@ -8,6 +8,9 @@
 //! `../released/e3926801` holds, with the same omissions, a run of a target with roles, a target
 //! that was converted from a compose file with its image and a plan, and a killed run of an
 //! external cluster. The paths of the image and of the executable were made relative.
+//!
+//! `../released/aaedd0ca` holds, with the same omissions, a theme file, a run of its episode, and a
+//! run without namespaces. The path of the executable was made relative.
 
 use crate::{Finish, Results, copy_files, ordeal, prerequisite, read, stdout};
 use serde_json::Value;
@@ -18,6 +21,7 @@ tests! {
     stored_plans_are_written_back_unchanged,
     generated_target_passes_the_client_check: Cluster(4),
     workload_file_gives_the_same_mix,
+    theme_file_gives_the_same_rounds,
     targets_with_roles_and_images_give_the_same_plans,
     undo_log_of_a_killed_run_is_replayed,
     stored_campaign_is_kept_and_compared_with_the_next,
@@ -25,7 +29,7 @@ tests! {
 }
 
 /// The stored runs: their release, their directory and their exit code.
-const RUNS: [(&str, &str, i32); 4] = [
+const RUNS: [(&str, &str, i32); 6] = [
     ("e5442589", "valid-run", 0),
     ("e5442589", "violated-run", 1),
     (
@@ -35,6 +39,8 @@ const RUNS: [(&str, &str, i32); 4] = [
         1,
     ),
     ("e3926801", "roles-run", 1),
+    ("aaedd0ca", "episode-run", 0),
+    ("aaedd0ca", "unprivileged-run", 1),
 ];
 
 /// A scratch copy of the originals.
@@ -93,7 +99,11 @@ fn stored_runs_keep_their_verdicts_and_can_be_reported() {
         let stored = originals.read(&format!("{run}/verdict.json"));
         let checked = originals.ordeal(&["check", "--json", run], exit_code);
         let checked: Value = serde_json::from_str(&checked).unwrap();
-        let stored = serde_json::from_str(&stored).unwrap();
+        let mut stored: Value = serde_json::from_str(&stored).unwrap();
+        // Anomalies are now grouped by finer kinds, so only the presence of groups is compared.
+        if stored.as_object_mut().unwrap().remove("groups").is_some() {
+            assert!(checked[0]["verdict"]["groups"][0]["kind"].is_string());
+        }
         assert_extends(&checked[0]["verdict"], &stored, run);
 
         originals.ordeal(&["report", run], 0);
@@ -112,8 +122,9 @@ fn stored_plans_are_written_back_unchanged() {
     for (release, run, _) in RUNS {
         let originals = Originals::copy(release);
         let mut stored: toml::Table = originals.read(&format!("{run}/plan.toml")).parse().unwrap();
-        // A run records the backend that it used. A dry run has not chosen one.
+        // A run records the backends that it used. A dry run has not chosen them.
         stored.remove("network_used");
+        stored.remove("disk_used");
         let written = originals.ordeal(&["run", run, "--dry-run"], 0);
         assert_eq!(written.parse::<toml::Table>().unwrap(), stored, "{run}");
     }
@@ -130,6 +141,16 @@ fn workload_file_gives_the_same_mix() {
     let plan: toml::Table = plan.parse().unwrap();
     let stored: toml::Table = originals.read("valid-run/plan.toml").parse().unwrap();
     assert_eq!(plan["mix"], stored["mix"]);
+}
+
+fn theme_file_gives_the_same_rounds() {
+    let originals = Originals::copy("aaedd0ca");
+    let flags = "run --dry-run --nemesis theme.toml --workload register --nodes 3 --seed 1 \
+                 --time 6s";
+    let plan = originals.ordeal(&crate::words(flags), 0);
+    let episodes = |plan: &str| plan.parse::<toml::Table>().unwrap()["episode"].clone();
+    let stored = originals.read("episode-run/plan.toml");
+    assert_eq!(episodes(&plan), episodes(&stored));
 }
 
 fn stored_campaign_is_kept_and_compared_with_the_next() {
