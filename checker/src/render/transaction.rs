@@ -215,10 +215,7 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
         ),
         KeyAnomaly::DuplicateElement {
             value, positions, ..
-        } => {
-            let [first, second] = positions.map(grouped);
-            format!("{t1} read {value} twice from key {key}, at positions {first} and {second}")
-        }
+        } => duplicate_headline(key, value, *positions, t1),
         KeyAnomaly::GarbageRead { value, read } => {
             format!("{t1} read {read} from key {key}, but no transaction appended {value}")
         }
@@ -249,6 +246,11 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
              the other's write"
         ),
     }
+}
+
+fn duplicate_headline(key: &str, value: &Value, positions: [usize; 2], reader: &str) -> String {
+    let [first, second] = positions.map(grouped);
+    format!("{reader} read {value} twice from key {key}, at positions {first} and {second}")
 }
 
 /// Describes the earlier accesses of a transaction to one key: `reading [1] and appending [2]`.

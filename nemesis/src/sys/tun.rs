@@ -114,7 +114,7 @@ fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(
     match ioctl {
         InterfaceIoctl::Tun => argument.ifru_flags = short(libc::IFF_TUN | libc::IFF_NO_PI),
         InterfaceIoctl::Up(flags) => {
-            argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING | flags)
+            argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING | flags);
         }
         InterfaceIoctl::Mtu(mtu) => argument.ifru_mtu = mtu.into(),
         InterfaceIoctl::Address(ip) | InterfaceIoctl::Netmask(ip) => {

@@ -104,7 +104,7 @@ pub(crate) fn cases() -> Vec<Case> {
     let case = |runtime: &'static Runtime| {
         let path = format!("{}::are_invisible_to_{}", module_path!(), runtime.name);
         let case = Case::test(&path, move || {
-            support::inside(|sandbox| compare(sandbox, runtime))
+            support::inside(|sandbox| compare(sandbox, runtime));
         });
         if runtime.is_slow { case.slow() } else { case }
     };

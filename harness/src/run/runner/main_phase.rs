@@ -175,9 +175,8 @@ impl Runner<'_> {
     /// they first wrote a stack trace, and those with a known crash. Returns true if there were
     /// any.
     fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
-        let (nodes, announce) = (&self.deployed.nodes, |node| {
-            self.live.announce_revival(node)
-        });
+        let nodes = &self.deployed.nodes;
+        let announce = |node| self.live.announce_revival(node);
         let mut has_restarted = self.cluster.revival.restart_waiting(&**nodes, &announce);
         for node in Node::first(self.plan.nodes) {
             let State::Died(exit) = nodes.state(node) else {
