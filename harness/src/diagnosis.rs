@@ -187,6 +187,10 @@ impl Diagnosis<'_> {
             kind if kind.is_loss() => self.writes.extend(anomaly.events.iter().min()),
             _ => {}
         }
+        // A write that the final read of another node reflects is late, and not lost.
+        if self.kind.is_loss() && anomaly.details["is_kept"] == true {
+            (self.kind, self.writes) = (AnomalyKind::StaleRead, Vec::new());
+        }
     }
 
     fn refine_by_proof(&mut self, excerpt: &Excerpt) {

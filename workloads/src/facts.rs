@@ -149,6 +149,9 @@ pub(crate) enum RegisterAnomaly {
         observed: Option<Value>,
         /// The nodes whose final reads did return `value`.
         nodes_with_value: Vec<String>,
+        /// Whether another final read reflects the write.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        is_kept: bool,
     },
     /// `read` returned `observed`, which the delete `write` had removed.
     Resurrected {
@@ -156,6 +159,9 @@ pub(crate) enum RegisterAnomaly {
         write: Acknowledged,
         read: ReadAt,
         observed: Value,
+        /// Whether another final read reflects the delete.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        is_kept: bool,
     },
     UnexpectedValue {
         key: u64,
@@ -272,10 +278,16 @@ pub(crate) enum SumAnomaly {
     LostChange {
         change: SumChange,
         read: WrongRead,
+        /// Whether another final read of these sums is right.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        is_kept: bool,
     },
     WrongSum {
         read: WrongRead,
         suspects: Option<Suspects>,
+        /// Whether another final read of these sums is right.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        is_kept: bool,
     },
     /// No indeterminate changes account for the difference between two final reads.
     Contradiction {

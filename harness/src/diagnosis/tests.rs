@@ -129,6 +129,14 @@ fn stale_read_has_one_kind_in_every_workload() {
             "add 10 ok; add 2 ok; read null 10; final read null 12",
         ),
         (
+            "register",
+            "write 1 ok; write 2 ok; write 3 ok; final read null 1; final read null 3",
+        ),
+        (
+            "counter",
+            "add 10 ok; add 2 ok; final read null 10; final read null 12",
+        ),
+        (
             "set",
             "add 1 ok; final read-set null []; final read-set null [1]",
         ),

@@ -89,7 +89,7 @@ impl<'a> Narrator<'_, 'a> {
             {
                 return Some(self.duplicate(write, observer));
             }
-            (AnomalyKind::WrongSum, None) if kind.is_loss() => {
+            (AnomalyKind::WrongSum, None) if kind.is_loss() || *kind == AnomalyKind::StaleRead => {
                 ", which is less than the sum of the acknowledged additions"
             }
             (AnomalyKind::StaleRead, _) if is_transaction => return self.stale_transaction(),

@@ -86,6 +86,7 @@ impl RegisterDurabilityChecker {
                     read,
                     observed,
                     nodes_with_value: self.registers[&key].nodes_with(value),
+                    is_kept: lost.is_kept,
                 };
                 Anomaly::new("lost_write", &facts)
             }
@@ -95,6 +96,7 @@ impl RegisterDurabilityChecker {
                     write,
                     read,
                     observed: observed.unwrap_or_default(),
+                    is_kept: lost.is_kept,
                 };
                 Anomaly::new("resurrected", &facts)
             }

@@ -22,8 +22,10 @@ impl Display for RegisterAnomaly {
                 read,
                 observed,
                 nodes_with_value,
+                is_kept,
             } => {
-                write!(f, "Lost write: k{key} = {value} was {write}, but {read} ")?;
+                let name = if *is_kept { "Stale read" } else { "Lost write" };
+                write!(f, "{name}: k{key} = {value} was {write}, but {read} ")?;
                 match observed {
                     Some(older) => write!(f, "returned the older value {older}.")?,
                     None => f.write_str("found the register empty.")?,
@@ -39,6 +41,7 @@ impl Display for RegisterAnomaly {
                 write,
                 read,
                 observed,
+                ..
             } => write!(
                 f,
                 "Resurrected value: the delete of k{key} was {write}, but {read} returned the \

@@ -11,15 +11,20 @@ use std::fmt::{self, Display, Formatter};
 impl Display for SumAnomaly {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::LostChange { change, read } => {
+            Self::LostChange {
+                change,
+                read,
+                is_kept,
+            } => {
+                let name = if *is_kept { "Stale read" } else { "Lost write" };
                 write!(
                     f,
-                    "Lost write: {} was {}, but {read}.",
+                    "{name}: {} was {}, but {read}.",
                     describe(&change.deltas),
                     change.write
                 )
             }
-            Self::WrongSum { read, suspects } => {
+            Self::WrongSum { read, suspects, .. } => {
                 write!(f, "Wrong sum: {read}.")?;
                 suspects.iter().try_for_each(|suspects| suspects.fmt(f))
             }

@@ -96,6 +96,8 @@ pub(super) struct LostWrite<'a> {
     pub(super) acknowledgement: Acknowledgement,
     /// The first final read that shows the loss.
     pub(super) read: &'a FinalRead,
+    /// Whether another final read after the write does not show it.
+    pub(super) is_kept: bool,
 }
 
 impl RegisterWrites {
@@ -183,15 +185,15 @@ impl RegisterWrites {
         let deletes = self.deletes.iter().map(|delete| (None, delete));
         let lost = writes.chain(deletes).filter_map(|(value, write)| {
             let returned = write.returned()?;
-            let shows = |(read, provenance): &&(&FinalRead, Provenance)| {
-                returned < read.invoked && provenance.is_older_than(value, write)
-            };
-            let (read, _) = reads.iter().find(shows)?;
+            let later = reads.iter().filter(|(read, _)| returned < read.invoked);
+            let shows = |(_, provenance): &&(_, Provenance)| provenance.is_older_than(value, write);
+            let (read, _) = later.clone().find(shows)?;
             Some(LostWrite {
                 value,
                 invoked: write.invoked,
                 acknowledgement: write.acknowledgement()?,
                 read,
+                is_kept: later.clone().any(|other| !shows(&other)),
             })
         });
         let mut lost: Vec<LostWrite<'_>> = lost.collect();

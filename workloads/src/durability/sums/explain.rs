@@ -35,6 +35,9 @@ enum ChangeAnomaly {
     Duplicated,
 }
 
+/// The amount by which each sum of a read exceeds its acknowledged value.
+type Excess = Vec<(SumIndex, i64)>;
+
 /// The indices of changes that jointly account for a wrong read.
 type Explanation = Vec<usize>;
 
@@ -52,29 +55,10 @@ impl SumDurabilityChecker {
     /// Returns the anomalies of `reads`, which are final reads that all returned the same values.
     /// Deducts the search steps from `steps_left`.
     pub(super) fn anomalies(&self, reads: &[&SumRead], steps_left: &mut u32) -> Vec<Anomaly> {
-        let seen = &reads[0].seen;
-        // The observed value of each sum minus its acknowledged value.
-        let excess = seen.iter().map(|(index, value)| {
-            let known = self.sums[*index].acknowledged;
-            (*index, value.saturating_sub(known))
-        });
-        let excess: Vec<(SumIndex, i64)> = excess.collect();
-        let is_wrong =
-            |(index, excess): &&(SumIndex, i64)| !self.sums[*index].indeterminate.has(*excess);
-        let mut wrong: Vec<SumIndex> = excess
-            .iter()
-            .filter(is_wrong)
-            .map(|(index, _)| *index)
-            .collect();
-        if wrong.is_empty() {
-            if self.indeterminate.has(&excess) {
-                return Vec::new();
-            }
-            // Each sum is possible by itself, but no subset of changes yields all of them.
-            let changed = excess.iter().filter(|(_, excess)| *excess != 0);
-            wrong = changed.map(|(index, _)| *index).collect();
-        }
-
+        let Some((excess, wrong)) = self.deviation(reads[0]) else {
+            return Vec::new();
+        };
+        let is_kept = self.has_right_read_like(reads[0]);
         let events: Vec<u64> = reads.iter().map(|read| read.event).collect();
         let key = (wrong.len() == 1).then(|| self.sums[wrong[0]].name.key());
         let found = self.explanations(&excess, &wrong, steps_left);
@@ -87,6 +71,7 @@ impl SumDurabilityChecker {
                 let facts = SumAnomaly::LostChange {
                     change: self.change_facts(*index),
                     read: self.wrong_read(reads, &wrong),
+                    is_kept,
                 };
                 let write = self.changes[*index].acknowledgement.index;
                 let anomaly = Anomaly::new("lost_write", &facts).with_key(key.clone());
@@ -100,12 +85,51 @@ impl SumDurabilityChecker {
         };
         let (suspects, writes) = suspects.unzip();
         let read = self.wrong_read(reads, &wrong);
-        let anomaly = Anomaly::new("wrong_sum", &SumAnomaly::WrongSum { read, suspects });
+        let facts = SumAnomaly::WrongSum {
+            read,
+            suspects,
+            is_kept,
+        };
+        let anomaly = Anomaly::new("wrong_sum", &facts);
         vec![
             anomaly
                 .with_key(key)
                 .with_events([events, writes.unwrap_or_default()].concat()),
         ]
+    }
+
+    /// If `read` is wrong, returns the observed value of each sum minus its acknowledged value, and
+    /// the sums that are wrong.
+    fn deviation(&self, read: &SumRead) -> Option<(Excess, Vec<SumIndex>)> {
+        let excess = read.seen.iter().map(|(index, value)| {
+            let known = self.sums[*index].acknowledged;
+            (*index, value.saturating_sub(known))
+        });
+        let excess: Excess = excess.collect();
+        let is_wrong =
+            |(index, excess): &&(SumIndex, i64)| !self.sums[*index].indeterminate.has(*excess);
+        let mut wrong: Vec<SumIndex> = excess
+            .iter()
+            .filter(is_wrong)
+            .map(|(index, _)| *index)
+            .collect();
+        if wrong.is_empty() {
+            if self.indeterminate.has(&excess) {
+                return None;
+            }
+            // Each sum is possible by itself, but no subset of changes yields all of them.
+            let changed = excess.iter().filter(|(_, excess)| *excess != 0);
+            wrong = changed.map(|(index, _)| *index).collect();
+        }
+        Some((excess, wrong))
+    }
+
+    /// Returns true if a final read of the same sums as `read` is right.
+    fn has_right_read_like(&self, read: &SumRead) -> bool {
+        let sum = |(index, _): &(SumIndex, i64)| *index;
+        let is_alike = |other: &&SumRead| other.seen.iter().map(sum).eq(read.seen.iter().map(sum));
+        let mut alike = self.final_reads.iter().filter(is_alike);
+        alike.any(|other| other.seen != read.seen && self.deviation(other).is_none())
     }
 
     /// Returns the facts of `reads`, limited to the sums in `wrong`.
