@@ -33,6 +33,13 @@ impl Build {
         !self.digest.is_empty() && self.digest == other.digest && self.version == other.version
     }
 
+    /// Like [`Build::has_code_of`], and also compares the commits if both are known. Another commit
+    /// may have changed code that the digest does not cover.
+    pub(crate) fn is_same_as(&self, other: &Build) -> bool {
+        let commits = self.commit.as_ref().zip(other.commit.as_ref());
+        self.has_code_of(other) && commits.is_none_or(|(own, other)| own == other)
+    }
+
     /// Returns true if both builds come from the same source, which may have been compiled twice.
     pub(crate) fn has_source_of(&self, other: &Build) -> bool {
         self.version == other.version && self.commit == other.commit
@@ -127,6 +134,17 @@ mod tests {
     #[test]
     fn build_without_a_digest_equals_no_other() {
         assert!(!Build::default().has_code_of(&Build::default()));
+    }
+
+    #[test]
+    fn another_commit_is_another_build_even_with_the_same_digest() {
+        let at = |commit: Option<&str>| Build {
+            version: None,
+            commit: commit.map(Into::into),
+            digest: "ab".into(),
+        };
+        assert!(!at(Some("1")).is_same_as(&at(Some("2"))));
+        assert!(at(Some("1")).is_same_as(&at(None)));
     }
 
     #[test]

@@ -77,7 +77,7 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
     };
     let (replays, _held) = subject.replays(&args.rerun, "replays", &plan, &pool)?;
     let replay = Replay::new(args, &subject, &replays, plan, targets)?;
-    print_error_line(replay.describe_builds().trim_end());
+    let announced = print(&replay.describe_builds());
     let work = || {
         if is_confirming {
             replay.confirm(targets)
@@ -92,9 +92,8 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
             "left out, because a real file system cannot inject them: {faults}"
         );
     }
-    text += &replay.describe_builds();
     let exit = exit.or_interrupted(pool.signal());
-    Ok(exit_after_printing(print(&text), exit))
+    Ok(exit_after_printing(announced.and(print(&text)), exit))
 }
 
 /// Runs the plan `--times` times. Returns the text that states the rate, and the exit status.

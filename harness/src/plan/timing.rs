@@ -65,10 +65,16 @@ impl Plan {
     }
 
     /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for
-    /// waiting, which the campaigns of earlier releases do not have.
+    /// waiting, which the campaigns of earlier releases do not have, and the target's files. Those
+    /// belong to the build, which each shard may have made in a directory of its own.
     pub(crate) fn identity(&self) -> String {
         let mut plan = self.clone();
         (plan.timing.await_elections, plan.timing.await_recovery) = (false, false);
+        plan.node_binary = None;
+        if let Some(system) = &mut plan.system {
+            system.embedded_files.clear();
+            system.programs.clear();
+        }
         plan.to_toml()
     }
 }

@@ -9,6 +9,7 @@ use std::process::Command;
 tests! {
     replaced_server_is_tested_although_the_campaign_is_unfinished,
     run_records_the_commit_of_its_target,
+    shards_that_were_built_separately_merge,
     campaign_reports_a_new_bug_next_to_an_old_one,
     regressions_run_first_on_the_current_build,
 }
@@ -21,6 +22,14 @@ pub(crate) const PLAN: &str = "nodes = 3\nconcurrency = 3\nreaders = 3\nrate = 6
 pub(crate) fn set_plan() -> String {
     let plan = PLAN.replace("readers = 3\n", "");
     format!("seed = 1\nworkload = 'set'\n{plan}")
+}
+
+/// Makes the campaign in `directory` look as if it had been interrupted after its last run.
+pub(crate) fn mark_unfinished(directory: &std::path::Path) {
+    let path = directory.join("state.json");
+    let mut state: Value = serde_json::from_str(&read(&path)).unwrap();
+    (state["finished"], state["is_unfinished"]) = (serde_json::json!([]), true.into());
+    std::fs::write(&path, state.to_string()).unwrap();
 }
 
 fn write_campaign(results: &Results) {
@@ -44,9 +53,7 @@ fn replaced_server_is_tested_although_the_campaign_is_unfinished() {
     };
     // Without any time, a campaign can only report runs that it resumes.
     let resume = |code| {
-        let mut stored: Value = serde_json::from_str(&read(&state)).unwrap();
-        (stored["finished"], stored["is_unfinished"]) = (serde_json::json!([]), true.into());
-        std::fs::write(&state, stored.to_string()).unwrap();
+        mark_unfinished(&results.at("results/campaigns/nightly"));
         results.simulated("campaign nightly.toml --budget 0s", code)
     };
     let first = results.simulated("campaign nightly.toml", 0);
@@ -93,6 +100,25 @@ fn run_records_the_commit_of_its_target() {
     }
     command.env("ORDEAL_COMMIT", "v2").exits(0);
     assert_eq!(results.verdict()["build"]["commit"], "v2");
+}
+
+fn shards_that_were_built_separately_merge() {
+    let results = Results::new();
+    for (shard, stamp) in [(1, "monday"), (2, "tuesday")] {
+        let text = "name = 'kv'\nworkloads = ['register']\nport = 1\nfiles = ['stamp']\n\
+            command = ['{dir}/server']\n[client]\nprotocol = 2\ncommand = ['true']\n";
+        results.write(&format!("{shard}/kv/target.toml"), text);
+        results.write(&format!("{shard}/kv/stamp"), stamp);
+        results.program(&format!("{shard}/kv/server"), "#!/bin/sh\n");
+        results.write(
+            &format!("{shard}/a.toml"),
+            "seeds = 2\ntargets = ['./kv']\nrun.nemesis = 'none'",
+        );
+        let flags = format!("--shard {shard}/2 --budget 0s --results {shard}");
+        results.simulated(&format!("campaign {shard}/a.toml {flags}"), 2);
+    }
+    let merged = results.simulated("merge 1/campaigns/a 2/campaigns/a --into merged", 2);
+    assert_contains(&stderr(&merged), &["note:", "digest"]);
 }
 
 fn campaign_reports_a_new_bug_next_to_an_old_one() {

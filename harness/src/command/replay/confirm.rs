@@ -22,6 +22,8 @@ use std::path::Path;
 pub(super) const BUDGET: Span = Span::from_secs(3600);
 /// The number of runs in a row without a result, after which more of them would not have one.
 const UNDECIDED_MAX: u32 = 10;
+/// The number of runs if the rate is unknown. They can show that a bug remains, but not a fix.
+const RUNS_WITHOUT_RATE: u32 = 10;
 
 /// The plan of a run, on the build that is to be tested.
 pub(super) struct Replay<'a> {
@@ -62,7 +64,7 @@ impl<'a> Replay<'a> {
     /// Says whether the tested build is that of the run, and whether it is today's.
     pub(super) fn describe_builds(&self) -> String {
         let (build, original) = (&self.build, &self.original);
-        let mut text = if build.has_code_of(original) {
+        let mut text = if build.is_same_as(original) {
             format!("the build is the same as the run's: {original}\n")
         } else if original.digest.is_empty() && original.version == build.version {
             format!("the build may differ from the run's, which has no digest: {build}\n")
@@ -111,7 +113,7 @@ impl<'a> Replay<'a> {
 
     /// Returns the start of the names of the runs, which keeps those of other builds apart.
     fn prefix(&self) -> String {
-        if self.build.has_code_of(&self.original) {
+        if self.build.is_same_as(&self.original) {
             String::new()
         } else {
             format!("{}-", self.build.digest)
@@ -162,17 +164,17 @@ impl<'a> Replay<'a> {
             Err(failure) => return (String::new(), failure.report()),
         };
         let needed = before.and_then(Rate::absences_needed);
-        if needed.is_none() && !self.replays.pool.is_over() {
+        let (tally, worked) = self.look_for_recurrence(needed.unwrap_or(RUNS_WITHOUT_RATE));
+        let Rate { hits, runs } = tally.rate;
+        if needed.is_none() && hits == 0 && runs >= RUNS_WITHOUT_RATE {
             let why = format!(
-                "the rate of {sought} before the fix is unknown, and the run's build ({}) is no \
-                 longer installed; run `ordeal replay` once on a build that has the bug, with the \
-                 same --results",
+                "{sought} did not recur in {runs} runs, but its rate before the fix is unknown, \
+                 and the run's build ({}) is no longer installed; run `ordeal replay` once on a \
+                 build that has the bug, with the same --results",
                 self.original
             );
             return (String::new(), Failure::usage(why).report());
         }
-        let (tally, worked) = self.look_for_recurrence(needed.unwrap_or(0));
-        let Rate { hits, runs } = tally.rate;
         let (mut text, exit) = match before.zip(needed) {
             _ if hits > 0 => {
                 let text = format!("NOT FIXED: {sought} recurred in run {runs}\n");
@@ -193,7 +195,9 @@ impl<'a> Replay<'a> {
                 (text, Exit::Undecided)
             }
             None => {
-                let text = format!("UNDECIDED: {sought} did not even recur on the run's build\n");
+                let text = format!(
+                    "UNDECIDED: {sought} has not recurred on any build, so its rate is unknown\n"
+                );
                 (text, Exit::Undecided)
             }
         };
@@ -215,11 +219,12 @@ impl<'a> Replay<'a> {
             None => self.subject.plan().clone(),
         };
         let is_precise = || self.rates.on(original).hits >= Rate::PRECISE_HITS;
-        // If the tested build is the run's, a change that the digest misses may be the fix.
-        let is_other = !self.build.has_code_of(original);
+        // If the tested build has the run's files, then the stored copy runs the tested code, and
+        // what the digest misses may have the fix.
+        let has_other_files = !self.build.has_code_of(original);
         let is_on_record = self.rates.before_fix(original).is_some();
         let can_measure = !is_precise()
-            && (is_other || !is_on_record)
+            && (has_other_files || (!is_on_record && self.build.is_same_as(original)))
             && build::of_plan(&stored, targets)?.has_code_of(original);
         while can_measure && !is_precise() && !self.replays.pool.is_over() {
             let before = self.rates.on(original);

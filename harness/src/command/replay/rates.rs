@@ -75,7 +75,7 @@ impl Rates {
     /// Returns the sum of all measurements on the code of `build`.
     pub(super) fn on(&self, build: &Build) -> Rate {
         let own = self.own().into_iter();
-        let alike = own.filter(|one| one.build.has_code_of(build));
+        let alike = own.filter(|one| one.build.is_same_as(build));
         alike.fold(Rate::default(), |sum, one| sum + one.rate)
     }
 

@@ -148,7 +148,13 @@ fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> Str
             "\nno plan was found that reaches --rate; lower it, or raise --budget or --times"
         }
     };
-    text += &format!("\n{sought} recurred in {rate}{caveat}\n\n");
+    text += &if rate.runs == 0 {
+        format!(
+            "\nno plan has shown {sought} yet, and no run of this one counted; raise --budget\n\n"
+        )
+    } else {
+        format!("\n{sought} recurred in {rate}{caveat}\n\n")
+    };
     if let Some(run) = example {
         let run = printable::path(&run.join("runs/latest"));
         text += &format!("report  {run}/report.html\nreplay  ordeal replay {run}\n");
