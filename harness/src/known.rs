@@ -11,7 +11,7 @@ pub(crate) use proposal::{Observed, propose};
 pub(crate) use side_effects::side_effects;
 
 use crate::anomaly_kind::AnomalyKind;
-use crate::signature::{Signature, masked};
+use crate::signature::{Signature, identifying_part};
 use ordeal_checker::history::Time;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
@@ -27,7 +27,7 @@ pub(crate) struct KnownEntry {
     /// The name of the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) target: Option<String>,
-    /// A part of the finding's message. Numbers in it match any number.
+    /// The finding's whole message. Numbers in it match any number, and `*` matches any text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
     /// The workloads, one of which must have found it.
@@ -145,7 +145,7 @@ impl KnownEntry {
     /// nothing else is known of a finding yet.
     pub(crate) fn has_symptom(&self, signature: &Signature) -> bool {
         let message = signature.message.as_deref().unwrap_or_default();
-        let has_message = |part: &String| message.contains(&masked(part));
+        let has_message = |pattern: &String| has_form(message, &identifying_part(pattern));
         self.kind == signature.kind && self.message.iter().all(has_message)
     }
 
@@ -169,6 +169,13 @@ impl KnownEntry {
         }
         text
     }
+}
+
+/// Returns true if `text` is `pattern`, in which each `*` stands for any text.
+fn has_form(text: &str, pattern: &str) -> bool {
+    let literals = Vec::from_iter(pattern.split('*').map(regex_lite::escape));
+    let whole = regex_lite::Regex::new(&format!("^{}$", literals.join(".*")));
+    whole.is_ok_and(|whole| whole.is_match(text))
 }
 
 /// Displays the reason, the link and the expiry date.
@@ -217,12 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn message_matches_in_part_and_with_other_numbers() {
+    fn message_matches_as_a_whole_and_with_other_numbers() {
         let crash = Signature::with_message(AnomalyKind::Crash, "log.rs:3: entry 9 is not there");
         let covers =
             |part| entry(&format!("kind = 'crash'; message = '{part}'")).has_symptom(&crash);
-        assert!(covers("entry 12 is not") && covers("entry # is not there"));
-        assert!(!covers("entry 9 is corrupt"));
+        assert!(covers("log.rs:4: entry # is not there") && covers("*entry 12 is not*"));
+        assert!(!covers("entry 9 is not there") && !covers("log.rs:3: entry 9 is not"));
+        assert!(!covers("*entry 9 is corrupt"));
     }
 
     #[test]

@@ -43,9 +43,8 @@ impl Signature {
 
     /// Returns the signature of an error that a node reported with `message`.
     pub(crate) fn with_message(kind: AnomalyKind, message: &str) -> Self {
-        let message = masked(message).chars().take(MESSAGE_CHARS_MAX).collect();
         Signature {
-            message: Some(message),
+            message: Some(identifying_part(message)),
             ..Signature::of_kind(kind)
         }
     }
@@ -97,6 +96,12 @@ impl fmt::Display for Signature {
             circumstances => write!(f, " {circumstances}"),
         }
     }
+}
+
+/// Returns the start of the [`masked`] `message`.
+pub(crate) fn identifying_part(message: &str) -> String {
+    let start = String::from_iter(masked(message).chars().take(MESSAGE_CHARS_MAX));
+    start.trim_end().to_owned()
 }
 
 /// Removes what differs between runs from `message`: the run directory in paths, and each number,

@@ -140,11 +140,21 @@ pub(crate) fn problems(verdict: &Verdict) -> Vec<Signature> {
 impl CaseOutcome {
     /// Returns the outcome of a run that has a verdict.
     pub(crate) fn of(case: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> Self {
+        let named = CaseOutcome {
+            case: case.case.clone(),
+            plan: case.plan.clone(),
+            ..CaseOutcome::default()
+        };
+        named.with_verdict(opened, verdict)
+    }
+
+    /// Returns the outcome of the same run, which is `opened`, if it has `verdict`.
+    pub(crate) fn with_verdict(&self, opened: &StoredRun, verdict: &Verdict) -> Self {
         let shown = verdict.with_names(&mut opened.evidence.plan.node_names());
         let (ground, axis) = Ground::of(&shown).unzip();
         CaseOutcome {
-            case: case.case.clone(),
-            plan: case.plan.clone(),
+            case: self.case.clone(),
+            plan: self.plan.clone(),
             exit: verdict.exit().code(),
             with_known: verdict.with_known,
             findings: verdict.findings.clone(),
@@ -152,7 +162,7 @@ impl CaseOutcome {
             ground,
             operations: verdict.operations.total(),
             took_ms: verdict.timing.main_ms,
-            kept: None,
+            kept: self.kept.clone(),
             events: reached_events(verdict),
             themes: counted_themes(verdict),
             unprivileged: opened.evidence.plan.sandbox == SandboxSetting::Unprivileged,

@@ -2,6 +2,7 @@
 
 use super::matrix::Case;
 use crate::failure::Failure;
+use crate::known::KNOWN_FILE;
 use crate::plan::{self, Draft, Plan};
 use crate::printable;
 use crate::target::Targets;
@@ -43,6 +44,7 @@ fn plan_files(directory: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
         let path = entry.map_err(unreadable)?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let (name, file) = match name.strip_suffix(".toml") {
+            Some(_) if name == KNOWN_FILE => continue,
             Some(stem) if path.is_file() => (stem, path.clone()),
             _ => (&*name, path.join("plan.toml")),
         };

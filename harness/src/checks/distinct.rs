@@ -226,7 +226,7 @@ fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
             let has_stayed_down = |node: &Node| {
                 let mut statuses = record.statuses.iter();
                 let status = statuses.find(|status| status.node == node.to_string());
-                status.is_none_or(|status| status.has_exited || status.role.is_none())
+                status.is_none_or(|status| status.has_exited.unwrap_or(status.role.is_none()))
             };
             let crashed = crashes.iter().map(|crash| crash.death.node);
             let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));

@@ -1,5 +1,6 @@
 //! `ordeal campaign` and `ordeal run --runs`: executes many runs and summarizes them.
 
+mod rejudge;
 mod runner;
 mod schedule;
 mod start;
@@ -149,12 +150,12 @@ impl Request<'_> {
         let cases = self.admitted_cases(targets)?;
         let baseline = options.baseline.as_deref().map(StoredCampaign::read);
         let baseline = baseline.transpose()?;
-        let state = start::current_state(&cases, self.campaign.known.as_deref(), targets)?;
+        let current = start::current_state(&cases, self.campaign.known.as_deref(), targets)?;
         let _held = campaign::claim(self.directory)?;
         let directory = &(self.directory.canonicalize()).map_err(writing(self.directory))?;
         let resume = self.resume_command(directory, &cases);
         let schedule = Schedule::new(&self.campaign, cases, self.shard, targets);
-        let mut state = start::resume_or_archive(directory, state, &schedule, &self.campaign)?;
+        let mut state = start::resume_or_archive(directory, current, &schedule, &self.campaign)?;
         let runner = CampaignRunner::new(directory, (&self.campaign, options), &state, started)?;
         runner.announce(&schedule, &resume);
         let worked = runner.work(&schedule)?;

@@ -176,8 +176,8 @@ pub(crate) struct NodeStatus {
     #[serde(default)]
     pub(crate) log_tail: String,
     /// Whether the node's process had exited by itself. Older runs did not record it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_exited: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) has_exited: Option<bool>,
     /// The panic message, if the node exited with one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) panic: Option<String>,

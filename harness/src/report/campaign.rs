@@ -88,6 +88,10 @@ impl<'a> CampaignView<'a> {
 
     /// Returns the heading of a group: `new: lost write`, or `recurring, known: stale read`.
     fn heading(&self, group: &Group) -> String {
+        // Each of its runs has the error, whose numbers the symptom masks.
+        if group.exit == Exit::Harness {
+            return word(group.exit).to_owned();
+        }
         let baseline = self.baseline.iter().filter(|_| group.is_finding());
         let mut labels = Vec::from_iter(baseline.map(|(old, _)| group.trend(old).to_string()));
         if group.known.is_some() || !group.is_finding() {
@@ -151,11 +155,14 @@ impl<'a> CampaignView<'a> {
             let mut groups = self.summary.groups.iter();
             groups.any(|group| group.known.as_ref() == Some(entry))
         };
+        let has_tested = self.summary.runs.iter().any(CaseOutcome::has_verdict);
         for entry in self.state.known.iter().filter(|entry| !is_met(entry)) {
             let label = if entry.has_expired(&Date::today()) {
                 "expired"
-            } else {
+            } else if has_tested {
                 "known, but never met"
+            } else {
+                continue;
             };
             lines.push((label, format!("{} ({entry})", entry.scope())));
         }

@@ -10,6 +10,7 @@ use crate::facts::LostFiles;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
 use ordeal_nemesis::internal::{FaultDriver, FaultKind, FaultUpdate, PacedRun, Pacing};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +21,8 @@ pub(super) struct Injection {
     records: oneshot::Receiver<PacedRun>,
     /// Cancelled when the scenario or the episodes have no more steps.
     ended: CancellationToken,
+    /// Dropped when the records are awaited. Until then, the thread restarts crashed nodes.
+    in_progress: mpsc::Sender<()>,
 }
 
 impl InjectionContext {
@@ -132,7 +135,9 @@ impl Injection {
     pub(super) fn start(context: InjectionContext) -> Result<Self, RunError> {
         let (stop, ended) = (Stop::new(), CancellationToken::new());
         let (sender, records) = oneshot::channel();
+        let (in_progress, awaited) = mpsc::channel();
         let injection = Injection {
+            in_progress,
             stop: stop.clone(),
             records,
             ended: ended.clone(),
@@ -140,7 +145,12 @@ impl Injection {
         // The receiver is dropped only if the run has already failed.
         let inject = move || {
             let announce = |node| context.live.announce_revival(node);
-            let inject = || context.inject(&stop, &ended);
+            let inject = || {
+                let run = context.inject(&stop, &ended);
+                // A schedule's last fault may end long before its phase does.
+                let _ = awaited.recv();
+                run
+            };
             let run = (context.cluster.revival).during(&*context.nodes, &announce, inject);
             drop(sender.send(run));
         };
@@ -164,6 +174,7 @@ impl Injection {
 
     /// Waits until all faults have run, and returns the outcome of each.
     pub(super) async fn finish(self) -> Result<PacedRun, RunError> {
+        drop(self.in_progress);
         self.records.await.map_err(|_| RunError::NemesisPanicked)
     }
 }

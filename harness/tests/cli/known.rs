@@ -1,6 +1,6 @@
 //! Known findings: `ordeal accept`, and the runs and campaigns that apply its file.
 
-use crate::builds::PLAN;
+use crate::builds::{PLAN, mark_unfinished};
 use crate::script::{assert_contains, assert_error, assert_exit};
 use crate::simulation::{Behavior, EARLY_ACK, Incident, STALE_READS};
 use crate::{Array, Results, edit, read, stderr, stdout};
@@ -14,6 +14,7 @@ tests! {
     expired_entry_no_longer_applies,
     known_crash_is_restarted_and_the_run_goes_on,
     log_pattern_narrows_an_entry,
+    resumed_campaign_applies_the_current_entries,
     known_bug_does_not_pass_a_run_that_tested_too_little,
     accept_rejects_bad_input_and_changes_nothing,
 }
@@ -119,6 +120,16 @@ fn expired_entry_no_longer_applies() {
     );
 }
 
+/// Returns true if an operation succeeded in the last two seconds of the latest run's main phase.
+fn has_served_at_the_end(results: &Results) -> bool {
+    let parse = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
+    let course = parse(&read(results.latest("course.json")));
+    let end = course["phases"]["stopped"].as_u64().unwrap();
+    let history = read(results.latest("history.jsonl"));
+    let mut successes = history.lines().map(parse).filter(|it| it["type"] == "ok");
+    successes.any(|it| (end - 2_000_000_000..end).contains(&it["time"].as_u64().unwrap()))
+}
+
 fn known_crash_is_restarted_and_the_run_goes_on() {
     let results = Results::new();
     let crash = |ms, node| (Duration::from_millis(ms), Incident::Crash(Node(node)));
@@ -131,7 +142,7 @@ fn known_crash_is_restarted_and_the_run_goes_on() {
         results.simulate_with(behavior, &[&[&*plan], flags].concat())
     };
     let schedule =
-        "time = '8s'\nfault = [{ id = 1, at_ms = 6000, for_ms = 500, fault = 'pause n1' }]";
+        "time = '8s'\nfault = [{ id = 1, at_ms = 100, for_ms = 500, fault = 'pause n1' }]";
     let episodes = "nemesis = 'leader-churn'\ntime = '8s'";
     assert_exit(&run(schedule, &[]), 3);
     // That the nodes did not recover is no finding of its own.
@@ -143,14 +154,40 @@ fn known_crash_is_restarted_and_the_run_goes_on() {
     results.exits("accept runs/latest --reason r", 0);
     let file = results.at("known.toml");
     assert_contains(&read(&file), &["entry # is not there"]);
+    // A node that is running, but does not serve, has another bug.
+    results.exits("check runs/latest --known known.toml", 0);
+    let course = read(results.latest("course.json"));
+    let mut course: serde_json::Value = serde_json::from_str(&course).unwrap();
+    for status in course["statuses"].as_array_mut().unwrap() {
+        status["has_exited"] = false.into();
+    }
+    std::fs::write(results.latest("course.json"), course.to_string()).unwrap();
+    results.exits("check runs/latest --known known.toml", 3);
+
     let flags = ["--known", file.to_str().unwrap(), "--stop-on-violation"];
     for plan in [schedule, episodes] {
         assert_exit(&run(plan, &flags), 0);
+        assert!(has_served_at_the_end(&results), "{plan}");
         assert_eq!(results.finding("recovery")["validity"], "valid");
         assert!(results.main_ms() >= 8000, "{plan}");
     }
     edit(&file, "is not there", "is corrupt");
     assert_exit(&run(schedule, &flags), 3);
+}
+
+fn resumed_campaign_applies_the_current_entries() {
+    let results = Results::new();
+    results.build_kv(&[STALE_READS]);
+    results.write("plan.toml", format!("seed = 1\n{PLAN}"));
+    results.simulated(&format!("{RUN} --runs 1"), 1);
+    let resume = |code| {
+        mark_unfinished(&results.at("campaigns/seeds-1"));
+        results.simulated("campaign campaigns/seeds-1 --budget 0s", code);
+    };
+    results.simulated("accept campaigns/seeds-1 --reason r", 0);
+    resume(0);
+    std::fs::remove_file(results.at("kv/known.toml")).unwrap();
+    resume(1);
 }
 
 fn log_pattern_narrows_an_entry() {

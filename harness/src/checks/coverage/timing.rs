@@ -20,6 +20,10 @@ pub(super) fn is_unstarted(evidence: &Evidence, fault: &FaultReport) -> bool {
 /// Returns the time that a schedule needs, if some of its faults did not start.
 pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
     let (record, time_ms) = (&evidence.record, evidence.plan.time.as_millis());
+    // More `--time` would not help a run that its limit ended.
+    if record.limit.is_some() {
+        return None;
+    }
     let first = record.faults.iter().find(|it| is_unstarted(evidence, it))?;
     let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
     Some(ShortTime {

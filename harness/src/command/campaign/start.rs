@@ -2,6 +2,7 @@
 
 use super::super::summary::writing;
 use super::super::{build, known};
+use super::rejudge::{self, KnownByTarget};
 use super::schedule::Schedule;
 use crate::campaign::{self, CASES, Campaign, Case, FILE, SKIPPED, STATE, State, StoredCampaign};
 use crate::console::print_error_line;
@@ -14,7 +15,7 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// Returns the state of a campaign of `cases` that starts now.
+/// Returns the state of a campaign of `cases` that starts now, and its known findings.
 ///
 /// # Errors
 /// If an image is unavailable, or a file of known findings is invalid.
@@ -22,7 +23,8 @@ pub(super) fn current_state(
     cases: &[Case],
     known_file: Option<&Path>,
     targets: &Targets,
-) -> Result<State, Failure> {
+) -> Result<(State, KnownByTarget), Failure> {
+    let mut by_target = KnownByTarget::new();
     let mut state = State {
         started: Some(humantime::format_rfc3339_seconds(SystemTime::now()).to_string()),
         is_unfinished: true,
@@ -31,12 +33,13 @@ pub(super) fn current_state(
     // The regressions come first, and may have other options than the campaign.
     for Case { plan, .. } in cases.iter().rev() {
         if !state.builds.contains_key(&plan.target) {
-            state.known.extend(known::listed(plan, known_file)?);
+            by_target.insert(plan.target.clone(), known::listed(plan, known_file)?);
             let build = build::of_plan(plan, targets)?;
             state.builds.insert(plan.target.clone(), build);
         }
     }
-    Ok(state)
+    state.known = by_target.values().flatten().cloned().collect();
+    Ok((state, by_target))
 }
 
 /// Keeps the results in `directory` if the campaign can resume with the `current` builds, and
@@ -46,7 +49,7 @@ pub(super) fn current_state(
 /// If the directory cannot be written, or a run in it has left faults active.
 pub(super) fn resume_or_archive(
     directory: &Path,
-    mut current: State,
+    (mut current, known): (State, KnownByTarget),
     schedule: &Schedule<'_>,
     campaign: &Campaign,
 ) -> Result<State, Failure> {
@@ -59,6 +62,9 @@ pub(super) fn resume_or_archive(
         if let Some(stored) = resumable {
             current.started.clone_from(&stored.state.started);
             current.finished.clone_from(&stored.state.finished);
+            let journal = directory.join(campaign::JOURNAL);
+            let outcomes = campaign::to_lines(rejudge::outcomes(stored, &known));
+            confined::replace(&journal, outcomes).map_err(writing(directory))?;
         } else {
             require_healed(directory)?;
             let archived = campaign::archive(directory).map_err(writing(directory))?;

@@ -157,7 +157,7 @@ impl Runner<'_> {
             applied: view.and_then(|view| view.applied),
             last: view.and_then(|view| view.applied.and(Some(view.last))),
             log_tail: log_excerpt(&log, LOG_LINES),
-            has_exited: self.deployed.nodes.has_died(node),
+            has_exited: Some(self.deployed.nodes.has_died(node)),
             panic,
         }
     }
