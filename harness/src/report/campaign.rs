@@ -16,7 +16,7 @@ use super::sentence::title;
 use crate::campaign::{CaseOutcome, Group, SettingCoverage, State, StoredCampaign, Summary, Trend};
 use crate::known::{Date, KnownEntry};
 use crate::signature::Signature;
-use crate::verdict::Exit;
+use crate::verdict::{DistinctFinding, Exit};
 use ordeal_checker::render::{counted, grouped};
 use std::cmp::Reverse;
 
@@ -131,8 +131,13 @@ impl<'a> CampaignView<'a> {
         let signatures = Vec::from_iter(group.signatures.iter().filter_map(describe));
         let mut lines = Vec::from_iter((!signatures.is_empty()).then(|| signatures.join("; ")));
         lines.extend(group.known.iter().map(|entry| format!("accepted: {entry}")));
-        if !group.is_finding() || group.runs[0].findings.is_empty() {
-            lines.push(group.runs[0].summary.clone());
+        // A run's summary is about its first finding, and has what a masked message lacks.
+        let run = &group.runs[0];
+        let is_unmasked = |first: &DistinctFinding| {
+            group.symptom.message.is_some() && first.signature.symptom() == group.symptom
+        };
+        if !group.is_finding() || run.findings.first().is_none_or(is_unmasked) {
+            lines.push(run.summary.clone());
         }
         lines
     }

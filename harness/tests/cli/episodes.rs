@@ -144,7 +144,7 @@ fn violation_names_the_episode_that_repeats_it() {
     assert_eq!(results.verdict()["episode"], crash(1));
 
     let (shrunk, output) = results.rerun("shrink", &run, 0);
-    assert_contains(&stderr(&output), &["only its episode"]);
+    assert_contains(&stderr(&output), &["round 1 of crash, repeated"]);
     let shrunk = read(shrunk.join("plan.toml"));
     assert_eq!(shrunk.matches("inject ").count(), 1, "{shrunk}");
 }

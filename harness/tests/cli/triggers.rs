@@ -123,7 +123,7 @@ fn scenario_whose_trigger_never_fires_is_undecided() {
 
 fn shrinking_keeps_the_trigger() {
     let results = Results::new();
-    let text = "nodes = 1\nworkload = 'set'\nconcurrency = 2\nrate = 20\ntime = '2s'\nfault = [
+    let text = "nodes = 1\nworkload = 'set'\nconcurrency = 2\nrate = 20\ntime = '3s'\nfault = [
         { id = 1, at_ms = 100, for_ms = 200, fault = 'pause n1' },
         { id = 2, at_ms = 500, for_ms = 1000, fault = 'kill that on log wrote entry * #3' },
     ]";

@@ -185,7 +185,8 @@ fn old_style_target_is_stored_as_released() {
         .iter()
         .map(|one| one.with(one.fault.parse().unwrap()));
     plan.schedule.faults = faults.collect();
-    assert_eq!(plan.identity(), released);
+    (plan.timing.await_elections, plan.timing.await_recovery) = (false, false);
+    assert_eq!(plan.to_toml(), released);
 }
 
 #[test]
