@@ -28,9 +28,9 @@ pub(crate) use replay::{ReplayArgs, RerunArgs, ShrinkArgs};
 pub(crate) use serve::ServeArgs;
 pub(crate) use target::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 
+use crate::config::names::{self, UnknownName};
 use crate::evidence::resolve_plan;
 use crate::failure::Failure;
-use crate::names::{self, UnknownName};
 use crate::plan::{Draft, PlanError};
 use crate::store::confined;
 use crate::target::{Targets, system};

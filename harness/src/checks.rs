@@ -1,5 +1,5 @@
 //! The rules that decide a verdict. They are pure functions of a run's evidence: they read no clock
-//! and open no file. `crate::finished` supplies their input.
+//! and open no file. `crate::evaluate` supplies their input.
 //!
 //! ```text
 //!   Input ──one pass over the history──▶ Survey ──each check that applies──▶ findings ──▶ Verdict
@@ -9,15 +9,18 @@
 //! none of another's. Only `checks/clock_doubt.rs` can make the violations of an axis unknown.
 
 mod assertions;
+pub(crate) mod cause;
 mod clock_doubt;
 mod corrupt_reads;
 mod coverage;
+pub(crate) mod diagnosis;
 mod distinct;
 mod episodes;
 mod excuse;
 mod exercised;
 mod history;
 mod list;
+pub(crate) mod operation_counts;
 mod page_cache;
 mod progress;
 mod recovery;
@@ -36,14 +39,14 @@ pub(crate) use recovery::backoff_ms;
 pub(crate) use unhealed::{has_remaining_fault, member_doubt};
 pub(crate) use witness::{attach_operations, restore_values};
 
-use crate::cause::{self, Course, Witnesses};
-use crate::clock::millis;
-use crate::diagnosis::diagnose;
+use crate::checks::cause::{self, Course, Witnesses};
+use crate::checks::diagnosis::diagnose;
 use crate::evidence::Evidence;
-use crate::facts::Group;
+use crate::evidence::fault_view::FaultView;
 use crate::failure::Failure;
-use crate::fault_view::FaultView;
+use crate::finding::facts::Group;
 use crate::maelstrom::MessageCounts;
+use crate::time::clock::millis;
 use crate::verdict::{AxisVerdict, Exit, FORMAT, OperationCounts, Timing, Verdict};
 use list::{Axis, findings};
 use ordeal_checker::finding::Finding;

@@ -28,11 +28,11 @@ mod target;
 
 use crate::args::{Cli, Command, hide_old_flag};
 use crate::failure::Failure;
+use crate::output::{console, printable};
 use crate::run::Provider;
 use crate::target::Targets;
 use crate::target::system::launch;
 use crate::verdict::Exit;
-use crate::{console, printable};
 use clap::Parser;
 use clap::error::ErrorKind;
 use std::ffi::OsString;

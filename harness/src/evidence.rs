@@ -7,19 +7,20 @@
 //!        └──────────────────────────────┴──▶ Evidence ──▶ checks ──▶ Verdict ──▶ report
 //! ```
 
+pub(crate) mod fault_view;
 mod legacy;
 mod lines;
 mod machine_load;
 mod record;
 
-use crate::facts::NodeEvent;
+use crate::finding::facts::NodeEvent;
 pub(crate) use lines::{ClockReading, FaultLine, Observation};
 pub(crate) use machine_load::{CpuTime, MachineLoad};
 pub(crate) use record::{Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord};
 
 use crate::failure::Failure;
+use crate::output::printable;
 use crate::plan::Plan;
-use crate::printable;
 use crate::store::{HistoryFile, RunDirectory, confined};
 use crate::verdict::Verdict;
 use ordeal_nemesis::scenario::StepEvent;

@@ -1,10 +1,10 @@
 //! The error type of all commands: a message for the user and an exit code.
 
-use crate::console::print_error_line;
+use crate::config::names::UnknownName;
 use crate::custom::CustomError;
-use crate::names::UnknownName;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::plan::PlanError;
-use crate::printable;
 use crate::store::confined::UnsafePath;
 use crate::store::{HistoryError, StoreError};
 use crate::verdict::Exit;

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-pub use crate::console::{Printed, capture};
+pub use crate::output::console::{Printed, capture};
 pub use crate::run::{
     Backends, Deployment, DeploymentRequest, ExitHandler, Fact, Provider, StepResult, UndoRecorder,
 };

@@ -8,52 +8,30 @@
 //! [`main_with`] is the entire `ordeal` program. To add a target in Rust, implement
 //! [`target::Target`] and call it from your own binary.
 
-mod alias;
-mod anomaly_kind;
 mod args;
-mod build;
 mod campaign;
-mod capacity;
-mod cause;
 mod checks;
-mod clock;
 mod command;
 mod compat;
-mod compose;
-mod console;
+mod config;
 mod custom;
-mod diagnosis;
+mod evaluate;
 mod evidence;
 mod external;
-mod facts;
 mod failure;
-mod fault_view;
-mod finished;
-#[cfg(test)]
-mod fuzz;
-mod guarantees;
-mod image;
+mod finding;
 #[doc(hidden)]
 pub mod internal;
-mod known;
-mod latencies;
-mod level;
 mod maelstrom;
-mod names;
-mod node_names;
-mod outcomes;
+mod output;
 mod plan;
-mod printable;
-mod render;
 mod report;
 mod run;
-mod signature;
-mod span;
 mod store;
 pub mod target;
 #[cfg(test)]
 mod tests;
-mod text;
+mod time;
 mod verdict;
 
 use std::process::ExitCode;

@@ -61,9 +61,9 @@ pub(crate) use story::{Entry, merged};
 pub(crate) use summary::Summary;
 pub(crate) use text::{summary_text, text};
 
+use crate::evidence::fault_view::FaultView;
 use crate::evidence::{ClockReading, Observation};
-use crate::fault_view::FaultView;
-use crate::node_names::NodeNames;
+use crate::output::node_names::NodeNames;
 use crate::store::NodeLogs;
 use crate::verdict::Verdict;
 use anomaly::ExplainedAnomaly;

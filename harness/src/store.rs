@@ -25,7 +25,7 @@ pub(crate) use node_logs::{
 pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, lock_directory};
 pub(crate) use temporary::{TemporaryDirectory, abandoned};
 
-use crate::printable;
+use crate::output::printable;
 use nix::sys::statvfs::statvfs;
 use ordeal_nemesis::Node;
 use std::fs::{self, File};

@@ -4,8 +4,11 @@
 //! sends them requests, and [`Probe`] polls their status. Only a client classifies a response, and
 //! it may report `Fail` only if the operation definitely did not take effect.
 
+pub(crate) mod build;
+pub(crate) mod compose;
 mod connection;
 pub mod http;
+pub(crate) mod image;
 pub(crate) mod parts;
 mod raft;
 mod reply;

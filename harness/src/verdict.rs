@@ -3,17 +3,15 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets that give evidence from inside their nodes, assertions and trace.
 
-mod exit;
+pub(crate) use crate::output::exit::Exit;
 
-pub(crate) use exit::Exit;
-
-use crate::build::Build;
-use crate::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes};
-use crate::guarantees::Guarantees;
-use crate::known::KnownEntry;
-use crate::node_names::NodeNames;
-use crate::signature::Signature;
-use crate::span::Span;
+use crate::config::guarantees::Guarantees;
+use crate::config::span::Span;
+use crate::finding::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes};
+use crate::finding::known::KnownEntry;
+use crate::finding::signature::Signature;
+use crate::output::node_names::NodeNames;
+use crate::target::build::Build;
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::Validity;
@@ -359,7 +357,7 @@ fn safety_violations(finding: &Finding) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::{finding_files, fuzz};
+    use crate::tests::fuzz::{finding_files, fuzz};
     use crate::tests::stored_verdict;
     use Validity::{Invalid, Unknown, Valid};
 

@@ -1,6 +1,6 @@
 //! The flags of `ordeal accept`.
 
-use crate::known::Date;
+use crate::finding::known::Date;
 use clap::Args;
 use std::path::PathBuf;
 

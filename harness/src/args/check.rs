@@ -1,10 +1,10 @@
 //! Command-line options of `ordeal check`.
 
 use super::{NameParser, workload};
+use crate::config::level::{LevelParser, RequestedLevels};
+use crate::config::names;
+use crate::config::span::Span;
 use crate::failure::Failure;
-use crate::level::{LevelParser, RequestedLevels};
-use crate::names;
-use crate::span::Span;
 use clap::Args;
 use ordeal_checker::check::{CheckOptions, Initial, ModelName};
 use ordeal_checker::format::Format;

@@ -1,6 +1,6 @@
 //! Command-line options of `ordeal logs`.
 
-use crate::span::Span;
+use crate::config::span::Span;
 use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;

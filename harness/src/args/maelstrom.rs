@@ -4,7 +4,7 @@ mod draft;
 mod jepsen;
 
 use super::RESULTS;
-use crate::level::{LevelParser, RequestedLevels};
+use crate::config::level::{LevelParser, RequestedLevels};
 use crate::maelstrom::Settings;
 use clap::{Args, Subcommand, value_parser};
 use jepsen::JepsenArgs;

@@ -1,7 +1,7 @@
 //! The flags of `ordeal mutants`.
 
 use super::RESULTS;
-use crate::span::Span;
+use crate::config::span::Span;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 

@@ -1,8 +1,8 @@
 //! The flags of `ordeal replay` and `ordeal shrink`.
 
 use super::RESULTS;
+use crate::config::span::Span;
 use crate::plan::DiskSetting;
-use crate::span::Span;
 use clap::Args;
 use std::path::PathBuf;
 

@@ -1,7 +1,7 @@
 //! Resolves the argument of `ordeal scenario` to a built-in scenario or a file.
 
+use crate::config::names::{UnknownName, meant};
 use crate::evidence::resolve_plan;
-use crate::names::{UnknownName, meant};
 use crate::plan;
 use std::path::{Path, PathBuf};
 

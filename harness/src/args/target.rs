@@ -1,7 +1,7 @@
 //! The flags of `ordeal target`.
 
 use super::option;
-use crate::compose::Serves;
+use crate::target::compose::Serves;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 

@@ -1,12 +1,12 @@
 //! Executes one run as a child process that exits when this process does.
 
 use super::pool::RunPool;
+use crate::config::span::Span;
+use crate::evaluate::open_with_findings;
 use crate::evidence::StoredRun;
 use crate::external::UndoLog;
 use crate::failure::Failure;
-use crate::finished::open_with_findings;
-use crate::printable;
-use crate::span::Span;
+use crate::output::printable;
 use crate::store::{confined, lock_directory};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::internal::log_excerpt;

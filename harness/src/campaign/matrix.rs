@@ -1,10 +1,10 @@
 //! Expands a campaign into one plan for each seed × target × workload × nemesis × defect.
 
+use crate::config::names;
+use crate::config::span::Span;
 use crate::failure::Failure;
-use crate::names;
+use crate::output::printable;
 use crate::plan::{self, Draft, Plan, PlanError};
-use crate::printable;
-use crate::span::Span;
 use crate::target::Targets;
 use ordeal_workloads::seed;
 use rand::Rng;

@@ -1,11 +1,11 @@
 //! The outcome of one run of a campaign, as stored in its journal.
 
 use super::matrix::CaseEntry;
-use crate::anomaly_kind::AnomalyKind;
 use crate::evidence::StoredRun;
-use crate::facts::EpisodeCoverage;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::facts::EpisodeCoverage;
+use crate::finding::signature::{Signature, masked};
 use crate::plan::SandboxSetting;
-use crate::signature::{Signature, masked};
 use crate::verdict::{AxisVerdict, DistinctFinding, EPISODES, EVENTS, Exit, Verdict, WithKnown};
 use ordeal_checker::finding::{Finding, Validity};
 use serde::{Deserialize, Serialize};

@@ -231,7 +231,7 @@ impl RunPool {
 
     fn forward(&self, signal: Signal) {
         if self.interrupt.request(signal as u8) {
-            crate::console::print_error_line(
+            crate::output::console::print_error_line(
                 "ordeal: interrupted; waiting for the active runs to stop (interrupt again to \
                  abort them)",
             );

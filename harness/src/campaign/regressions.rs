@@ -2,9 +2,9 @@
 
 use super::matrix::Case;
 use crate::failure::Failure;
-use crate::known::KNOWN_FILE;
+use crate::finding::known::KNOWN_FILE;
+use crate::output::printable;
 use crate::plan::{self, Draft, Plan};
-use crate::printable;
 use crate::target::Targets;
 use std::collections::BTreeMap;
 use std::fs;

@@ -6,8 +6,8 @@ use super::parallelism::Parallelism;
 use super::pool::{JobResult, RunPool};
 use super::rate::Rate;
 use crate::failure::Failure;
+use crate::finding::signature::Signature;
 use crate::plan::Plan;
-use crate::signature::Signature;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
 use parking_lot::Mutex;
@@ -181,7 +181,7 @@ impl Replays<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::anomaly_kind::AnomalyKind;
+    use crate::finding::anomaly_kind::AnomalyKind;
     use crate::tests::{parse, stored_verdict};
     use serde_json::json;
 

@@ -14,8 +14,8 @@ mod steps;
 pub(crate) use start::{Suspect, promising_plans};
 
 use super::replay::Tally;
+use crate::config::span::Span;
 use crate::plan::{ClosingSteps, Plan};
-use crate::span::Span;
 use crate::target::Targets;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::internal::ScheduledFault;

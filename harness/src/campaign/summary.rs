@@ -4,8 +4,8 @@
 use super::matrix::CaseEntry;
 use super::outcome::CaseOutcome;
 use super::pairs::{self, SettingCoverage};
-use crate::known::KnownEntry;
-use crate::signature::Signature;
+use crate::finding::known::KnownEntry;
+use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Compares the findings of a campaign with those of an earlier one.
 
 use super::summary::{Group, Summary};
-use crate::signature::Signature;
+use crate::finding::signature::Signature;
 use ordeal_checker::finding::Validity;
 use std::fmt;
 

@@ -3,9 +3,9 @@
 use super::excuse::Symptom;
 use super::survey::Survey;
 use crate::evidence::Evidence;
-use crate::facts::{AssertionSummary, ReachedEvents};
-use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
-use crate::signature::Signature;
+use crate::finding::facts::{AssertionSummary, ReachedEvents};
+use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
+use crate::finding::signature::Signature;
 use crate::verdict::EVENTS;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::collections::BTreeSet;

@@ -13,7 +13,7 @@ mod timing;
 
 use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
-use crate::facts::{
+use crate::finding::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
 };
 use crate::maelstrom::{MESSAGES, STABILITY};

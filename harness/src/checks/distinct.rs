@@ -2,11 +2,11 @@
 
 use super::episodes::culprit;
 use super::progress::unplanned_deaths;
-use crate::anomaly_kind::AnomalyKind;
 use crate::evidence::Evidence;
-use crate::facts::{FailedStep, Group, NodeEvent};
-use crate::known::{KnownEntry, LogSearch};
-use crate::signature::Signature;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::facts::{FailedStep, Group, NodeEvent};
+use crate::finding::known::{KnownEntry, LogSearch};
+use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit, Verdict, WithKnown};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;

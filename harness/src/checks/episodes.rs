@@ -2,7 +2,7 @@
 
 use super::survey::Survey;
 use crate::evidence::Evidence;
-use crate::facts::{EpisodeOutage, EpisodeRef, FaultRef, Group, Outages};
+use crate::finding::facts::{EpisodeOutage, EpisodeRef, FaultRef, Group, Outages};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;

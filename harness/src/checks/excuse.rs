@@ -3,7 +3,7 @@
 //! This is the only such rule. The verdict applies it, and so do the decisions during a run to stop
 //! early and to restart a node.
 
-use crate::clock::nanos;
+use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::FaultReport;

@@ -6,10 +6,10 @@
 
 use super::History;
 use super::corrupt_reads::CorruptReads;
+use crate::config::span::Intervals;
 use crate::evidence::Evidence;
-use crate::facts::PermittedLosses;
 use crate::failure::Failure;
-use crate::span::Intervals;
+use crate::finding::facts::PermittedLosses;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Process};
@@ -96,7 +96,7 @@ pub(crate) fn check_history(
     };
     let failed = checks.into_iter().zip(&results);
     let failed = Vec::from_iter(failed.filter_map(|(check, one)| has_failed(one).then_some(check)));
-    let at_risk = around_failures(evidence, crate::clock::nanos(window.0));
+    let at_risk = around_failures(evidence, crate::time::clock::nanos(window.0));
     if failed.is_empty() || at_risk.0.is_empty() {
         return Ok(WorkloadResults::new(results));
     }

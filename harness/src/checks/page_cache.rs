@@ -1,10 +1,10 @@
 //! Reports a possible cause of missing writes or of a crash: data that a failed fsync left only in
 //! the page cache.
 
-use crate::anomaly_kind::AnomalyKind;
 use crate::evidence::NodeDeath;
-use crate::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use crate::failure::Failure;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
 use ordeal_nemesis::internal::{FaultAction, FaultReport};

@@ -4,9 +4,9 @@
 use super::excuse::Symptom;
 use super::page_cache;
 use super::survey::Survey;
-use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath, RunRecord};
-use crate::facts::{Crashes, NodeCrash, Overload, ProbeCutShort, StalledGroups};
+use crate::finding::facts::{Crashes, NodeCrash, Overload, ProbeCutShort, StalledGroups};
+use crate::time::clock::nanos;
 use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;

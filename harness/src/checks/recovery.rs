@@ -12,12 +12,12 @@
 mod diagnosis;
 mod tracker;
 
-use crate::clock::millis;
 use crate::evidence::Evidence;
-use crate::facts::{
+use crate::finding::facts::{
     MemberDoubt, NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary,
     Unhealed,
 };
+use crate::time::clock::millis;
 use crate::verdict::RECOVERY;
 use diagnosis::Diagnosis;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};

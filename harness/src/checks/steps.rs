@@ -4,7 +4,7 @@
 //! expectation is a property of the target, so it affects progress.
 
 use super::survey::Survey;
-use crate::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
+use crate::finding::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::{Condition, Step, StepEvent, StepStatus};

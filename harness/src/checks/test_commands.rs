@@ -1,7 +1,7 @@
 //! The checks of a run that has no history, because the target's own test commands drive it.
 
 use super::survey::Survey;
-use crate::facts::{
+use crate::finding::facts::{
     CommandCounts, CommandCoverage, CommandOutcome, NodeEvent, NodeEventKind, WithoutHistory,
 };
 use crate::verdict::{NO_HISTORY, RECOVERY, TEST_COMMANDS};

@@ -3,7 +3,7 @@
 //! The history of such a run is still checked. Recovery is not, because the remaining fault would
 //! be blamed on the target.
 
-use crate::facts::{ActiveFaults, MemberDoubt};
+use crate::finding::facts::{ActiveFaults, MemberDoubt};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::NodeStatus;
 use ordeal_nemesis::internal::{FaultKind, FaultReport, may_change_members};

@@ -1,16 +1,18 @@
 //! `ordeal accept`: adds the findings of runs to a file of known findings.
 
 use super::run_report::shell_quote;
-use crate::anomaly_kind::AnomalyKind;
 use crate::args::AcceptArgs;
 use crate::campaign::StoredCampaign;
-use crate::console::{exit_after_printing, print};
+use crate::evaluate::{identify_findings, open_with_findings};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
-use crate::finished::{identify_findings, open_with_findings};
-use crate::known::{Date, KNOWN_FILE, KnownEntry, KnownFile, Observed, propose, side_effects};
-use crate::printable;
-use crate::signature::Signature;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::known::{
+    Date, KNOWN_FILE, KnownEntry, KnownFile, Observed, propose, side_effects,
+};
+use crate::finding::signature::Signature;
+use crate::output::console::{exit_after_printing, print};
+use crate::output::printable;
 use crate::store::confined;
 use crate::target::system::Description;
 use crate::verdict::{Exit, Verdict};

@@ -1,10 +1,10 @@
 //! Shows the commands that a plan embeds, and asks for approval before they are executed.
 
-use crate::console::print_error_line;
 use crate::custom::Definition;
 use crate::failure::Failure;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::plan::{Draft, Plan};
-use crate::printable;
 use crate::store::Approvals;
 use crate::target::system::Description;
 use crate::target::{Raft, Target as _};

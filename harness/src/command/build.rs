@@ -1,9 +1,9 @@
 //! Determines which build of its target a plan would test on this machine.
 
-use crate::build::{Build, Digest, checksum};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::target::Targets;
+use crate::target::build::{Build, Digest, checksum};
 use crate::target::parts::Parts;
 use std::path::Path;
 use std::process::{Command, Stdio};

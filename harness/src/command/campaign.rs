@@ -13,8 +13,8 @@ use crate::args::{CampaignArgs, CampaignOptions, RunArgs};
 use crate::campaign::{
     self, CASES, Campaign, Case, FILE, SKIPPED, STATE, Shard, StoredCampaign, Summary,
 };
+use crate::config::names;
 use crate::failure::Failure;
-use crate::names;
 use crate::plan;
 use crate::report::campaign::CampaignView;
 use crate::store::confined;

@@ -12,9 +12,9 @@ use super::source::{
 };
 use crate::args::{CheckArgs, Limit};
 use crate::checks::attach_operations;
-use crate::console::{exit_after_printing, print};
+use crate::config::guarantees::Guarantees;
 use crate::failure::Failure;
-use crate::guarantees::Guarantees;
+use crate::output::console::{exit_after_printing, print};
 use crate::plan::{Plan, components};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
@@ -418,7 +418,7 @@ fn check_run_history(
 mod tests {
     use super::*;
     use crate::args::{Cli, Command};
-    use crate::fuzz::{finding_files, fuzz};
+    use crate::tests::fuzz::{finding_files, fuzz};
     use clap::Parser;
     use std::fs;
 

@@ -7,14 +7,14 @@
 mod retention;
 
 use crate::args::CleanArgs;
-use crate::console::print_error_line;
 use crate::evidence::is_finished;
 use crate::failure::Failure;
-use crate::image::Cache;
-use crate::printable;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::store::{
     PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, confined, lock_directory, node_data,
 };
+use crate::target::image::Cache;
 use crate::verdict::Exit;
 use ordeal_nemesis::internal::Mark;
 use ordeal_nemesis::sandbox::kill_init;

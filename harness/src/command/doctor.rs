@@ -1,7 +1,7 @@
 //! `ordeal doctor`: tests which faults can be injected on this machine.
 
 use crate::args::RESULTS;
-use crate::console::{exit_after_printing, print, print_error_line};
+use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::plan::{Draft, SandboxSetting};
 use crate::target::Targets;
 use crate::verdict::Exit;

@@ -4,9 +4,9 @@
 
 use super::source::{history_in, incomplete_run_warning, open_history};
 use crate::args::ExportArgs;
-use crate::console::print_error_line;
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::verdict::Exit;
 use ordeal_checker::format::{EdnLines, FormatError};
 use ordeal_checker::history::Event;

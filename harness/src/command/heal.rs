@@ -3,10 +3,10 @@
 use super::approval;
 use super::run::runtime_failure;
 use crate::args::HealArgs;
-use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::resolve_run;
 use crate::external::{Commands, UndoLog};
 use crate::failure::Failure;
+use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::plan::Plan;
 use crate::store::{RunDirectory, TemporaryDirectory, confined, lock_directory};
 use crate::target::Targets;

@@ -1,10 +1,10 @@
 //! Finds and reads the known findings that apply to a plan.
 
-use crate::console::print_error_line;
 use crate::failure::Failure;
-use crate::known::{Date, KNOWN_FILE, KnownEntry, KnownFile};
+use crate::finding::known::{Date, KNOWN_FILE, KnownEntry, KnownFile};
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::plan::Plan;
-use crate::printable;
 use std::path::{Path, PathBuf};
 
 /// Returns the file that the user `named`, or else the one next to the plan's `target.toml` if it

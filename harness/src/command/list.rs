@@ -1,6 +1,6 @@
 //! `ordeal list`: prints the available targets, workloads, nemeses and scenarios.
 
-use crate::console::{exit_after_printing, print};
+use crate::output::console::{exit_after_printing, print};
 use crate::plan;
 use crate::target::Targets;
 use crate::target::system::{Description, built_in, built_in_names};

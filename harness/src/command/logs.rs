@@ -2,15 +2,15 @@
 
 use super::run_report::with_report;
 use crate::args::LogsArgs;
-use crate::clock::nanos;
-use crate::console::{exit_after_printing, print, print_error_line};
+use crate::evaluate::open_with_verdict;
 use crate::evidence::{is_finished, resolve_run};
 use crate::failure::Failure;
-use crate::finished::open_with_verdict;
-use crate::node_names::NodeNames;
-use crate::printable;
+use crate::output::console::{exit_after_printing, print, print_error_line};
+use crate::output::node_names::NodeNames;
+use crate::output::printable;
 use crate::report::{Entry, events_of, merged};
 use crate::store::NodeLogs;
+use crate::time::clock::nanos;
 use crate::verdict::Exit;
 use ordeal_checker::history::Time;
 use std::io;

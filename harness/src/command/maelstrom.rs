@@ -3,9 +3,9 @@
 use super::{campaign, run};
 use crate::args::{Cli, Command, MaelstromCommand};
 use crate::campaign::Shard;
-use crate::console::print_error_line;
 use crate::failure::Failure;
 use crate::maelstrom::run_node;
+use crate::output::console::print_error_line;
 use crate::target::Targets;
 use clap::Parser;
 use std::process::ExitCode;

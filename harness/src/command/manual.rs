@@ -2,11 +2,13 @@
 //! definition.
 
 use crate::args::{Cli, CompletionsArgs, ManArgs};
-use crate::console::{exit_after_printing, print};
+use crate::config::names;
 use crate::failure::Failure;
+use crate::output::console::{exit_after_printing, print};
+use crate::output::printable;
+use crate::plan;
 use crate::target::{Targets, system};
 use crate::verdict::Exit;
-use crate::{names, plan, printable};
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, Command, CommandFactory};
 use clap_complete::Shell;

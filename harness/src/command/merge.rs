@@ -6,9 +6,9 @@ use crate::campaign::{
     CASES, CaseEntry, CaseOutcome, JOURNAL, SKIPPED, STATE, State, StoredCampaign, Summary,
     absolute, to_lines,
 };
-use crate::console::print_error_line;
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::report::campaign::CampaignView;
 use crate::verdict::Exit;
 use ordeal_checker::render::counted;

@@ -14,11 +14,11 @@ mod table;
 
 use crate::args::MutantsArgs;
 use crate::campaign::{self, ChildOptions, ChildRun, JobResult, Journal, Parallelism, RunPool};
-use crate::console::{exit_after_printing, print, print_error_line};
+use crate::config::names;
+use crate::config::span::Span;
 use crate::failure::Failure;
-use crate::names;
+use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::plan::{self, Draft};
-use crate::span::Span;
 use crate::target::{DefectNotes, Raft, Target as _, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;

@@ -10,8 +10,8 @@ pub(crate) use shrink::shrink;
 
 use crate::args::ReplayArgs;
 use crate::campaign::{Rate, RunPool, Tally};
-use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
+use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::plan::DiskSetting;
 use crate::target::Targets;
 use crate::verdict::Exit;

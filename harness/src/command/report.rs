@@ -2,9 +2,9 @@
 
 use super::run_report::{store, with_report};
 use crate::args::ReportArgs;
-use crate::console::{exit_after_printing, print};
+use crate::evaluate::open_with_verdict;
 use crate::failure::Failure;
-use crate::finished::open_with_verdict;
+use crate::output::console::{exit_after_printing, print};
 use crate::report;
 use crate::verdict::Exit;
 use std::path::Path;

@@ -2,12 +2,12 @@
 
 use crate::args::{RESULTS, RunArgs};
 use crate::checks::{Symptom, groups};
-use crate::console::{print, print_error_line};
+use crate::evidence::fault_view::FaultView;
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
-use crate::fault_view::FaultView;
+use crate::output::console::{print, print_error_line};
+use crate::output::printable;
 use crate::plan::Plan;
-use crate::printable;
 use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
 use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
 use crate::verdict::Verdict;

@@ -12,9 +12,9 @@ mod archive;
 mod results;
 
 use crate::args::ServeArgs;
-use crate::console::{print, print_error_line};
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::console::{print, print_error_line};
+use crate::output::printable;
 use crate::report::{Filter, comparison, history_page, listing_page, run_list_page};
 use crate::verdict::Exit;
 use axum::Router;

@@ -2,10 +2,9 @@
 
 use super::build;
 use super::doctor::row_text;
-use crate::clock::RunClock;
-use crate::console::print_error_line;
 use crate::evidence::Rerun;
 use crate::failure::Failure;
+use crate::output::console::print_error_line;
 use crate::plan::{BackendChoices, DiskSetting, Plan, ResolvedPlan, SandboxSetting};
 use crate::run::{
     DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, LocalSite,
@@ -14,6 +13,7 @@ use crate::run::{
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Target;
 use crate::target::Targets;
+use crate::time::clock::RunClock;
 use ordeal_nemesis::doctor::Row;
 use ordeal_nemesis::internal::{
     choose_disks, choose_network, enter_unprivileged, examine_unprivileged, namespace_obstacle,

@@ -2,7 +2,7 @@
 
 use crate::evidence::{is_finished, run_candidates};
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::printable;
 use crate::store::confined;
 use crate::verdict::Exit;
 use ordeal_checker::format::{EventReader, Format};

@@ -1,9 +1,9 @@
 //! Publishes the summary of a campaign, for `ordeal campaign` and `ordeal merge`.
 
 use crate::campaign::REPORTS;
-use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::console::{exit_after_printing, print};
+use crate::output::printable;
 use crate::report::campaign::{self as report, CampaignView};
 use crate::store::confined;
 use crate::verdict::Exit;

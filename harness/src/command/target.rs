@@ -7,16 +7,16 @@ use super::run::runtime_failure;
 use super::run_report::shell_quote;
 use super::set_up::set_up;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
-use crate::clock::RunClock;
-use crate::compose::Import;
-use crate::console::{exit_after_printing, print, print_error_line};
+use crate::config::names;
 use crate::failure::Failure;
-use crate::names;
+use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::plan::Draft;
 use crate::run::{InspectionResult, RunError, inspect, schedule_declared};
 use crate::store::TemporaryDirectory;
 use crate::target::Targets;
+use crate::target::compose::Import;
 use crate::target::system::{PYTHON_MODULE, build_command, built_in, built_in_files};
+use crate::time::clock::RunClock;
 use crate::verdict::Exit;
 use conversion::Client;
 use ordeal_nemesis::Node;
@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn failure_to_write_leaves_no_directory() {
         let (directory, mut import) = (tempfile::tempdir().unwrap(), Import::default());
-        let absent = crate::compose::Contents::Copy(directory.path().join("absent"));
+        let absent = crate::target::compose::Contents::Copy(directory.path().join("absent"));
         import.files.insert("mounts/a".to_owned(), absent);
         let files = starter("new", Language::Python);
         assert!(create(&directory.path().join("new/target"), &files, &import).is_err());

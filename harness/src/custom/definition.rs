@@ -1,7 +1,7 @@
 //! The contents of a workload file, together with the files that its commands refer to.
 
-use crate::names;
-use crate::span::Span;
+use crate::config::names;
+use crate::config::span::Span;
 use crate::target::system::{embeddable, prepare_path, stays_inside, template};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,8 +5,8 @@
 
 use super::CustomError;
 use super::definition::Definition;
-use crate::console::print_error_line;
-use crate::span::Span;
+use crate::config::span::Span;
+use crate::output::console::print_error_line;
 use crate::store::TemporaryDirectory;
 use crate::target::system::{describe_stderr, search_path, template};
 use nix::errno::Errno;

@@ -1,7 +1,7 @@
 //! Records whether the harness and the nodes got enough CPU time during a run.
 
-use crate::clock::millis;
-use crate::facts::Overload;
+use crate::finding::facts::Overload;
+use crate::time::clock::millis;
 use ordeal_checker::history::Time;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::build::Build;
-use crate::facts::{
+use crate::config::span::Span;
+use crate::failure::Failure;
+use crate::finding::facts::{
     ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, StalledGroup, Unhealed,
 };
-use crate::failure::Failure;
-use crate::known::KnownEntry;
-use crate::span::Span;
+use crate::finding::known::KnownEntry;
+use crate::target::build::Build;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::EpisodeRecord;

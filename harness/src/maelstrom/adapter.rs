@@ -10,7 +10,7 @@ use super::link::{
     FROM_CLIENT, FROM_SERVICE, LINE_BYTES_MAX, Lines, Outbox, PORT, address_near, excerpt,
 };
 use super::network::{Network, Party};
-use crate::console::print_error_line;
+use crate::output::console::print_error_line;
 use crate::target::NODE_IP_VARIABLE;
 use nix::sys::socket::{setsockopt, sockopt};
 use ordeal_nemesis::Node;

@@ -1,8 +1,8 @@
 //! The target description of a Maelstrom test.
 
 use super::link::PORT;
-use crate::printable;
-use crate::span::Span;
+use crate::config::span::Span;
+use crate::output::printable;
 use crate::target::system::Description;
 use nix::unistd::{AccessFlags, access};
 use serde_json::json;

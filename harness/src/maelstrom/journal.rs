@@ -1,7 +1,7 @@
 //! Records the messages that a node sends and receives, for the diagrams of the report.
 
-use crate::clock::monotonic;
 use crate::store::{JOURNAL_FILE, MessageRecord};
+use crate::time::clock::monotonic;
 use ordeal_checker::history::Time;
 use serde::Deserialize;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use super::facts::{
 };
 use super::settings::Settings;
 use super::translation::message_type;
-use crate::latencies::Latencies;
+use crate::time::latencies::Latencies;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::Operation;

@@ -3,7 +3,7 @@
 
 use super::Plan;
 use crate::maelstrom::Measurements;
-use crate::node_names::NodeNames;
+use crate::output::node_names::NodeNames;
 use crate::target::system::{Description, Logs, Role, UnsupportedOperation};
 use crate::target::{Raft, Target as _, Times};
 use ordeal_nemesis::Node;

@@ -1,7 +1,7 @@
 //! The disk settings of a plan: the backend, and the capacity.
 
 use super::{Draft, Plan, PlanError};
-use crate::span::Span;
+use crate::config::span::Span;
 use ordeal_nemesis::disk::{DEFAULT_CAPACITY, DiskBackendPreference, FileSystem, LoopDisks};
 use ordeal_nemesis::internal::{FaultAction, FaultSpec};
 use serde::{Deserialize, Serialize};

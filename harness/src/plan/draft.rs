@@ -5,14 +5,14 @@ use super::sandbox::SandboxSetting;
 use super::scenario::ScenarioDraft;
 use super::schedule::ExcludedFaults;
 use super::timing::SpanRange;
-use crate::alias::{Alias, HiddenKeys, Spellings};
-use crate::capacity::Capacity;
+use crate::config::alias::{Alias, HiddenKeys, Spellings};
+use crate::config::capacity::Capacity;
+use crate::config::guarantees::Guarantees;
+use crate::config::level::{LevelParser, RequestedLevels};
+use crate::config::span::Span;
 use crate::custom::Definition;
-use crate::guarantees::Guarantees;
-use crate::level::{LevelParser, RequestedLevels};
 use crate::maelstrom;
-use crate::printable;
-use crate::span::Span;
+use crate::output::printable;
 use crate::target::system::Description;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
@@ -292,7 +292,10 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     if let Some(system) = &mut draft.system {
         let resolved = system.resolve_programs(directory);
         resolved.map_err(|error| PlanError::Invalid(error.to_string()))?;
-    } else if let Some(target) = draft.target.take_if(|name| crate::names::is_path(name)) {
+    } else if let Some(target) = draft
+        .target
+        .take_if(|name| crate::config::names::is_path(name))
+    {
         let system = Description::read(&directory.join(target)).map_err(PlanError::Target)?;
         (draft.target, draft.system) = (Some(system.name.clone()), Some(system));
     }

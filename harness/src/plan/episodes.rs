@@ -3,7 +3,7 @@
 use super::size::sizes;
 use super::themes::{self, THEMES, built_in_themes};
 use super::{DiskSetting, Draft, Plan, PlanError};
-use crate::span::Span;
+use crate::config::span::Span;
 use crate::target::Target;
 use crate::target::system::{Description, External};
 use ordeal_checker::render::counted;
@@ -253,7 +253,7 @@ impl Plan {
     pub(super) fn set_episodes(&mut self, list: Vec<Episode>) -> Result<(), PlanError> {
         let model = self.model();
         for name in list.iter().flat_map(|episode| &episode.workloads) {
-            crate::names::workload(name)?;
+            crate::config::names::workload(name)?;
         }
         self.episodes.possible = possible_faults(&list, &model).map_err(PlanError::Invalid)?;
         // A set time plays the first episode again after the last.

@@ -1,7 +1,7 @@
 //! The reasons why a plan is rejected.
 
 use super::FORMAT;
-use crate::names::UnknownName;
+use crate::config::names::UnknownName;
 use crate::target::SystemError;
 use ordeal_nemesis::network::NetworkNameError;
 use ordeal_nemesis::planner::{self, Nemesis};

@@ -2,9 +2,9 @@
 
 use super::nemeses::Nemeses;
 use super::{DiskSetting, Plan, PlanError, SandboxSetting};
-use crate::clock::millis;
-use crate::span::Span;
+use crate::config::span::Span;
 use crate::target::system::{Description, External};
+use crate::time::clock::millis;
 use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultKind, FaultSpec, Trigger};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;

@@ -1,7 +1,7 @@
 //! Determines the guarantees that a run is checked for.
 
 use super::{Draft, Plan, PlanError};
-use crate::guarantees::Guarantees;
+use crate::config::guarantees::Guarantees;
 use ordeal_workloads::check::{HistoryCheck, Monitor};
 use ordeal_workloads::internal::{checks_at, monitor_at};
 use ordeal_workloads::workload::Workload;

@@ -3,7 +3,7 @@
 
 use super::draft::{HIDDEN_KEYS, LONG_TIMEOUT_CLIENTS};
 use super::{Draft, Plan, PlanError};
-use crate::alias::Spellings;
+use crate::config::alias::Spellings;
 use crate::target::Targets;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::planner::Nemesis;

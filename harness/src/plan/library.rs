@@ -88,8 +88,8 @@ pub(crate) fn is_built_in(name: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::fuzz;
     use crate::target::Targets;
+    use crate::tests::fuzz::fuzz;
     use ordeal_nemesis::scenario::{Script, Step};
 
     #[test]

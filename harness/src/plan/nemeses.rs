@@ -4,7 +4,7 @@ use super::PlanError;
 use super::draft::{Draft, read};
 use super::error::ListProblem;
 use super::themes::THEMES;
-use crate::names::{self, UnknownName};
+use crate::config::names::{self, UnknownName};
 use crate::target::system::{Description, built_in};
 use ordeal_nemesis::internal::{ClusterModel, Topology};
 use ordeal_nemesis::planner::Nemesis;
@@ -178,7 +178,7 @@ impl std::str::FromStr for Nemeses {
     }
 }
 
-crate::text::stored_as_text!(Nemeses);
+crate::config::notation::stored_as_text!(Nemeses);
 
 #[cfg(test)]
 mod tests {

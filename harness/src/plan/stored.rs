@@ -7,7 +7,7 @@ use super::draft::read_text;
 use super::nemeses::Nemeses;
 use super::workload::check_custom;
 use super::{FORMAT, Plan, PlanError};
-use crate::span::Span;
+use crate::config::span::Span;
 use crate::store::confined;
 use crate::target::system::Protocol;
 use ordeal_nemesis::backend::AdminCommandKind;

@@ -3,7 +3,7 @@
 use super::draft::read_text;
 use super::error::PlanError;
 use super::library::embedded;
-use crate::names;
+use crate::config::names;
 use ordeal_nemesis::internal::Theme;
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! The timing of a plan's faults: fixed by the user, or following the system under test.
 
 use super::{Draft, Plan};
-use crate::span::Span;
+use crate::config::span::Span;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -122,7 +122,7 @@ impl fmt::Display for SpanRange {
     }
 }
 
-crate::text::stored_as_text!(SpanRange);
+crate::config::notation::stored_as_text!(SpanRange);
 
 #[cfg(test)]
 mod tests {

@@ -2,9 +2,9 @@
 
 use super::draft::read_text;
 use super::{Draft, PlanError};
+use crate::config::names;
 use crate::custom::{self, Definition};
 use crate::maelstrom;
-use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
 use ordeal_workloads::internal::mix_of_all;

@@ -10,7 +10,7 @@ use super::operation_diagram::{DiagramOperation, diagram};
 use super::story::Entry;
 use super::table::{TableRow, cells, figure, table};
 use super::{Report, events_of};
-use crate::diagnosis::Subject;
+use crate::checks::diagnosis::Subject;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};

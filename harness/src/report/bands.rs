@@ -2,7 +2,7 @@
 
 use super::figure::{at, millis};
 use super::row::row;
-use crate::fault_view::{FaultView, TimeInterval};
+use crate::evidence::fault_view::{FaultView, TimeInterval};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The lines of a verdict that name its distinct findings, and say which are known.
 
-use crate::signature::Signature;
+use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Verdict};
 use std::collections::BTreeMap;
 

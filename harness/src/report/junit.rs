@@ -8,7 +8,7 @@ use super::figure::seconds;
 use super::sentence::anomalies;
 use super::summary::AnomalyText;
 use super::{Report, text};
-use crate::printable;
+use crate::output::printable;
 use crate::verdict::{AxisVerdict, Exit, Verdict, WithKnown};
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;

@@ -12,8 +12,8 @@
 
 use super::operation::{attributed, key_text, timing, with_result, with_term};
 use super::table::{TableRow, cells, figure, table};
-use crate::anomaly_kind::AnomalyKind;
-use crate::diagnosis::Subject;
+use crate::checks::diagnosis::Subject;
+use crate::finding::anomaly_kind::AnomalyKind;
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Anomaly;

@@ -3,8 +3,8 @@
 use super::Report;
 use super::figure::{at, length};
 use super::story::{Entry, Source, merged};
-use crate::printable;
-use crate::span::Intervals;
+use crate::config::span::Intervals;
+use crate::output::printable;
 use crate::store::{LogLine, NodeLogs, size};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;

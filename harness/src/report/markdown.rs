@@ -3,7 +3,7 @@
 use super::Report;
 use super::sentence::{outcomes, title};
 use super::summary::{Summary, status};
-use crate::printable;
+use crate::output::printable;
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;

@@ -3,7 +3,7 @@
 use super::figure::{at, length};
 use super::transaction::{steps, steps_text};
 use super::value::{VALUE_CHARS_MAX, brief, brief_with};
-use crate::diagnosis::Subject;
+use crate::checks::diagnosis::Subject;
 use ordeal_checker::history::Time;
 use ordeal_workloads::Key;
 use ordeal_workloads::pairing::{Operation, OperationStatus};

@@ -7,8 +7,8 @@
 use super::RunView;
 use super::figure::{at, float};
 use super::operation::{known_term, timing, with_result};
-use crate::diagnosis::Subject;
-use crate::fault_view::{FaultStatus, FaultView};
+use crate::checks::diagnosis::Subject;
+use crate::evidence::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;

@@ -3,7 +3,7 @@
 use super::clients::HistoryView;
 use super::figure::length;
 use super::table::{TableRow, cells, figure, table};
-use crate::facts::{FrequentError, OutcomeCount, Outcomes};
+use crate::finding::facts::{FrequentError, OutcomeCount, Outcomes};
 use maud::{Markup, html};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::render::grouped;

@@ -2,7 +2,7 @@
 
 use super::figure::{float, length, millis, nice};
 use super::row::row;
-use crate::latencies::Latencies;
+use crate::time::latencies::Latencies;
 use maud::{Markup, html};
 use ordeal_checker::render::grouped;
 use ordeal_workloads::pairing::{Operation, OperationStatus};

@@ -11,8 +11,8 @@
 
 use super::operation::{completion_text, invocation_text, key_text, known_term};
 use super::plot::Series;
-use crate::diagnosis::Subject;
-use crate::printable;
+use crate::checks::diagnosis::Subject;
+use crate::output::printable;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;

@@ -4,7 +4,7 @@ use super::figure::at;
 use super::operation::{completion_text, end, result_text, write_text};
 use super::transaction::steps;
 use super::value::brief;
-use crate::diagnosis::Subject;
+use crate::checks::diagnosis::Subject;
 use crate::verdict::Verdict;
 use ordeal_workloads::internal::PROBE_KEY;
 use ordeal_workloads::pairing::Operation;

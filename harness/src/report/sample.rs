@@ -6,11 +6,11 @@ pub(super) use crate::tests::{completion, invocation, operations};
 pub(super) use markup::assert_well_formed;
 
 use super::{HistoryView, NodeView, Report, RunView, last_instant};
-use crate::cause::{Course, Witnesses, groups};
-use crate::diagnosis::diagnose;
+use crate::checks::cause::{Course, Witnesses, groups};
+use crate::checks::diagnosis::diagnose;
+use crate::evidence::fault_view::FaultView;
 use crate::evidence::{ClockReading, Observation};
-use crate::fault_view::FaultView;
-use crate::node_names::NodeNames;
+use crate::output::node_names::NodeNames;
 use crate::store::NodeLogs;
 use crate::tests::{MS, observation, stored_verdict};
 use crate::verdict::{AxisVerdict, OperationCounts, Timing, Verdict};

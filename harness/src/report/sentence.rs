@@ -1,7 +1,7 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
 use super::figure::listed;
-use crate::anomaly_kind::AnomalyKind;
+use crate::finding::anomaly_kind::AnomalyKind;
 use crate::maelstrom::AVAILABILITY;
 use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, TEST_COMMANDS, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};

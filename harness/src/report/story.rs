@@ -3,12 +3,12 @@
 use super::RunView;
 use super::figure::{at, listed};
 use super::operation::{end, known_term, with_result, write_text};
-use crate::cause::is_background;
-use crate::diagnosis::Subject;
-use crate::facts::{Cause, Link};
-use crate::fault_view::{FaultStatus, FaultView, TimeInterval};
-use crate::node_names::NodeNames;
-use crate::printable;
+use crate::checks::cause::is_background;
+use crate::checks::diagnosis::Subject;
+use crate::evidence::fault_view::{FaultStatus, FaultView, TimeInterval};
+use crate::finding::facts::{Cause, Link};
+use crate::output::node_names::NodeNames;
+use crate::output::printable;
 use crate::store::LogLine;
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;

@@ -3,7 +3,7 @@
 use super::figure::{at, length, length_ms};
 use super::operation::with_term;
 use super::{NodeView, RunView};
-use crate::fault_view::{FaultStatus, FaultView};
+use crate::evidence::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, Render, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::grouped;

@@ -1,6 +1,6 @@
 //! The titles under which anomalies are reported.
 
-use crate::anomaly_kind::AnomalyKind;
+use crate::finding::anomaly_kind::AnomalyKind;
 
 /// Returns the words of `kind` with a capital letter.
 pub(super) fn term(kind: &AnomalyKind) -> String {

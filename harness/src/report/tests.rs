@@ -5,8 +5,8 @@ mod stories;
 
 use super::sample::{Sample, assert_well_formed, completion, consistency, invocation, valid};
 use super::{html, junit, markdown, text};
-use crate::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
-use crate::fault_view::FaultView;
+use crate::evidence::fault_view::FaultView;
+use crate::finding::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
 use crate::tests::stored_verdict;
 use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
 use ordeal_checker::finding::{Anomaly, Finding};

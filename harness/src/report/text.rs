@@ -4,7 +4,7 @@ use super::Report;
 use super::figure::at;
 use super::sentence::{outcomes, title};
 use super::summary::{Row, StatusLine, Summary, status};
-use crate::printable;
+use crate::output::printable;
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;

@@ -1,7 +1,7 @@
 //! Formats the steps of a transaction, of which an anomaly usually concerns only one or two.
 
 use super::value::{brief, brief_with};
-use crate::diagnosis::Subject;
+use crate::checks::diagnosis::Subject;
 use ordeal_checker::render::counted;
 use ordeal_workloads::Key;
 use ordeal_workloads::pairing::Operation;

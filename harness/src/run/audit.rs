@@ -2,9 +2,9 @@
 
 use super::events::EventStream;
 use super::setting::RunSetting;
-use crate::anomaly_kind::AnomalyKind;
-use crate::facts::NodeEventKind;
-use crate::known::KnownEntry;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::facts::NodeEventKind;
+use crate::finding::known::KnownEntry;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;
 use ordeal_nemesis::internal::FaultAction;

@@ -4,8 +4,8 @@
 //! partition heals. However, the kernel counts retransmissions, and with that bound it drops a
 //! connection after 254 s. If faults last longer, the nodes get a larger bound.
 
+use crate::config::span::Intervals;
 use crate::plan::{Plan, Scenario};
-use crate::span::Intervals;
 use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
 use ordeal_nemesis::process::Prepare;

@@ -5,8 +5,8 @@ mod template;
 pub(super) use template::Template;
 
 use super::events::EventStream;
-use crate::facts::{CommandKind as Kind, CommandOutcome, NodeEventKind};
-use crate::image::{NOT_RUNNING, Running};
+use crate::finding::facts::{CommandKind as Kind, CommandOutcome, NodeEventKind};
+use crate::target::image::{NOT_RUNNING, Running};
 use crate::target::parts::NodePrograms;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, killpg};

@@ -13,7 +13,7 @@ use super::live::Live;
 use super::setting::{RunSetting, Watchers};
 use super::tasks::Tasks;
 use crate::evidence::NodeDeath;
-use crate::facts::ActiveFaults;
+use crate::finding::facts::ActiveFaults;
 use crate::plan::Plan;
 use administration::Administration;
 use ordeal_nemesis::Node;

@@ -1,9 +1,9 @@
 //! Creates the disks of a run.
 
 use super::error::RunError;
-use crate::image::{Watched, WatchedDisks};
 use crate::plan::Plan;
 use crate::store::RunDirectory;
+use crate::target::image::{Watched, WatchedDisks};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::VdsoClocks;
 use ordeal_nemesis::disk::{DiskBackend, Disks, FileSystem, FuseDisks, LoopDisks, SeccompDisks};

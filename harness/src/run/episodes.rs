@@ -2,10 +2,10 @@
 //! supplies the clock, the observations and the threads of the faults.
 
 use super::scenario::{RunningFault, ScenarioRunner, end};
-use crate::anomaly_kind::AnomalyKind;
 use crate::checks::Symptom;
-use crate::clock::nanos;
+use crate::finding::anomaly_kind::AnomalyKind;
 use crate::plan::Plan;
+use crate::time::clock::nanos;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
     Cluster, Demand, Episode, EpisodeRecord, FaultReport, FaultRequest, FaultStatus, Limits, Now,

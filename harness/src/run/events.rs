@@ -16,8 +16,8 @@ mod tail;
 pub(super) use digests::Digests;
 pub(super) use monitor::OutputMonitor;
 
-use crate::clock::RunClock;
-use crate::facts::{NodeEvent, NodeEventKind};
+use crate::finding::facts::{NodeEvent, NodeEventKind};
+use crate::time::clock::RunClock;
 use ordeal_nemesis::Node;
 use std::sync::Arc;
 

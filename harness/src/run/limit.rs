@@ -5,7 +5,7 @@
 //!   ├─ start, warm-up, main phase ───────┼─ recovery, final reads ─┼─ checks ─┤
 //! ```
 
-use crate::span::Span;
+use crate::config::span::Span;
 use std::time::Duration;
 
 /// The share of the limit that is left for stopping the cluster, the checks and the reports.

@@ -6,11 +6,11 @@
 
 use super::cluster_view::ClusterView;
 use super::recorder::Counters;
-use crate::clock::{RunClock, millis};
-use crate::console::{self, print_error_line};
-use crate::facts::NodeOutput;
-use crate::node_names::NodeNames;
-use crate::printable;
+use crate::finding::facts::NodeOutput;
+use crate::output::console::{self, print_error_line};
+use crate::output::node_names::NodeNames;
+use crate::output::printable;
+use crate::time::clock::{RunClock, millis};
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;

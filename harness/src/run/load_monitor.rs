@@ -5,8 +5,8 @@
 //! kernel's scheduler statistics show how long each thread waited for a CPU. Load from other
 //! programs appears only in the second.
 
-use crate::clock::RunClock;
 use crate::evidence::{CpuTime, MachineLoad};
+use crate::time::clock::RunClock;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs;
@@ -146,7 +146,7 @@ fn parse(schedstat: &str) -> Option<CpuTime> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::Overload;
+    use crate::finding::facts::Overload;
     use ordeal_checker::history::Time;
 
     #[test]

@@ -5,9 +5,9 @@
 
 use super::error::RunError;
 use super::setting::RunSetting;
-use crate::clock::monotonic;
 use crate::plan::Plan;
 use crate::store::{LOG_TIMES_FILE, LogMark};
+use crate::time::clock::monotonic;
 use ordeal_nemesis::Node;
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom, Write as _};

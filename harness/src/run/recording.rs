@@ -3,7 +3,7 @@
 use super::events::Subscriber;
 use super::recorder::{IncompleteFile, Recording, record, record_history};
 use crate::evidence::{ClockReading, Evidence, FaultLine, Observation, RunRecord};
-use crate::facts::{NodeEvent, NodeEventKind};
+use crate::finding::facts::{NodeEvent, NodeEventKind};
 use crate::plan::Plan;
 use crate::store::{HistoryFile, RunDirectory, StoreError};
 use ordeal_checker::history::Event;

@@ -1,7 +1,7 @@
 //! Restarts the nodes whose crash is a known finding, so that the run can look for other bugs.
 
-use crate::known::KnownEntry;
-use crate::signature::Signature;
+use crate::finding::known::KnownEntry;
+use crate::finding::signature::Signature;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::{FaultPhase, Stop};
 use ordeal_nemesis::internal::{FaultKind, FaultUpdate};

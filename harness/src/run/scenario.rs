@@ -6,9 +6,9 @@
 
 use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
-use crate::clock::millis;
 use crate::evidence::FaultLine;
 use crate::target::NodeReport;
+use crate::time::clock::millis;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::injector::Stop;

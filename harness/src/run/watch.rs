@@ -1,8 +1,8 @@
 //! Checks the history while it is being recorded, and reports the first definite violation.
 
 use super::live::Live;
-use crate::anomaly_kind::AnomalyKind;
-use crate::known::{KnownEntry, side_effects};
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::known::{KnownEntry, side_effects};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Event;
 use ordeal_workloads::check::Monitor;

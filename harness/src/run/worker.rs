@@ -15,11 +15,11 @@ pub(crate) use pace::WorkerPace;
 
 use super::gate::Gate;
 use super::traffic::Traffic;
-use crate::clock::RunClock;
 use crate::custom::OperationKinds;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::parts::Driver;
 use crate::target::{Client, ClientError, Reply, RequestContext};
+use crate::time::clock::RunClock;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
 use ordeal_nemesis::Node;
 use ordeal_workloads::internal::{DECLINED, is_on_lists};

@@ -4,7 +4,7 @@
 //! that of `latest` is. FIFOs, sockets and devices are never opened. The checks assume that no
 //! process modifies the directory while the command runs.
 
-use crate::printable;
+use crate::output::printable;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Component, Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Streams a run's history from its file, because the history of a long run does not fit in memory.
 
 use super::{RunDirectory, confined};
-use crate::printable;
+use crate::output::printable;
 use ordeal_checker::format::{Format, FormatError, events};
 use ordeal_checker::history::Event;
 use std::io::{self, BufReader};

@@ -40,7 +40,7 @@ pub(crate) use task::COMMANDS_LOCK;
 use super::parts::{NodePrograms, Start};
 use super::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};
 use crate::compat;
-use crate::names::UnknownName;
+use crate::config::names::UnknownName;
 use description::{Placeholders, Site};
 use launch::Launch;
 use ordeal_nemesis::backend::AdminCommandKind;

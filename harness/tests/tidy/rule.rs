@@ -49,7 +49,7 @@ const CHECKS_FORBIDDEN: &[&str] = &[
     "std::process",
     "std::time::Instant",
     "std::time::SystemTime",
-    "crate::clock::RunClock",
+    "crate::time::clock::RunClock",
     "crate::run",
     "crate::store",
 ];

@@ -1,11 +1,11 @@
 //! Translates the flags of `ordeal maelstrom test` into the settings of a plan.
 
 use super::MaelstromArgs;
+use crate::config::level::RequestedLevels;
+use crate::config::span::Span;
 use crate::failure::Failure;
-use crate::level::RequestedLevels;
 use crate::maelstrom::{MaelstromWorkload, Settings, describe};
 use crate::plan::Draft;
-use crate::span::Span;
 use ordeal_checker::check::Level;
 use ordeal_nemesis::network::NODES_MAX;
 use ordeal_workloads::internal::meaning;

@@ -4,9 +4,9 @@
 //! show it again, and the whole plan takes minutes. The first plans therefore repeat the round,
 //! with all clients on the workload that showed the bug.
 
-use crate::clock::nanos;
 use crate::plan::{ClosingSteps, Plan};
 use crate::target::Targets;
+use crate::time::clock::nanos;
 use ordeal_nemesis::internal::EpisodeRecord;
 use std::time::Duration;
 

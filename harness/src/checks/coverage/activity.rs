@@ -5,7 +5,7 @@
 
 use crate::custom::OperationKinds;
 use crate::evidence::{Evidence, Observation};
-use crate::facts::ClusterActivity;
+use crate::finding::facts::ClusterActivity;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
 use ordeal_nemesis::Node;

@@ -1,7 +1,7 @@
 //! Lists the crash points that a run saw and tested.
 
 use crate::evidence::RunRecord;
-use crate::facts::{CrashPointCoverage, TestedPoint};
+use crate::finding::facts::{CrashPointCoverage, TestedPoint};
 use crate::verdict::CRASH_POINTS;
 use ordeal_checker::finding::{Finding, Validity};
 

@@ -2,7 +2,7 @@
 //! relevant kinds were answered around them. A run needs a round that counts in each required
 //! series, and one in any case.
 
-use crate::facts::Shortfall;
+use crate::finding::facts::Shortfall;
 use ordeal_nemesis::internal::{FaultKind, FaultReport};
 
 /// One attempt at a situation: a round of an episode, or a part of a schedule.

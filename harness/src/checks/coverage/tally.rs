@@ -2,7 +2,7 @@
 
 use super::majority::IntervalNs;
 use super::request::TimedRequest;
-use crate::facts::Shortfall;
+use crate::finding::facts::Shortfall;
 use ordeal_workloads::Kind;
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
 //! Checks that the faults and the main phase were long enough for the system under test.
 
 use super::activity::leaderships;
-use crate::clock::{millis, nanos};
 use crate::evidence::Evidence;
-use crate::facts::{FailoverRemedy, NoFailover, ShortTime};
+use crate::finding::facts::{FailoverRemedy, NoFailover, ShortTime};
+use crate::time::clock::{millis, nanos};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::{FaultReport, takes_out_leader};

@@ -2,7 +2,9 @@
 //! lag and its log.
 
 use crate::evidence::{NodeStatus, RunRecord};
-use crate::facts::{FailedOperation, NodeDiagnosis, NodeOutput, NodeReport, ReplicationLag};
+use crate::finding::facts::{
+    FailedOperation, NodeDiagnosis, NodeOutput, NodeReport, ReplicationLag,
+};
 use ordeal_checker::history::Event;
 use ordeal_nemesis::Node;
 use ordeal_workloads::pairing::Operation;

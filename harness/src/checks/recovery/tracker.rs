@@ -1,10 +1,10 @@
 //! Determines from the history when each node served requests again after the last heal.
 
 use super::{NodeRecovery, Recovery};
-use crate::clock::nanos;
 use crate::custom::OperationKinds;
-use crate::facts::Promptness;
+use crate::finding::facts::Promptness;
 use crate::plan::Plan;
+use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;

@@ -1,7 +1,7 @@
 //! Tests the thresholds and exemptions of single rules.
 
 use super::*;
-use crate::facts::MemberDoubt;
+use crate::finding::facts::MemberDoubt;
 use ordeal_checker::history::Process;
 use ordeal_nemesis::planner::Nemesis;
 

@@ -1,8 +1,8 @@
 //! Applies today's known findings to the runs that a resumed campaign has already finished.
 
 use crate::campaign::{CaseOutcome, StoredCampaign};
-use crate::finished::{identify_findings, open_with_findings};
-use crate::known::{Date, KnownEntry};
+use crate::evaluate::{identify_findings, open_with_findings};
+use crate::finding::known::{Date, KnownEntry};
 use crate::store::confined;
 use std::collections::BTreeMap;
 

@@ -8,12 +8,12 @@ use crate::campaign::{
     self, Campaign, Case, CaseOutcome, ChildOptions, ChildRun, JOURNAL, JobResult, Journal,
     Parallelism, RunPool, State,
 };
-use crate::console::print_error_line;
+use crate::config::span::Span;
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
+use crate::output::console::print_error_line;
 use crate::report::campaign as report;
 use crate::run::Limit;
-use crate::span::Span;
 use crate::store::confined;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::render::counted;

@@ -1,9 +1,9 @@
 //! Renders the results of `ordeal check` for the terminal.
 
 use super::{CheckedFile, FileOutcome, truncated_line_warning};
-use crate::console::print_error_line;
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::report::{Summary, summary_text};
 use crate::verdict::{AxisVerdict, Exit};
 use ordeal_checker::finding::Finding;

@@ -2,10 +2,10 @@
 
 use super::{Remover, is_running};
 use crate::args::CleanArgs;
-use crate::console::print_error_line;
 use crate::evidence::is_finished;
 use crate::external::UndoLog;
-use crate::printable;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::store::{RunProcesses, files, link_latest, lock_directory, size};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;

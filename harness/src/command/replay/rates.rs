@@ -1,10 +1,10 @@
 //! The rates at which a finding has recurred on each build, from which a fix is confirmed.
 
-use crate::build::Build;
 use crate::campaign::{Journal, Rate};
 use crate::failure::Failure;
+use crate::finding::signature::Signature;
 use crate::plan::DiskSetting;
-use crate::signature::Signature;
+use crate::target::build::Build;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -93,7 +93,7 @@ impl Rates {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::anomaly_kind::AnomalyKind;
+    use crate::finding::anomaly_kind::AnomalyKind;
 
     #[test]
     fn rates_of_different_builds_and_findings_are_not_mixed() {

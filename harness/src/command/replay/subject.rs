@@ -2,16 +2,16 @@
 
 use super::super::approval::{self, Origin};
 use super::super::known;
-use crate::anomaly_kind::AnomalyKind;
 use crate::args::RerunArgs;
 use crate::campaign::{self, Parallelism, Replays, RunPool};
+use crate::config::span::Span;
+use crate::evaluate::open_with_findings;
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
-use crate::finished::open_with_findings;
-use crate::known::{KNOWN_FILE, KnownFile};
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::known::{KNOWN_FILE, KnownFile};
+use crate::finding::signature::{Signature, masked};
 use crate::plan::{self, Draft, Plan};
-use crate::signature::{Signature, masked};
-use crate::span::Span;
 use crate::store::confined;
 use crate::target::Targets;
 use crate::verdict::Verdict;

@@ -1,7 +1,7 @@
 //! Ends a run at its limit, if a phase that cannot be shortened is still in progress.
 
-use crate::console::print_error_line;
-use crate::printable;
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::run::RunSetting;
 use crate::verdict::Exit;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};

@@ -1,6 +1,6 @@
 //! The output of `ordeal run --dry-run`.
 
-use crate::console::print_error_line;
+use crate::output::console::print_error_line;
 use crate::plan::Plan;
 use ordeal_workloads::workload::Workload;
 use std::fmt::Write as _;

@@ -1,11 +1,11 @@
 //! Finds runs and files in the results directory. Nothing is cached between requests.
 
 use super::HttpError;
-use crate::build::Build;
 use crate::campaign::{self, StoredCampaign};
 use crate::evidence::RECORD_FILE;
 use crate::report::{ListedRun, Listing};
 use crate::store::confined;
+use crate::target::build::Build;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -1,8 +1,8 @@
 //! `ordeal target new --from`: combines the roles of a compose file with a client.
 
-use crate::compose::{self, Contents, Import, Request, Serves};
 use crate::failure::Failure;
-use crate::printable;
+use crate::output::printable;
+use crate::target::compose::{self, Contents, Import, Request, Serves};
 use crate::target::system::built_in_files;
 use std::fmt::Write as _;
 use std::path::Path;

@@ -1,12 +1,12 @@
 //! Tests of plan validation and of renamed keys.
 
 use super::*;
-use crate::fuzz::{finding_files, fuzz};
 use crate::plan::SCENARIOS;
 use crate::plan::draft::{HIDDEN_KEYS, parse};
 use crate::plan::layer::tests::apply as over;
 use crate::target::NodeSpec;
 use crate::target::system::Protocol;
+use crate::tests::fuzz::{finding_files, fuzz};
 use crate::tests::{draft, plan};
 use ordeal_workloads::WorkloadName;
 use std::net::Ipv4Addr;

@@ -2,7 +2,7 @@
 
 use super::{CampaignView, report_of, result_of, word};
 use crate::campaign::CaseOutcome;
-use crate::printable;
+use crate::output::printable;
 use crate::report::figure::length_ms;
 use ordeal_checker::render::counted;
 use std::fmt::Write as _;

@@ -2,9 +2,9 @@
 
 use super::{encode_path, wrap_page};
 use crate::campaign::{StoredCampaign, Summary, Trend};
+use crate::finding::signature::Signature;
 use crate::report::html::status_class;
 use crate::report::sentence::title;
-use crate::signature::Signature;
 use maud::{Markup, html};
 use ordeal_checker::render::counted;
 use std::collections::BTreeSet;

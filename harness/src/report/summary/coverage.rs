@@ -1,7 +1,7 @@
 //! The status lines for coverage findings.
 
 use super::StatusLine;
-use crate::facts::ShortTime;
+use crate::finding::facts::ShortTime;
 use crate::maelstrom::{MESSAGES, STABILITY};
 use crate::verdict::EPISODES;
 use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS, TEST_COMMANDS};

@@ -1,6 +1,6 @@
 //! The stories of anomalies that the real checks found in short histories.
 
-use crate::fault_view::FaultView;
+use crate::evidence::fault_view::FaultView;
 use crate::report::sample::Sample;
 use crate::report::text;
 use crate::tests::{MS, events_of, verdict_of};

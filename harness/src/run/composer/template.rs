@@ -1,7 +1,7 @@
 //! Finds the test commands of one template, and decides which of them starts next.
 
-use crate::facts::CommandKind as Kind;
-use crate::image::{Running, TEST_COMMANDS};
+use crate::finding::facts::CommandKind as Kind;
+use crate::target::image::{Running, TEST_COMMANDS};
 use ordeal_nemesis::Node;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::IndexedRandom as _;

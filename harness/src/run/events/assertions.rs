@@ -2,7 +2,7 @@
 
 use super::sdk_output::SdkOutput;
 use super::tail::{LINE_BYTES_MAX, Lines, Tail};
-use crate::facts::{Assertion, AssertionType, NodeEventKind};
+use crate::finding::facts::{Assertion, AssertionType, NodeEventKind};
 use crate::target::system::SDK_OUTPUT;
 use ordeal_nemesis::internal::Writer;
 use serde::Deserialize;

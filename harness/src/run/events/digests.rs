@@ -1,6 +1,6 @@
 //! Compares the state digests that the nodes of a group report for the same log index.
 
-use crate::facts::NodeEventKind;
+use crate::finding::facts::NodeEventKind;
 use ordeal_nemesis::Node;
 use std::collections::{BTreeMap, BTreeSet};
 

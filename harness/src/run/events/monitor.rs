@@ -3,7 +3,7 @@
 use super::EventStream;
 use super::assertions::AssertionReader;
 use super::tail::Tail;
-use crate::facts::NodeEventKind;
+use crate::finding::facts::NodeEventKind;
 use crate::plan::Plan;
 use crate::run::cluster_view::ClusterView;
 use crate::run::error::RunError;

@@ -29,7 +29,7 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
         bursts.push(Burst::single(crash, 100, 500));
     }
     plan.schedule = sequence(bursts, TIME_MS);
-    plan.time = crate::span::Span::from_millis(TIME_MS);
+    plan.time = crate::config::span::Span::from_millis(TIME_MS);
 }
 
 /// Returns the result of one of those faults.

@@ -2,11 +2,11 @@
 
 use super::{Runner, next_probe};
 use crate::checks::member_doubt;
-use crate::clock::{RunClock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
+use crate::time::clock::{RunClock, nanos};
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;

@@ -5,7 +5,7 @@
 
 use super::Runner;
 use crate::checks::has_remaining_fault;
-use crate::facts::{Closing, Unhealed};
+use crate::finding::facts::{Closing, Unhealed};
 use crate::run::error::RunError;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{AdminCommandKind, Observer as _};

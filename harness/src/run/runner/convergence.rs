@@ -4,11 +4,11 @@
 //! that a replica that lags is not mistaken for one that lost a write.
 
 use super::Runner;
-use crate::clock::millis;
-use crate::facts::Convergence;
+use crate::finding::facts::Convergence;
 use crate::run::error::RunError;
 use crate::run::worker::ClientSession;
 use crate::target::ClientError;
+use crate::time::clock::millis;
 use ordeal_workloads::Request;
 use serde_json::Value;
 use std::sync::Arc;

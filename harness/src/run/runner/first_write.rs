@@ -3,7 +3,7 @@
 
 use super::{Runner, next_probe};
 use crate::evidence::NodeDeath;
-use crate::facts::NodeOutput;
+use crate::finding::facts::NodeOutput;
 use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
 use ordeal_checker::history::{Outcome, Time};

@@ -2,7 +2,7 @@
 
 use super::Runner;
 use crate::checks::{Symptom, backoff_ms, has_remaining_fault};
-use crate::facts::{LostFiles, Unhealed};
+use crate::finding::facts::{LostFiles, Unhealed};
 use crate::plan::Plan;
 use crate::run::error::RunError;
 use crate::run::injection::Injection;

@@ -2,10 +2,10 @@
 //! heal.
 
 use super::Runner;
-use crate::clock::nanos;
-use crate::facts::StalledGroup;
+use crate::finding::facts::StalledGroup;
 use crate::run::error::RunError;
 use crate::target::parts::Task;
+use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;

@@ -6,10 +6,10 @@
 //! ```
 
 use super::Runner;
-use crate::facts::CommandKind;
-use crate::image::Running;
+use crate::finding::facts::CommandKind;
 use crate::run::composer::{Composer, Template};
 use crate::run::error::RunError;
+use crate::target::image::Running;
 use ordeal_nemesis::Node;
 use ordeal_workloads::seed;
 use std::io;

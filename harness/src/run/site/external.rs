@@ -1,11 +1,11 @@
 //! Attaches a run to an external cluster, and leaves that cluster healed however the run ends.
 
-use crate::console::print_error_line;
 use crate::external::{
     Commands, ExternalNetwork, ExternalProcesses, Leases, Reservation, UndoLog, Warn,
 };
+use crate::output::console::print_error_line;
+use crate::output::printable;
 use crate::plan::Plan;
-use crate::printable;
 use crate::run::cluster_view::ClusterView;
 use crate::run::deployment::{Backends, Deployment, Fact, UndoRecorder};
 use crate::run::error::RunError;

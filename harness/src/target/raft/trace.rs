@@ -1,7 +1,7 @@
 //! Audits the traces of the bundled nodes for violations of Raft invariants, including those that
 //! no client observed.
 
-use crate::facts::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
+use crate::finding::facts::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
 use crate::target::{self, Auditor, NodeSpec};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::path::{Path, PathBuf};
@@ -182,7 +182,7 @@ fn anomaly(violation: &Violation) -> Anomaly {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::fuzz;
+    use crate::tests::fuzz::fuzz;
     use std::fs;
     use target_node::trace::Record;
 

@@ -2,8 +2,8 @@
 
 use super::description::{Placeholders, SHARED};
 use super::{ASSERTIONS_DIR, System};
-use crate::image::{self, Container, Running, TMPFS};
 use crate::store::add_host_names;
+use crate::target::image::{self, Container, Running, TMPFS};
 use crate::target::{BoxFuture, NodeReport, Probe};
 use ordeal_nemesis::Node;
 use std::collections::BTreeMap;

@@ -21,10 +21,10 @@ mod timeouts;
 mod validation;
 
 use super::SystemError;
-use crate::alias::{Alias, HiddenKeys, Spellings};
-use crate::capacity::Capacity;
-use crate::guarantees::Guarantees;
-use crate::span::Span;
+use crate::config::alias::{Alias, HiddenKeys, Spellings};
+use crate::config::capacity::Capacity;
+use crate::config::guarantees::Guarantees;
+use crate::config::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use external::{External, key_prefix};
 pub(crate) use files::{build_command, embeddable};
@@ -448,7 +448,7 @@ impl Description {
             .collect();
         for (name, value) in options {
             let names = self.options.keys().map(String::as_str);
-            crate::names::exact("option", name, names)?;
+            crate::config::names::exact("option", name, names)?;
             self.options[name].check_value(name, value)?;
             resolved.insert(name.clone(), value.clone());
         }

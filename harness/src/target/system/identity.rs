@@ -2,8 +2,8 @@
 
 use super::installation::find_executable;
 use super::{Description, System};
-use crate::build::Digest;
 use crate::store::TemporaryDirectory;
+use crate::target::build::Digest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 

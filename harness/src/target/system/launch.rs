@@ -16,7 +16,7 @@ use super::description::{Placeholders, StopSignal};
 use super::host::{self, Host};
 use super::installation::search_path;
 use super::reporting::{ASSERTIONS_DIR, Reporting};
-use crate::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
+use crate::target::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
 use crate::target::parts::Start;
 use children::{exit_code, reap_child, signal_all, supervised_signals};
 use nix::sys::signal::Signal;

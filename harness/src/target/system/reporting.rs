@@ -81,7 +81,7 @@ impl Reporting {
             .chain(command.get_args());
         let line = Vec::from_iter(words.map(|it| it.to_string_lossy())).join(" ");
         let scripts = scripts(command, &line).into_iter().map(|(path, text)| {
-            let is_test = needs_sdk && path.starts_with(crate::image::TEST_COMMANDS);
+            let is_test = needs_sdk && path.starts_with(crate::target::image::TEST_COMMANDS);
             (path.display().to_string(), text, is_test)
         });
         let own = ("the command line".to_owned(), line, needs_sdk);

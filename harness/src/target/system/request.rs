@@ -1,8 +1,8 @@
 //! Requests to a client program, encoded as one JSON object per line.
 
 use super::description::Protocol;
-use crate::clock::millis;
 use crate::target::RequestContext;
+use crate::time::clock::millis;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;

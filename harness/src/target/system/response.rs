@@ -253,7 +253,7 @@ fn placeholder(value: &Value) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::fuzz;
+    use crate::tests::fuzz::fuzz;
     use ordeal_workloads::Key;
     use serde_json::json;
 

@@ -4,7 +4,7 @@ use super::description::{Action, Description, Placeholders, Site};
 use super::launch::Launch;
 use super::pool::PooledClient;
 use super::request::ProgramRequest;
-use crate::printable;
+use crate::output::printable;
 use crate::store::tail;
 use crate::target::Outcome;
 use crate::target::parts::{Task, TaskError};

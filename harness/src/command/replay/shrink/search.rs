@@ -3,10 +3,10 @@
 
 use crate::args::ShrinkArgs;
 use crate::campaign::{Rate, RunPool, Shrink, Tally};
-use crate::console::print_error_line;
+use crate::config::span::Span;
 use crate::failure::Failure;
+use crate::output::console::print_error_line;
 use crate::plan::Plan;
-use crate::span::Span;
 use crate::store::confined;
 use crate::target::Targets;
 use ordeal_checker::render::counted;

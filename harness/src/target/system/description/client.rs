@@ -1,6 +1,6 @@
 //! The `[client]` table of a `target.toml`.
 
-use crate::alias::{Alias, HiddenKeys, Spellings};
+use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(super) const MAX_CONCURRENT_REQUESTS: Alias = Alias::new("at_once", "max_concurrent_requests");

@@ -4,7 +4,7 @@
 mod sets;
 
 use super::{Description, SystemError};
-use crate::span::Span;
+use crate::config::span::Span;
 use crate::target::parts::{ExternalAction, ExternalStep};
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::network::NODES_MAX;

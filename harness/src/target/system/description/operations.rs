@@ -2,7 +2,7 @@
 
 use super::role::check_name;
 use super::{Description, SystemError, is_default};
-use crate::names;
+use crate::config::names;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
 use ordeal_nemesis::internal::{ClusterModel, CustomDeclaration, CustomStep};
 use ordeal_nemesis::planner::Nemesis;

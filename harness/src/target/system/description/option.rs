@@ -1,7 +1,7 @@
 //! Target options, which `--option NAME=VALUE` sets for one run.
 
 use super::SystemError;
-use crate::guarantees::Guarantees;
+use crate::config::guarantees::Guarantees;
 use ordeal_nemesis::network::NODES_MAX;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -95,7 +95,7 @@ impl TargetOption {
     pub(super) fn check_value(&self, name: &str, value: &str) -> Result<(), SystemError> {
         if !self.values.is_empty() {
             let values = self.values.iter().map(String::as_str);
-            crate::names::exact("option value", value, values)?;
+            crate::config::names::exact("option value", value, values)?;
         }
         let problem = if self.number && !is_number(value) {
             format!("the value must be an integer between 0 and {}", u32::MAX)

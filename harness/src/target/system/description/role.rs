@@ -5,7 +5,7 @@ mod promises;
 mod start;
 
 use super::{Description, Sidecar, StopSignal, SystemError, is_default};
-use crate::names;
+use crate::config::names;
 use ordeal_nemesis::internal::{self, Availability, Topology, is_reserved};
 use ordeal_nemesis::network::NODES_MAX;
 use ordeal_nemesis::{FaultClass, Node};

@@ -4,8 +4,8 @@
 //! these values in one table, `[times]`. Deserialization merges both forms into [`Timing`].
 
 use super::Description;
-use crate::alias::Alias;
-use crate::span::Span;
+use crate::config::alias::Alias;
+use crate::config::span::Span;
 use crate::target::Times;
 use serde::de::Error;
 use serde::{Deserialize, Serialize};

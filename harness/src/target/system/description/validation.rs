@@ -120,7 +120,7 @@ impl Description {
             let checked = template::check(list.parts().0, &of_node);
             checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;
             if let Some(role) = list.selection().0 {
-                let known = crate::names::exact("role or group", role, topology.names());
+                let known = crate::config::names::exact("role or group", role, topology.names());
                 known.map_err(|error| SystemError::at(format!("lists.{name}.role"), error))?;
             }
         }

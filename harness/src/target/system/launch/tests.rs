@@ -3,7 +3,7 @@
 use super::super::description::{Description, Site};
 use super::super::library;
 use super::*;
-use crate::fuzz::fuzz;
+use crate::tests::fuzz::fuzz;
 use nix::sys::signal::{SigSet, kill};
 use ordeal_nemesis::Node;
 use std::net::Ipv4Addr;

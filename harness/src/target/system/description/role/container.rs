@@ -2,7 +2,7 @@
 
 use super::super::{Description, SystemError, climbs};
 use super::Role;
-use crate::image::{self, TMPFS};
+use crate::target::image::{self, TMPFS};
 use std::collections::BTreeSet;
 use std::path::Path;
 

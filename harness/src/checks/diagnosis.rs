@@ -1,0 +1,228 @@
+//! Determines what each anomaly of a verdict is: its kind, and the write that went wrong.
+//!
+//! ```text
+//!   nonlinearizable ──proof──▶ stale read ──consequence──▶ lost write
+//!                 the operations on its key     the write that it missed is lost
+//! ```
+//!
+//! The kind identifies a finding across runs and builds, so it should depend on the bug, and not on
+//! the check that happened to notice it. A diagnosis never changes a result.
+
+mod consequence;
+mod counter;
+mod excerpt;
+mod lock;
+mod proof;
+mod register;
+mod subject;
+#[cfg(test)]
+mod tests;
+mod wrong_sum;
+
+pub(crate) use proof::Proof;
+pub(crate) use register::written;
+pub(crate) use subject::Subject;
+
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::verdict::Verdict;
+use excerpt::Excerpt;
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_checker::history::{Event, Time};
+use ordeal_workloads::pairing::Operation;
+use serde::Deserialize;
+
+/// The number of an anomaly's operations for which a proof is sought.
+const WITNESSES_MAX: usize = 16;
+
+/// One anomaly of a verdict, and what it is.
+pub(crate) struct Diagnosis<'a> {
+    pub(crate) axis: &'static str,
+    /// The index of the finding in its axis, and that of the anomaly in the finding.
+    pub(crate) position: (usize, usize),
+    pub(crate) finding: &'a Finding,
+    pub(crate) anomaly: &'a Anomaly,
+    /// What the anomaly shows by itself.
+    pub(crate) kind: AnomalyKind,
+    /// The invocations of the writes that were lost or duplicated, as far as they are known.
+    pub(crate) writes: Vec<u64>,
+    /// The invocation of the write that a stale operation missed, or of the lock's first grant.
+    missed: Option<u64>,
+    /// The time of that write, if a register's operations are also consistent with its loss.
+    possibly_lost_at: Option<Time>,
+    /// The index of the diagnosis of the loss or the duplicate from which this anomaly follows.
+    pub(crate) root: Option<usize>,
+}
+
+/// Diagnoses the anomalies of the findings that are not valid, in the order of the verdict.
+///
+/// Without `has_built_in_operations`, the names of operations imply nothing, and an anomaly only
+/// has the kind that its check gave it. Each call of `history` must start a new pass.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn diagnose<'a, E, I: Iterator<Item = Result<Event, E>>>(
+    verdict: &'a Verdict,
+    has_built_in_operations: bool,
+    history: impl Fn() -> Result<I, E>,
+) -> Result<Vec<Diagnosis<'a>>, E> {
+    let mut diagnoses = as_stored(verdict);
+    if !has_built_in_operations {
+        return Ok(diagnoses);
+    }
+    let anomalies = Vec::from_iter(diagnoses.iter().map(|diagnosis| diagnosis.anomaly));
+    let excerpt = Excerpt::read(&anomalies, history)?;
+    for diagnosis in &mut diagnoses {
+        diagnosis.refine(&excerpt);
+    }
+    consequence::link(&mut diagnoses, &excerpt);
+    Ok(diagnoses)
+}
+
+fn as_stored(verdict: &Verdict) -> Vec<Diagnosis<'_>> {
+    let mut diagnoses = Vec::new();
+    for (axis, result) in verdict.all_axes() {
+        let findings = result.findings.iter().enumerate();
+        for (index, finding) in findings.filter(|(_, finding)| finding.validity > Validity::Valid) {
+            let anomalies = finding.anomalies.iter().enumerate();
+            diagnoses.extend(anomalies.map(|(number, anomaly)| Diagnosis {
+                axis,
+                position: (index, number),
+                finding,
+                anomaly,
+                kind: AnomalyKind::named(&anomaly.kind),
+                writes: Vec::new(),
+                missed: None,
+                possibly_lost_at: None,
+                root: None,
+            }));
+        }
+    }
+    diagnoses
+}
+
+/// Returns the first of `witnesses` that a few operations prove wrong, and that proof.
+///
+/// `witnesses` are the operations of the non-linearizable `anomaly`. `history` must have every
+/// operation on their key, in order of invocation.
+pub(crate) fn prove<'a>(
+    anomaly: &Anomaly,
+    witnesses: &[&'a Operation],
+    history: &'a [Operation],
+) -> Option<(&'a Operation, Proof<'a>)> {
+    // If the checker blames some operations, the proof must be about one of them, or about a result
+    // that contradicts one. They come first in the anomaly.
+    let blamed_count = anomaly.details["repair"]["operations"]
+        .as_array()
+        .map_or(0, Vec::len);
+    let is_blamed = |operation: &Operation| {
+        let mut blamed = anomaly.events.iter().take(blamed_count);
+        blamed.any(|index| *index == operation.invocation.index)
+    };
+    witnesses.iter().take(WITNESSES_MAX).find_map(|&witness| {
+        let proof = prove_one(witness, witnesses, history)?;
+        let write = proof.other().filter(|other| other.invocation.f != "read");
+        let fits = blamed_count == 0 || is_blamed(witness) || write.is_some_and(is_blamed);
+        fits.then_some((witness, proof))
+    })
+}
+
+fn prove_one<'a>(
+    operation: &Operation,
+    witnesses: &[&Operation],
+    history: &'a [Operation],
+) -> Option<Proof<'a>> {
+    operation.success()?;
+    let is_on_lock = |one: &Operation| matches!(one.invocation.f.as_str(), "acquire" | "release");
+    // In a mix, a lock and a register can have the same key.
+    let same_object = |other: &&Operation| {
+        other.invocation.key == operation.invocation.key
+            && is_on_lock(other) == is_on_lock(operation)
+    };
+    let on_key = Vec::from_iter(history.iter().filter(same_object));
+    let has_only = |functions: &[&str]| {
+        let mut operations = on_key.iter();
+        operations.all(|one| functions.contains(&one.invocation.f.as_str()))
+    };
+    if is_on_lock(operation) {
+        lock::prove(operation, &on_key)
+    } else if has_only(&["read", "write", "cas", "delete"]) {
+        register::prove(operation, witnesses, &on_key)
+    } else if has_only(&["read", "add"]) {
+        counter::prove(operation, &on_key)
+    } else {
+        None
+    }
+}
+
+/// The reason in the details of an element that cannot have been in a set or a queue.
+#[derive(Deserialize)]
+#[serde(tag = "cause", rename_all = "snake_case")]
+enum Unexpected {
+    AllAttemptsFailed,
+    AttemptedLater,
+}
+
+impl Diagnosis<'_> {
+    /// Replaces the stored kind by a more specific one, and finds the writes that went wrong.
+    fn refine(&mut self, excerpt: &Excerpt) {
+        let anomaly = self.anomaly;
+        match &self.kind {
+            AnomalyKind::NotLinearizable => self.refine_by_proof(excerpt),
+            AnomalyKind::WrongSum => self.refine_by_suspects(excerpt),
+            AnomalyKind::ReadOfUnwrittenValue => match anomaly.details.get() {
+                Some(Unexpected::AllAttemptsFailed) => self.kind = AnomalyKind::ReadOfFailedWrite,
+                Some(Unexpected::AttemptedLater) => self.kind = AnomalyKind::FutureRead,
+                // The final read of a register does not say whether a write had failed.
+                None => self.refine_by_proof(excerpt),
+            },
+            AnomalyKind::DuplicatedWrite => {
+                let subject = Subject::of(anomaly);
+                let writes = excerpt.invocations(anomaly);
+                let writes = writes.filter(|invocation| subject.is_written_by(invocation));
+                self.writes = writes.map(|invocation| invocation.index).collect();
+            }
+            // The checker names the strongest cycle that it could not rule out.
+            _ if anomaly.details["type"] == "no_order" => self.kind = AnomalyKind::NotSerializable,
+            // A lost write is invoked before the operations that show its loss.
+            kind if kind.is_loss() => self.writes.extend(anomaly.events.iter().min()),
+            _ => {}
+        }
+        // A write that the final read of another node reflects is late, and not lost.
+        if self.kind.is_loss() && anomaly.details["is_kept"] == true {
+            (self.kind, self.writes) = (AnomalyKind::StaleRead, Vec::new());
+        }
+    }
+
+    fn refine_by_proof(&mut self, excerpt: &Excerpt) {
+        let on_key = excerpt.on_key(self.anomaly);
+        let find = |index: &u64| on_key.iter().find(|one| one.invocation.index == *index);
+        let events = self.anomaly.events.iter().take(WITNESSES_MAX);
+        let witnesses = Vec::from_iter(events.filter_map(find));
+        let Some((observer, proof)) = prove(self.anomaly, &witnesses, on_key) else {
+            return;
+        };
+        self.kind = proof.kind(observer);
+        match proof {
+            Proof::AppliedTwice(write) => self.writes.push(write.invocation.index),
+            Proof::Stale(missed) | Proof::HeldTwice(missed) => {
+                self.missed = Some(missed.invocation.index);
+                // The final reads of a counter show every loss.
+                let is_counter = on_key.iter().any(|one| one.invocation.f == "add");
+                if !is_counter && register::fits_rollback(observer, missed, on_key) {
+                    self.possibly_lost_at = Some(missed.invoked());
+                }
+            }
+            Proof::Unwritten | Proof::FailedWrite(_) | Proof::FutureWrite(_) => {}
+        }
+    }
+
+    fn refine_by_suspects(&mut self, excerpt: &Excerpt) {
+        let Some(kind) = wrong_sum::kind(self.anomaly) else {
+            return;
+        };
+        self.kind = kind;
+        let invocations = excerpt.invocations(self.anomaly);
+        let writes = invocations.filter(|invocation| invocation.f != "read");
+        self.writes = writes.map(|invocation| invocation.index).collect();
+    }
+}

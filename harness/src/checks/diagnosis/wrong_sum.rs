@@ -1,0 +1,74 @@
+//! Decides whether a wrong final sum is a loss or a duplicate.
+
+use crate::finding::anomaly_kind::AnomalyKind;
+use ordeal_checker::finding::Anomaly;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+/// Returns the kind of the wrong sum `anomaly`, unless both or neither would account for it.
+pub(super) fn kind(anomaly: &Anomaly) -> Option<AnomalyKind> {
+    match Suspects::deserialize(&anomaly.details["suspects"]) {
+        Ok(suspects) => suspects.kind(),
+        Err(_) => is_counter_too_low(anomaly).then_some(AnomalyKind::LostWrite),
+    }
+}
+
+/// The writes in the details of a wrong sum that would account for it.
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Suspects {
+    Candidates {
+        missing: Candidates,
+        duplicated: Candidates,
+        #[serde(default)]
+        duplicated_indeterminate: Vec<IgnoredAny>,
+    },
+    Consecutive,
+}
+
+#[derive(Deserialize)]
+struct Candidates {
+    sets: Vec<IgnoredAny>,
+}
+
+/// A sum in the details of a wrong read, with the least value that it should have had.
+#[derive(Deserialize)]
+struct WrongSum {
+    name: SumName,
+    observed: i64,
+    expected_min: i64,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum SumName {
+    Counter(IgnoredAny),
+}
+
+/// Returns true if `anomaly` is about a counter that is below the sum of its acknowledged
+/// additions. Addends are positive, so no duplicate explains that.
+fn is_counter_too_low(anomaly: &Anomaly) -> bool {
+    let sum = WrongSum::deserialize(&anomaly.details["read"]["sums"][0]);
+    sum.is_ok_and(|sum| matches!(sum.name, SumName::Counter(_)) && sum.observed < sum.expected_min)
+}
+
+impl Suspects {
+    /// Returns what happened to the suspects, if that is the same for all of them.
+    fn kind(&self) -> Option<AnomalyKind> {
+        let Suspects::Candidates {
+            missing,
+            duplicated,
+            duplicated_indeterminate,
+        } = self
+        else {
+            return Some(AnomalyKind::LostWrite);
+        };
+        let may_be_lost = !missing.sets.is_empty();
+        let may_be_duplicated = !duplicated.sets.is_empty() || !duplicated_indeterminate.is_empty();
+        match (may_be_lost, may_be_duplicated) {
+            (true, false) => Some(AnomalyKind::LostWrite),
+            (false, true) => Some(AnomalyKind::DuplicatedWrite),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! The values that flags, plans and target descriptions share, each with its notation.
+
+pub(crate) mod alias;
+pub(crate) mod capacity;
+pub(crate) mod guarantees;
+pub(crate) mod level;
+pub(crate) mod names;
+pub(crate) mod notation;
+pub(crate) mod span;

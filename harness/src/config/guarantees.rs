@@ -1,0 +1,293 @@
+//! What a system guarantees: a level for each workload, and which acknowledged writes it may lose.
+//!
+//! A target declares its guarantees, its options may replace some, and flags override the result.
+//! The plan records the outcome, so a later check of the run needs nothing else.
+
+use crate::config::level::RequestedLevels;
+use crate::config::span::Span;
+use ordeal_checker::check::Level;
+use ordeal_nemesis::internal::FaultKind;
+use ordeal_workloads::WorkloadName;
+use ordeal_workloads::internal::{
+    Levels, closest_level, levels_of, meaning, needs_sessions, respects_real_time,
+};
+use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A `[guarantees]` table.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Guarantees {
+    #[serde(flatten, deserialize_with = "levels")]
+    pub(crate) levels: Levels,
+    /// The time around a failure within which acknowledged writes may be lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) loss_window: Option<Span>,
+    /// The fault classes to which `loss_window` is limited, if any.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) loss_faults: BTreeSet<FaultKind>,
+    /// What the system's documents say about losses that no window bounds. They remain violations,
+    /// and the verdict quotes this text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) documented_loss: Option<String>,
+}
+
+/// A key of the table that is none of its fields, and so must name a workload.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
+struct LevelKey(WorkloadName);
+
+impl TryFrom<String> for LevelKey {
+    type Error = String;
+
+    fn try_from(key: String) -> Result<Self, String> {
+        key.parse().map(LevelKey).map_err(|_| {
+            let workloads = WorkloadName::all().filter(|name| strictest(*name).is_some());
+            format!(
+                "unknown guarantee `{key}`; expected loss_window, loss_faults, documented_loss or \
+                 one of the workloads {}",
+                join(workloads)
+            )
+        })
+    }
+}
+
+fn levels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Levels, D::Error> {
+    let levels = BTreeMap::<LevelKey, Level>::deserialize(deserializer)?;
+    Ok(levels
+        .into_iter()
+        .map(|(key, level)| (key.0, meaning(key.0, level)))
+        .collect())
+}
+
+impl Guarantees {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Guarantees::default()
+    }
+
+    /// Checks that every workload has the level that it is given.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        if self.loss_window.is_none() && !self.loss_faults.is_empty() {
+            return Err("`loss_faults` requires `loss_window`, such as \"1s\"".to_owned());
+        }
+        let mut levels = self.levels.iter();
+        levels.try_for_each(|(workload, level)| check_level(*workload, *level))
+    }
+
+    /// Returns these guarantees with the entries that `overrides` have replaced. If several of them
+    /// have the same entry, the result promises only what all of them do.
+    pub(crate) fn replaced_by(mut self, overrides: &[&Guarantees]) -> Guarantees {
+        let mut named: BTreeMap<WorkloadName, Vec<Level>> = BTreeMap::new();
+        for (workload, level) in overrides.iter().flat_map(|one| &one.levels) {
+            named.entry(*workload).or_default().push(*level);
+        }
+        for (workload, named) in named {
+            let mut levels = levels_of(workload).into_iter();
+            let common = levels.find(|level| named.iter().all(|one| one.implies(*level)));
+            // Only levels for objects can lack a common weaker one.
+            let common = common.unwrap_or(Level::Eventual);
+            self.levels.insert(workload, common);
+        }
+        let windows = Vec::from_iter(overrides.iter().filter(|one| one.loss_window.is_some()));
+        if let Some(longest) = windows.iter().map(|one| one.loss_window).max() {
+            let is_limited = windows.iter().all(|one| !one.loss_faults.is_empty());
+            let faults = windows.iter().flat_map(|one| &one.loss_faults);
+            self.loss_window = longest;
+            self.loss_faults = faults.copied().filter(|_| is_limited).collect();
+        }
+        let mut texts = overrides.iter().map(|one| one.documented_loss.clone());
+        self.documented_loss = texts.find_map(|text| text).or(self.documented_loss);
+        self
+    }
+
+    /// Keeps only the levels of `workloads`, and gives the strictest level to those without one.
+    pub(crate) fn select(&mut self, workloads: &[WorkloadName]) {
+        let level = |workload: &WorkloadName| {
+            let declared = self.levels.get(workload).copied();
+            Some((*workload, declared.or(strictest(*workload))?))
+        };
+        self.levels = workloads.iter().filter_map(level).collect();
+    }
+
+    /// Sets the `requested` levels. One that names no workload applies to all `workloads` that have
+    /// levels of its kind, and one that names its workload takes precedence.
+    ///
+    /// # Errors
+    /// If no level applies to any of `workloads`. Some may not, because a campaign requests the
+    /// same levels for all its runs.
+    pub(crate) fn request(
+        &mut self,
+        requested: &RequestedLevels,
+        workloads: &[WorkloadName],
+    ) -> Result<(), String> {
+        let mut requested = requested.0.clone();
+        requested.sort_by_key(|(workload, _)| workload.is_some());
+        let mut applied = Vec::new();
+        for &(named, level) in &requested {
+            let closest = |name: &WorkloadName| Some((*name, closest_level(*name, level)?));
+            match named {
+                Some(name) => {
+                    let level = meaning(name, level);
+                    check_level(name, level)?;
+                    applied.extend(workloads.contains(&name).then_some((name, level)));
+                }
+                None => applied.extend(workloads.iter().filter_map(closest)),
+            }
+        }
+        let all = join(workloads);
+        match (requested.first().filter(|_| applied.is_empty()), workloads) {
+            (None, _) => self.levels.extend(applied),
+            (Some((Some(name), _)), _) => {
+                return Err(format!("the run has no {name} workload, only {all}"));
+            }
+            (Some((None, level)), [only]) => check_level(*only, *level)?,
+            (Some((None, level)), _) => {
+                return Err(format!(
+                    "{level} applies to none of the run's workloads ({all}); remove it"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the loss window for all fault classes. A window of zero removes it.
+    pub(crate) fn set_loss_window(&mut self, window: Span) {
+        self.loss_window = Some(window).filter(|window| !window.0.is_zero());
+        self.loss_faults.clear();
+    }
+
+    /// Returns true if some level depends on which operations belong to one session.
+    pub(crate) fn needs_sessions(&self) -> bool {
+        self.levels.values().copied().any(needs_sessions)
+    }
+
+    /// Returns true if some level permits stale reads, so that final reads have to wait until the
+    /// nodes agree.
+    pub(crate) fn needs_convergence(&self) -> bool {
+        !self.levels.values().copied().all(respects_real_time)
+    }
+
+    /// Describes the levels other than the strictest: `sequential (register), eventual (set)`.
+    pub(crate) fn describe_levels(&self) -> Option<String> {
+        let each = Level::ALL.iter().filter_map(|(name, level)| {
+            let at_level = self.levels.iter().filter(|(_, one)| *one == level);
+            let weaker = at_level.filter(|(workload, _)| strictest(**workload) != Some(*level));
+            let workloads = Vec::from_iter(weaker.map(|(workload, _)| *workload));
+            (!workloads.is_empty()).then(|| format!("{name} ({})", join(&workloads)))
+        });
+        each.reduce(|all, next| format!("{all}, {next}"))
+    }
+
+    /// Describes the loss window: `permitted within 1s of a fault (kill, power-loss)`.
+    pub(crate) fn describe_loss_window(&self) -> Option<String> {
+        let window = self.loss_window?;
+        Some(match join(&self.loss_faults).as_str() {
+            "" => format!("permitted within {window} of a fault or a change of leader"),
+            classes => format!("permitted within {window} of a fault ({classes})"),
+        })
+    }
+}
+
+fn strictest(workload: WorkloadName) -> Option<Level> {
+    levels_of(workload).first().copied()
+}
+
+fn check_level(workload: WorkloadName, level: Level) -> Result<(), String> {
+    match levels_of(workload) {
+        levels if levels.contains(&level) => Ok(()),
+        levels if levels.is_empty() => Err(format!(
+            "workload {workload} has no levels, got {level}; remove it"
+        )),
+        levels => Err(format!(
+            "workload {workload} cannot be checked for {level}; use one of: {}",
+            join(&levels)
+        )),
+    }
+}
+
+fn join<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(text: &str) -> Guarantees {
+        toml::from_str(text).unwrap()
+    }
+
+    fn requested(levels: &str, workloads: &str) -> Result<Option<String>, String> {
+        let workloads = Vec::from_iter(workloads.split(' ').map(|name| name.parse().unwrap()));
+        let mut guarantees = Guarantees::default();
+        guarantees.request(&levels.to_owned().try_into().unwrap(), &workloads)?;
+        Ok(guarantees.describe_levels())
+    }
+
+    #[test]
+    fn level_applies_to_the_workloads_of_its_kind() {
+        let all = "register set append bank lock";
+        for (levels, expected) in [
+            (
+                "causal",
+                "causal (register), eventual (set), strong-session-causal (append, bank)",
+            ),
+            ("append=causal", "strong-session-causal (append)"),
+            ("serializable", "serializable (append, bank)"),
+            (
+                "bank=serializable,read-committed",
+                "serializable (bank), read-committed (append)",
+            ),
+        ] {
+            assert_eq!(requested(levels, all).unwrap().unwrap(), expected);
+        }
+        assert_eq!(requested("linearizable", all), Ok(None));
+        assert_eq!(
+            table("txn = 'causal'"),
+            table("txn = 'strong-session-causal'")
+        );
+        let of_campaign = requested("sequential,txn=read-atomic,serializable", "append");
+        assert_eq!(of_campaign.unwrap().unwrap(), "serializable (append)");
+    }
+
+    #[test]
+    fn level_that_does_not_apply_is_rejected() {
+        let errors = [
+            ("serializable", "register"),
+            ("serializable", "register lock"),
+            ("sequential", "lock"),
+            ("txn=serializable", "append"),
+            ("set=causal", "set"),
+        ];
+        let errors = errors.map(|(levels, workloads)| requested(levels, workloads).unwrap_err());
+        insta::assert_snapshot!(errors.join("\n"));
+    }
+
+    #[test]
+    fn misspelled_key_is_rejected_with_the_valid_ones() {
+        let error = toml::from_str::<Guarantees>("loss-window = '1s'").unwrap_err();
+        assert!(
+            error
+                .message()
+                .contains("`loss-window`; expected loss_window"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn several_options_promise_what_all_of_them_do() {
+        let base = table("txn = 'serializable'\nbank = 'serializable'");
+        let one = table(
+            "append = 'serializable'\ntxn = 'strict-serializable'\nregister = 'monotonic-reads'\n\
+             loss_window = '1s'",
+        );
+        let other = table(
+            "append = 'strong-snapshot-isolation'\nregister = 'read-your-writes'\n\
+             loss_window = '2s'\nloss_faults = ['kill']",
+        );
+        let expected = table(
+            "append = 'snapshot-isolation'\ntxn = 'strict-serializable'\nbank = 'serializable'\n\
+             register = 'eventual'\nloss_window = '2s'",
+        );
+        assert_eq!(base.replaced_by(&[&one, &other]), expected);
+    }
+}

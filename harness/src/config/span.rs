@@ -1,0 +1,101 @@
+//! Durations written with units: `30s`, `1m 30s`, `250ms`. Also sets of time intervals.
+
+use crate::config::notation::stored_as_text;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// A duration that is parsed, displayed and serialized with units.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Span(pub Duration);
+
+impl Span {
+    /// Creates a duration of `ms` milliseconds.
+    pub(crate) const fn from_millis(ms: u64) -> Self {
+        Span(Duration::from_millis(ms))
+    }
+
+    /// Creates a duration of `s` seconds.
+    pub(crate) const fn from_secs(s: u64) -> Self {
+        Span(Duration::from_secs(s))
+    }
+
+    /// Returns the duration in milliseconds, rounded down and saturating at `u64::MAX`.
+    pub(crate) fn as_millis(self) -> u64 {
+        u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+impl fmt::Display for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&humantime::format_duration(self.0).to_string())
+    }
+}
+
+/// The error for an invalid duration.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid duration {0:?}: expected a number with a unit, such as 30s, 500ms or 2m")]
+pub(crate) struct ParseSpanError(String);
+
+impl FromStr for Span {
+    type Err = ParseSpanError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        humantime::parse_duration(text)
+            .map(Span)
+            .map_err(|_| ParseSpanError(text.to_owned()))
+    }
+}
+
+stored_as_text!(Span);
+
+/// Disjoint intervals in order. Each includes its start and its end.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Intervals(pub(crate) Vec<(u64, u64)>);
+
+impl Intervals {
+    /// Returns the union of `intervals`.
+    pub(crate) fn merged(intervals: impl IntoIterator<Item = (u64, u64)>) -> Self {
+        let mut merged: Vec<(u64, u64)> = Vec::new();
+        for (start, end) in BTreeSet::from_iter(intervals) {
+            match merged.last_mut() {
+                Some(last) if start <= last.1 => last.1 = last.1.max(end),
+                _ => merged.push((start, end)),
+            }
+        }
+        Intervals(merged)
+    }
+
+    pub(crate) fn contains(&self, time: u64) -> bool {
+        let next = self.0.partition_point(|(_, end)| *end < time);
+        self.0.get(next).is_some_and(|(start, _)| *start <= time)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn span_round_trips() {
+        for text in ["30s", "1m 30s", "250ms"] {
+            assert_eq!(text.parse::<Span>().unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
+    fn overlapping_intervals_are_merged() {
+        let merged = Intervals::merged([(45, 55), (0, 8), (15, 45), (20, 30)]);
+        assert_eq!(merged, Intervals(vec![(0, 8), (15, 55)]));
+        let inside = [0, 8, 9, 14, 15, 55, 56].map(|time| merged.contains(time));
+        assert_eq!(inside, [true, true, false, false, true, true, false]);
+    }
+
+    #[test]
+    fn invalid_durations_are_rejected() {
+        for text in ["-5s", "30", "", "9999999999999999999h", "soon"] {
+            assert!(text.parse::<Span>().is_err(), "{text:?} was accepted");
+        }
+    }
+}

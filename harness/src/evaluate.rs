@@ -1,0 +1,190 @@
+//! Checks a finished run. This module performs the side effects for `crate::checks`: it
+//! reads files, runs the programs of a custom workload, and measures the time.
+
+use crate::checks::{self, Events, History, Input, WorkloadResults};
+use crate::custom::{Checks, CustomError};
+use crate::evidence::{Evidence, StoredRun};
+use crate::failure::Failure;
+use crate::finding::known::KnownEntry;
+use crate::maelstrom::{MESSAGES_FILE, MessageCounts};
+use crate::store::{NodeLogs, confined};
+use crate::time::clock::{millis, nanos};
+use crate::verdict::Verdict;
+use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Validity;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::allocator::release_free_memory;
+use ordeal_workloads::check::DEFAULT_BUDGET;
+use ordeal_workloads::workload::Workload;
+use std::cell::LazyCell;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// The time before and after a finding in which the log pattern of a known finding must match.
+const LOG_WINDOW: Duration = Duration::from_secs(10);
+
+/// The result of checking a run.
+pub(crate) struct CheckedRun {
+    pub(crate) verdict: Verdict,
+    /// Diagrams of the conflicting operations, for `check --explain`.
+    pub(crate) explanation: Option<String>,
+}
+
+/// Checks the `evidence` of the run named `run`. The verdict depends only on the evidence, unless a
+/// check reaches the wall-clock limit of `budget`.
+///
+/// # Errors
+/// If the history cannot be read or is malformed, or a program of the workload fails.
+pub(crate) fn check_run(
+    run: &str,
+    evidence: &Evidence,
+    workload: &dyn Workload,
+    budget: &Budget,
+) -> Result<CheckedRun, Failure> {
+    let (start, probe) = (Instant::now(), workload.probes(0));
+    let generator_status = || {
+        let error = workload.error().map(CustomError::Program);
+        error.map_or(Ok(()), Err)
+    };
+    generator_status()?;
+    let history: History<'_> = &|| {
+        // Return the memory of the previous pass to the OS, which matters for long histories.
+        release_free_memory();
+        let events = evidence.history.events()?;
+        Ok(Box::new(events.map(|event| Ok(event?))) as Events)
+    };
+    let results = match &evidence.plan.custom {
+        Some(custom) => WorkloadResults::new(Checks::of_run(custom, history()?, budget)?),
+        None => checks::check_history(evidence, history, workload, budget)?,
+    };
+    let input = Input {
+        evidence,
+        history,
+        workload,
+        probe,
+        results,
+        messages: message_counts(evidence).unwrap_or_default(),
+    };
+    let mut verdict = checks::verdict(run, &input)?;
+    identify_findings(&mut verdict, evidence, &evidence.record.known);
+    // The coverage checks sample the generator.
+    generator_status()?;
+    verdict.timing.checking_ms = millis(start.elapsed());
+    Ok(CheckedRun {
+        verdict,
+        explanation: input.results.explanation(),
+    })
+}
+
+/// Fills in the distinct findings of `verdict`, and marks those that `known` covers.
+pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, known: &[KnownEntry]) {
+    let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
+    let search = |pattern: &str, time| has_line(&logs, pattern, time);
+    checks::identify_findings(verdict, evidence, known, &search);
+}
+
+/// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`, or
+/// at any time if the finding or the logs have none.
+fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
+    let Ok(pattern) = regex_lite::Regex::new(pattern) else {
+        return false;
+    };
+    let window_ns = nanos(LOG_WINDOW);
+    let during = match time.filter(|_| logs.has_times()) {
+        Some(Time(ns)) => Time(ns.saturating_sub(window_ns))..Time(ns.saturating_add(window_ns)),
+        None => Time(0)..Time(u64::MAX),
+    };
+    logs.nodes().any(|node| {
+        let mut is_found = false;
+        logs.read(node, &during, |line| {
+            is_found = pattern.is_match(&line.text);
+            !is_found
+        });
+        is_found
+    })
+}
+
+/// Like [`open_with_verdict`], and also identifies the findings of a verdict that an older version
+/// stored without them.
+///
+/// # Errors
+/// If `path` is not a finished run, or its history cannot be read.
+pub(crate) fn open_with_findings(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
+    let (opened, mut verdict) = open_with_verdict(path)?;
+    if verdict.findings.is_empty() && verdict.exit().validity() == Validity::Invalid {
+        identify_stored_findings(&mut verdict, &opened.evidence)?;
+    }
+    Ok((opened, verdict))
+}
+
+/// Groups the anomalies of a `verdict` that an older version stored, and identifies its findings.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn identify_stored_findings(
+    verdict: &mut Verdict,
+    evidence: &Evidence,
+) -> Result<(), Failure> {
+    verdict.groups = checks::groups(verdict, evidence, || evidence.history.events(), None)?;
+    identify_findings(verdict, evidence, &evidence.record.known);
+    Ok(())
+}
+
+/// Reads the counts of all nodes, if the plan measures them. The sum over only some nodes would be
+/// misleading.
+fn message_counts(evidence: &Evidence) -> Option<Vec<MessageCounts>> {
+    evidence.plan.measurements()?;
+    let counts = |node: Node| {
+        let name = format!("nodes/{node}/{MESSAGES_FILE}");
+        let path = confined::inside(evidence.history.directory(), name).ok()?;
+        serde_json::from_slice(&confined::read(&path).ok()?).ok()
+    };
+    Node::first(evidence.plan.nodes).map(counts).collect()
+}
+
+/// Reads the run at `path` and its verdict. If `verdict.json` is missing, for example because the
+/// disk was full, runs the checks again.
+///
+/// # Errors
+/// If `path` is not a finished run, or its evidence cannot be checked.
+pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
+    let opened = Evidence::open(path)?;
+    let verdict = match &opened.verdict {
+        Some(verdict) => verdict.clone(),
+        // Its programs may be run only after approval.
+        None if !opened.evidence.plan.capabilities().has_built_in_operations => {
+            return Err(Failure::harness(format!(
+                "run {} has no verdict, and computing one would execute the programs of its \
+                 workload; use `ordeal check`",
+                opened.directory.name()
+            )));
+        }
+        None => {
+            let (name, evidence) = (opened.directory.name(), &opened.evidence);
+            check_run(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict
+        }
+    };
+    Ok((opened, verdict))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::run_without_verdict;
+    use crate::verdict::Exit;
+
+    #[test]
+    fn recomputed_stale_read_names_its_operations_nodes_and_faults() {
+        let run = tempfile::tempdir().unwrap();
+        run_without_verdict(run.path());
+        let (opened, verdict) = super::open_with_verdict(run.path()).unwrap();
+        assert!(opened.verdict.is_none() && opened.is_complete);
+        assert_eq!(verdict.exit(), Exit::Violated);
+        let anomaly = &verdict.consistency.findings[0].anomalies[0];
+        let read = &anomaly.operations[0];
+        assert_eq!((read.event, read.f.as_str()), (288, "read"));
+        assert_eq!(read.result, 24001);
+        assert_eq!(anomaly.nodes, ["n3", "n1"]);
+        assert_eq!(anomaly.faults.len(), 1);
+    }
+}

@@ -1,0 +1,7 @@
+//! The vocabulary of findings: their kinds, facts and wording, and their identity across runs.
+
+pub(crate) mod anomaly_kind;
+pub(crate) mod facts;
+pub(crate) mod known;
+pub(crate) mod signature;
+mod wording;

@@ -1,0 +1,243 @@
+//! Known findings: the entries of a `known.toml`, and the findings that each of them covers.
+
+mod date;
+mod file;
+mod proposal;
+mod side_effects;
+
+pub(crate) use date::Date;
+pub(crate) use file::{KNOWN_FILE, KnownFile};
+pub(crate) use proposal::{Observed, propose};
+pub(crate) use side_effects::side_effects;
+
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::signature::{Signature, identifying_part};
+use ordeal_checker::history::Time;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::fmt;
+
+/// The value of `cause` that covers findings for which no fault stands out.
+const NO_CAUSE: &str = "none";
+
+/// One `[[finding]]` table. A key that is absent does not narrow the entry.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct KnownEntry {
+    pub(crate) kind: AnomalyKind,
+    /// The name of the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) target: Option<String>,
+    /// The finding's whole message. Numbers in it match any number, and `*` matches any text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) message: Option<String>,
+    /// The workloads, one of which must have found it.
+    #[serde(default, deserialize_with = "one_or_more")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) workload: Vec<String>,
+    /// The classes of faults, one of which must be its likely cause.
+    #[serde(default, deserialize_with = "one_or_more")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) cause: Vec<String>,
+    /// A regular expression for a line that a node must have printed around the finding's time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) log: Option<String>,
+    /// Whether the entry also covers the [`side_effects()`] of its kind, in a run that has the
+    /// finding itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) side_effects: bool,
+    /// The reason why the finding is accepted.
+    pub(crate) reason: String,
+    /// The address of the bug report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) link: Option<String>,
+    /// The last day on which the entry applies, in UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) expires: Option<Date>,
+}
+
+fn one_or_more<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected a name or a list of names")]
+    enum Names {
+        One(String),
+        More(Vec<String>),
+    }
+    match Names::deserialize(from)? {
+        Names::One(name) => Ok(vec![name]),
+        Names::More(names) if names.is_empty() => Err(serde::de::Error::custom(
+            "the list is empty; add a name, or remove the key to cover all",
+        )),
+        Names::More(names) => Ok(names),
+    }
+}
+
+/// A function that returns true if a node printed a line that matches a pattern, around a time or
+/// else at any time.
+pub(crate) type LogSearch<'a> = &'a dyn Fn(&str, Option<Time>) -> bool;
+
+impl KnownEntry {
+    /// Returns an entry that covers every finding of `kind`.
+    pub(crate) fn new(kind: AnomalyKind, reason: &str) -> Self {
+        KnownEntry {
+            kind,
+            target: None,
+            message: None,
+            workload: Vec::new(),
+            cause: Vec::new(),
+            log: None,
+            side_effects: false,
+            reason: reason.to_owned(),
+            link: None,
+            expires: None,
+        }
+    }
+
+    /// Returns true if the entry is about `target`, and has not expired before `today`.
+    pub(crate) fn applies(&self, target: &str, today: &Date) -> bool {
+        self.is_about(target) && !self.has_expired(today)
+    }
+
+    pub(crate) fn is_about(&self, target: &str) -> bool {
+        self.target.as_deref().is_none_or(|own| own == target)
+    }
+
+    pub(crate) fn has_expired(&self, today: &Date) -> bool {
+        self.expires.as_ref().is_some_and(|last| last < today)
+    }
+
+    /// Returns true if the entry covers the finding with `signature` that came about at `time`.
+    pub(crate) fn covers(
+        &self,
+        signature: &Signature,
+        time: Option<Time>,
+        search: LogSearch<'_>,
+    ) -> bool {
+        self.has_symptom(signature) && self.allows_circumstances(signature, time, search)
+    }
+
+    /// Like [`KnownEntry::covers`], for a run in which the entry covers another finding.
+    pub(crate) fn covers_as_side_effect(
+        &self,
+        signature: &Signature,
+        time: Option<Time>,
+        search: LogSearch<'_>,
+    ) -> bool {
+        self.side_effects
+            && side_effects(&self.kind).contains(&signature.kind)
+            && self.allows_circumstances(signature, time, search)
+    }
+
+    fn allows_circumstances(
+        &self,
+        signature: &Signature,
+        time: Option<Time>,
+        search: LogSearch<'_>,
+    ) -> bool {
+        let allows = |names: &[String], name: &str| {
+            names.is_empty() || names.iter().any(|allowed| allowed == name)
+        };
+        allows(&self.workload, signature.workload.as_deref().unwrap_or(""))
+            && allows(&self.cause, signature.cause.as_deref().unwrap_or(NO_CAUSE))
+            && (self.log.as_ref()).is_none_or(|pattern| search(pattern, time))
+    }
+
+    /// Returns true if the kind and the message of `signature` are the entry's. During a run,
+    /// nothing else is known of a finding yet.
+    pub(crate) fn has_symptom(&self, signature: &Signature) -> bool {
+        let message = signature.message.as_deref().unwrap_or_default();
+        let has_message = |pattern: &String| has_form(message, &identifying_part(pattern));
+        self.kind == signature.kind && self.message.iter().all(has_message)
+    }
+
+    /// Describes the findings that the entry covers: `every stale read in register`.
+    pub(crate) fn scope(&self) -> String {
+        let mut text = match self.kind.to_string() {
+            property if property.starts_with("not ") => format!("every history that is {property}"),
+            noun => format!("every {noun}"),
+        };
+        if let Some(message) = &self.message {
+            text += &format!(" with the message {message:?}");
+        }
+        if !self.workload.is_empty() {
+            text += &format!(" in {}", self.workload.join(" or "));
+        }
+        if !self.cause.is_empty() {
+            text += &format!(" after {}", self.cause.join(" or "));
+        }
+        if let Some(pattern) = &self.log {
+            text += &format!(" near a log line that matches {pattern:?}");
+        }
+        text
+    }
+}
+
+/// Returns true if `text` is `pattern`, in which each `*` stands for any text.
+fn has_form(text: &str, pattern: &str) -> bool {
+    let literals = Vec::from_iter(pattern.split('*').map(regex_lite::escape));
+    let whole = regex_lite::Regex::new(&format!("^{}$", literals.join(".*")));
+    whole.is_ok_and(|whole| whole.is_match(text))
+}
+
+/// Displays the reason, the link and the expiry date.
+impl fmt::Display for KnownEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)?;
+        if let Some(link) = &self.link {
+            write!(f, ", {link}")?;
+        }
+        if let Some(date) = &self.expires {
+            write!(f, ", until {date}")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::parse;
+    use serde_json::json;
+
+    fn entry(keys: &str) -> KnownEntry {
+        toml::from_str(&format!("reason = 'r'\n{}", keys.replace("; ", "\n"))).unwrap()
+    }
+
+    #[test]
+    fn every_key_narrows_an_entry() {
+        let stale = parse(json!({ "kind": "stale read", "workload": "set", "cause": "pause" }));
+        let has_line = |pattern: &str, _| pattern == "printed";
+        for (keys, is_covered) in [
+            ("", true),
+            (
+                "workload = 'set'; cause = ['kill', 'pause']; log = 'printed'",
+                true,
+            ),
+            ("workload = 'register'", false),
+            ("cause = 'none'", false),
+            ("log = 'absent'", false),
+            ("message = 'x'", false),
+        ] {
+            let entry = entry(&format!("kind = 'stale read'; {keys}"));
+            assert_eq!(entry.covers(&stale, None, &has_line), is_covered, "{keys}");
+        }
+        assert!(!entry("kind = 'lost write'").covers(&stale, None, &has_line));
+    }
+
+    #[test]
+    fn message_matches_as_a_whole_and_with_other_numbers() {
+        let crash = Signature::with_message(AnomalyKind::Crash, "log.rs:3: entry 9 is not there");
+        let covers =
+            |part| entry(&format!("kind = 'crash'; message = '{part}'")).has_symptom(&crash);
+        assert!(covers("log.rs:4: entry # is not there") && covers("*entry 12 is not*"));
+        assert!(!covers("entry 9 is not there") && !covers("log.rs:3: entry 9 is not"));
+        assert!(!covers("*entry 9 is corrupt"));
+    }
+
+    #[test]
+    fn entry_applies_to_its_target_through_its_last_day() {
+        let entry = entry("kind = 'crash'; target = 'kv'; expires = 2027-03-01");
+        let applies = |target, today: &str| entry.applies(target, &today.parse().unwrap());
+        assert!(applies("kv", "2027-03-01"));
+        assert!(!applies("kv", "2027-03-02") && !applies("etcd", "2027-03-01"));
+    }
+}

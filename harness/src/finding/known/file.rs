@@ -1,0 +1,186 @@
+//! Reads a `known.toml`, and appends entries to its text without changing the rest.
+
+use super::{Date, KnownEntry, NO_CAUSE};
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::output::printable;
+use ordeal_nemesis::internal::FaultKind;
+use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+/// The name of the file that applies to the `target.toml` next to it.
+pub(crate) const KNOWN_FILE: &str = "known.toml";
+/// The maximum size of the file.
+const BYTES_MAX: u64 = 1 << 20;
+/// The start of a new file.
+const HEADER: &str = "\
+# Known findings. A run whose findings are all listed here exits with 0.
+# Each of `target`, `message`, `workload`, `cause` and `log` narrows an entry.
+";
+
+/// The contents of a `known.toml`.
+#[derive(Debug, Default)]
+pub(crate) struct KnownFile {
+    text: String,
+    pub(crate) entries: Vec<KnownEntry>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Tables {
+    #[serde(default)]
+    finding: Vec<KnownEntry>,
+}
+
+impl KnownFile {
+    /// Reads the file at `path`.
+    ///
+    /// # Errors
+    /// If it is unreadable or invalid. The message names the file.
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+        let shown = printable::path(path);
+        let text = read_text(path)
+            .map_err(|error| format!("cannot read the known findings in {shown}: {error}"))?;
+        KnownFile::parse(text)
+            .map_err(|error| format!("invalid known findings in {shown}: {error}"))
+    }
+
+    fn parse(text: String) -> Result<Self, String> {
+        let tables: Tables = toml::from_str(&text).map_err(|error| error.to_string())?;
+        for (number, entry) in (1..).zip(&tables.finding) {
+            entry
+                .check()
+                .map_err(|error| format!("entry {number}: {error}"))?;
+        }
+        let entries = tables.finding;
+        Ok(KnownFile { text, entries })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the file with `entry` at its end, below the line `comment`.
+    ///
+    /// # Errors
+    /// If the entry is invalid, or the file does not list its entries as `[[finding]]` tables.
+    pub(crate) fn with(&self, entry: &KnownEntry, comment: &str) -> Result<Self, String> {
+        entry.check()?;
+        let finding = vec![entry.clone()];
+        let table = toml::to_string(&Tables { finding }).expect("an entry serializes to TOML");
+        let start = match self.text.trim_end() {
+            "" => HEADER.trim_end(),
+            text => text,
+        };
+        let comment = printable::line(comment);
+        KnownFile::parse(format!("{start}\n\n# {comment}\n{table}")).map_err(|_| {
+            "cannot append to the file; write each entry as a [[finding]] table".to_owned()
+        })
+    }
+
+    /// Returns a warning for each entry about `target` that has expired, or whose kind looks like a
+    /// typo. Any other kind may be that of a custom workload.
+    pub(crate) fn warnings(&self, target: &str, today: &Date) -> Vec<String> {
+        let warning = |entry: &KnownEntry| {
+            if let Some(last_day) = entry.expires.as_ref().filter(|_| entry.has_expired(today)) {
+                let scope = entry.scope();
+                return Some(format!("the entry for {scope} expired after {last_day}"));
+            }
+            let AnomalyKind::Other(name) = &entry.kind else {
+                return None;
+            };
+            let is_close = |known: &&str| strsim::levenshtein(known, &name.to_lowercase()) <= 2;
+            let meant = AnomalyKind::names().find(is_close)?;
+            Some(format!(
+                "{name:?} is not a built-in kind; did you mean {meant:?}?"
+            ))
+        };
+        let entries = self.entries.iter().filter(|entry| entry.is_about(target));
+        entries.filter_map(warning).collect()
+    }
+}
+
+fn read_text(path: &Path) -> io::Result<String> {
+    let mut text = String::new();
+    let mut file = File::open(path)?.take(BYTES_MAX);
+    if file.read_to_string(&mut text)? as u64 == BYTES_MAX {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(text)
+}
+
+impl KnownEntry {
+    fn check(&self) -> Result<(), String> {
+        if self.reason.trim().is_empty() {
+            return Err("the reason is empty; say why the finding is accepted".to_owned());
+        }
+        for (key, text) in [("message", &self.message), ("log", &self.log)] {
+            if text.as_ref().is_some_and(|text| text.trim().is_empty()) {
+                return Err(format!("`{key}` is empty, and so matches all; remove it"));
+            }
+        }
+        if let Some(pattern) = &self.log {
+            regex_lite::Regex::new(pattern)
+                .map_err(|error| format!("invalid log pattern {pattern:?}: {error}"))?;
+        }
+        for cause in self.cause.iter().filter(|cause| *cause != NO_CAUSE) {
+            serde_json::from_value::<FaultKind>(cause.as_str().into())
+                .map_err(|error| format!("invalid cause: {error}, or `{NO_CAUSE}`"))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::fuzz::fuzz;
+
+    const FILE: &str = "# ours\n[[finding]]\nkind = 'stale read' # old\nreason = 'lease bug'\n\
+                        expires = 2027-03-01\ncause = ['pause', 'power-loss']\nlog = 'lost.*lease'";
+
+    #[test]
+    fn appending_keeps_the_comments_and_entries() {
+        let entry = KnownEntry::new(AnomalyKind::LostWrite, "a \"quoted\"\nreason");
+        let file = KnownFile::parse(FILE.into()).unwrap();
+        let longer = file.with(&entry, "seen\nonce").unwrap();
+        assert!(longer.text().starts_with(FILE));
+        assert_eq!(longer.entries, [file.entries[0].clone(), entry.clone()]);
+        let inline = KnownFile::parse("finding = []".into()).unwrap();
+        assert!(inline.with(&entry, "").is_err());
+    }
+
+    #[test]
+    fn invalid_entries_are_rejected() {
+        let errors = [
+            ("'lease bug'", "' '"),
+            ("'lost.*lease'", "'lost('"),
+            ("'pause'", "'paws'"),
+            ("['pause', 'power-loss']", "[]"),
+            ("2027-03-01", "'March'"),
+            ("expires", "expiry"),
+            ("[[finding]]", "[[findings]]"),
+        ];
+        let errors = errors.map(|(old, new)| KnownFile::parse(FILE.replace(old, new)).unwrap_err());
+        insta::assert_snapshot!(errors.join("\n"));
+    }
+
+    #[test]
+    fn expired_and_misspelled_entries_get_warnings() {
+        let warnings = |text: String, today: &str| {
+            let file = KnownFile::parse(text).unwrap();
+            file.warnings("kv", &today.parse().unwrap()).len()
+        };
+        assert_eq!(warnings(FILE.into(), "2027-03-01"), 0);
+        assert_eq!(warnings(FILE.into(), "2027-03-02"), 1);
+        assert_eq!(warnings(FILE.replace("read", "reads"), "2027-03-01"), 1);
+    }
+
+    #[test]
+    fn fuzzed_files_are_read_without_panicking() {
+        fuzz("known", [FILE.to_owned()], |text| {
+            KnownFile::parse(text.to_owned()).is_ok()
+        });
+    }
+}

@@ -1,0 +1,86 @@
+//! The kinds as which one bug also appears, depending on the workload that meets it.
+//!
+//! A lost write is a stale read in a register, and a denied release in a lock. Which of these a run
+//! shows differs between seeds. The relation has a direction: a stale read loses nothing.
+
+use crate::finding::anomaly_kind::AnomalyKind::{self, *};
+
+/// The cycles and similar anomalies of transactions, most severe first. A system that allows one
+/// cannot prevent the later ones.
+const ISOLATION: [AnomalyKind; 10] = [
+    WriteCycle,
+    CircularInformationFlow,
+    FracturedRead,
+    ReadSkew,
+    LostUpdate,
+    WrongTotal,
+    LongFork,
+    WriteSkew,
+    InvalidBalance,
+    NotSerializable,
+];
+
+/// What clients see if a read or a comparison misses a write.
+const MISSED_WRITE: [AnomalyKind; 5] = [
+    NotLinearizable,
+    NotSequential,
+    CausalityViolation,
+    MissedOwnWrite,
+    NonmonotonicRead,
+];
+
+/// What else they see if the write is gone for good.
+const MISSING_WRITE: [AnomalyKind; 13] = [
+    StaleRead,
+    StaleCompareAndSet,
+    ResurrectedValue,
+    IncompatibleOrder,
+    LostUpdate,
+    WrongSum,
+    LockHeldTwice,
+    DeniedRelease,
+    DuplicateId,
+    ReissuedId,
+    MissingWatchEvent,
+    SkippedMessage,
+    UnseenMessage,
+];
+
+/// Returns the other kinds as which a bug of `kind` can appear.
+pub(crate) fn side_effects(kind: &AnomalyKind) -> Vec<AnomalyKind> {
+    match kind {
+        LostWrite => [&MISSING_WRITE[..], &MISSED_WRITE].concat(),
+        StaleRead => MISSED_WRITE.to_vec(),
+        // A conditional write that is executed again fails, although it has taken effect.
+        DuplicatedWrite => vec![
+            ReadOfFailedWrite,
+            WrongSum,
+            DuplicateWatchEvent,
+            NotLinearizable,
+        ],
+        ReadOfFailedWrite => vec![WrongSum, NotLinearizable],
+        StaleCompareAndSet | ReadOfUnwrittenValue | FutureRead | LockHeldTwice => {
+            vec![NotLinearizable]
+        }
+        _ => {
+            let from_own = ISOLATION.iter().skip_while(|other| *other != kind);
+            from_own.skip(1).cloned().collect()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn milder_bug_never_explains_a_more_severe_one() {
+        for kind in AnomalyKind::names().map(AnomalyKind::named) {
+            for effect in side_effects(&kind) {
+                assert!(!side_effects(&effect).contains(&kind), "{kind}, {effect}");
+                assert!(![LostWrite, DuplicatedWrite, Crash].contains(&effect));
+            }
+        }
+        assert!(side_effects(&ReadSkew).contains(&WriteSkew));
+    }
+}

@@ -1,0 +1,165 @@
+//! The wording of the findings on evidence from inside the nodes.
+
+use super::{list, short_list, timestamp};
+use crate::finding::facts::{AssertionSummary, CommandCoverage, ReachedEvents, WithoutHistory};
+use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
+use ordeal_checker::render::{counted, grouped};
+use std::fmt::{self, Display};
+
+/// The number of names that a summary lists.
+const LISTED_MAX: usize = 8;
+/// The number of characters of an assertion's details that are shown.
+const DETAILS_CHARS_MAX: usize = 400;
+
+impl Display for NodeEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (node, time) = (self.node, timestamp(self.time));
+        match &self.kind {
+            NodeEventKind::Status { role, .. } => write!(f, "{node} became {role} at {time}"),
+            NodeEventKind::LogEvent { line, .. } | NodeEventKind::LogFailure { line, .. } => {
+                write!(f, "{node} logged {line:?} at {time}")
+            }
+            NodeEventKind::Assertion(assertion) => {
+                let what = match assertion.assert_type {
+                    AssertionType::Reachability => "reached the `unreachable` assertion",
+                    _ => "failed the `always` assertion",
+                };
+                write!(f, "{node} {what} {:?}", assertion.message)?;
+                if let Some(place) = assertion.location.as_ref().filter(|it| !it.file.is_empty()) {
+                    write!(f, " ({}:{})", place.file, place.begin_line)?;
+                }
+                write!(f, " at {time}")?;
+                match assertion.details.to_string().as_str() {
+                    "null" | "{}" => Ok(()),
+                    details => write!(f, "\nDetails: {details:.DETAILS_CHARS_MAX$}"),
+                }
+            }
+            NodeEventKind::SetupComplete => write!(f, "{node} sent setup_complete at {time}"),
+            NodeEventKind::TestCommand {
+                name,
+                outcome,
+                line,
+                ..
+            } => {
+                write!(f, "{name} on {node} {outcome} at {time}")?;
+                match line.as_str() {
+                    "" => Ok(()),
+                    line => write!(f, "\nIts last line, from commands.log: {line}"),
+                }
+            }
+            NodeEventKind::Divergence {
+                index,
+                digest,
+                other,
+                other_digest,
+            } => write!(
+                f,
+                "{node} reported the digest {digest} for index {index} at {time}, but {other} \
+                 reported {other_digest}"
+            ),
+            NodeEventKind::TraceViolation { description } => f.write_str(description),
+        }
+    }
+}
+
+impl Display for AssertionSummary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(first) = &self.first {
+            f.write_str(first.to_string().lines().next().unwrap_or_default())?;
+            return match self.violations {
+                1 => Ok(()),
+                count => write!(f, " (first of {} violations)", grouped(count)),
+            };
+        }
+        let checked = [
+            (self.properties as u64, "assertion"),
+            (self.patterns as u64, "log pattern"),
+            (self.digests, "state digest"),
+            (self.commands.unwrap_or(0), "exit code"),
+        ];
+        let checked = checked.into_iter().filter(|(count, _)| *count > 0);
+        write!(
+            f,
+            "no violation in {}",
+            list(checked.map(|(count, noun)| counted(count, noun)))
+        )?;
+        match self.excused {
+            0 => Ok(()),
+            count => write!(
+                f,
+                "; injected faults explain {}",
+                counted(count, self.commands.map_or("matching line", |_| "failure"))
+            ),
+        }
+    }
+}
+
+impl Display for ReachedEvents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (reached, missed): (Vec<_>, Vec<_>) = self.counts.iter().partition(|(_, n)| **n > 0);
+        let reached = reached
+            .iter()
+            .map(|(name, count)| format!("{name} ×{}", grouped(**count)));
+        let missed = missed.iter().map(|(name, _)| (*name).clone());
+        let parts = [
+            ("", reached.collect::<Vec<_>>()),
+            ("not reached: ", missed.collect()),
+        ];
+        let parts = parts.iter().filter(|(_, names)| !names.is_empty());
+        let parts = parts.map(|(label, names)| format!("{label}{}", short_list(names, LISTED_MAX)));
+        f.write_str(&parts.collect::<Vec<_>>().join("; "))
+    }
+}
+
+impl Display for CommandOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            CommandOutcome::Found => f.write_str("was found"),
+            CommandOutcome::Succeeded => f.write_str("exited with 0"),
+            CommandOutcome::Failed { code } => write!(f, "exited with {code}"),
+            CommandOutcome::Interrupted => f.write_str("ended with its container"),
+            CommandOutcome::TimedOut => f.write_str("did not end in time"),
+        }
+    }
+}
+
+impl Display for CommandCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.unfinished {
+            Some(name) => write!(
+                f,
+                "{name} did not end by itself within `timeouts.command`; "
+            )?,
+            None if !self.has_driven => {
+                f.write_str("no driver succeeded once faults had begun; ")?;
+            }
+            None => {}
+        }
+        let each = self.commands.iter().map(|(name, counts)| {
+            let all = [
+                (counts.succeeded, "ok"),
+                (counts.failed, "failed"),
+                (counts.killed, "killed"),
+            ];
+            let all = all.into_iter().filter(|(count, _)| *count > 0);
+            let all = list(all.map(|(count, word)| format!("{} {word}", grouped(count))));
+            format!("{name} {}", if all.is_empty() { "not run" } else { &all })
+        });
+        f.write_str(&Vec::from_iter(each).join("; "))?;
+        if self.assertions == 0 {
+            f.write_str("; no SDK assertion reached $ANTITHESIS_SDK_LOCAL_OUTPUT")?;
+        }
+        Ok(())
+    }
+}
+
+impl Display for WithoutHistory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            WithoutHistory::NotChecked => {
+                "no history was checked, because the target has no client"
+            }
+            WithoutHistory::NodesUp => "every node was up after the last heal",
+        })
+    }
+}

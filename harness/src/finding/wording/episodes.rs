@@ -1,0 +1,73 @@
+//! The wording of the findings on episodes.
+
+use super::{duration, fault_list, list, timestamp};
+use crate::finding::facts::{EpisodeCoverage, EpisodeOutage, Outages};
+use ordeal_checker::render::counted;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+impl Display for EpisodeCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rounds: usize = self.episodes.iter().map(|it| it.rounds).sum();
+        let begun = self.episodes.iter().filter(|it| it.rounds > 0).count();
+        let (rounds, begun) = (counted(rounds, "round"), counted(begun, "episode"));
+        write!(f, "{} of {rounds} in {begun} counted", self.counted())?;
+        let tried = Vec::from_iter(self.missing().filter(|it| it.rounds > 0));
+        if !tried.is_empty() || self.counted() == 0 {
+            let themes = list(tried.iter().map(|it| &it.theme));
+            let place = if tried.is_empty() {
+                themes
+            } else {
+                format!(" of {themes}")
+            };
+            write!(
+                f,
+                "; no round{place} had both a confirmed fault and answered operations"
+            )?;
+        }
+        let untried = self.untried();
+        if !untried.is_empty() {
+            write!(f, "; the run ended before {}", list(untried))?;
+        }
+        if self.ended_in_outage {
+            f.write_str(
+                "; the run ended during an outage, which a run without --time would judge",
+            )?;
+        }
+        let mut omitted = BTreeMap::<&str, Vec<&str>>::new();
+        for (theme, reason) in &self.omitted_themes {
+            omitted.entry(reason).or_default().push(theme);
+        }
+        let mut omitted = omitted.into_iter();
+        omitted.try_for_each(|(reason, themes)| write!(f, "; left out {} ({reason})", list(themes)))
+    }
+}
+
+impl Display for Outages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", counted(self.count, "outage"), self.first)?;
+        if !self.is_promised {
+            f.write_str(" (not a violation, because not every role sets `available`)")?;
+        }
+        Ok(())
+    }
+}
+
+impl Display for EpisodeOutage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (length, time) = (duration(self.duration_ms), timestamp(self.time));
+        write!(
+            f,
+            "no write was answered for {length} from {time}, in {}",
+            self.theme
+        )?;
+        if !self.faults.is_empty() {
+            write!(
+                f,
+                ", although {} left enough nodes connected",
+                fault_list(&self.faults)
+            )?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! Assigns the volumes of all services to the nodes' disks, or to the directory that they share.
+
+use super::service::{Kind, Service};
+use super::volumes::{Attachment, Source};
+use super::{Contents, Import, literal};
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+/// The volumes of one service, in the terms of a role.
+#[derive(Default)]
+pub(super) struct Storage<'a> {
+    pub(super) volumes: Vec<String>,
+    /// The template of each mount's source, by its path in the container.
+    pub(super) mounts: BTreeMap<String, String>,
+    /// The service and the path whose contents a volume starts with, by its own path.
+    pub(super) copies: BTreeMap<&'a str, (&'a str, &'a str)>,
+}
+
+/// One mount of a source.
+type Mount<'a> = (&'a Service, &'a Attachment);
+
+/// Returns the storage of each service, by its name.
+pub(super) fn assign<'a>(
+    services: &'a [Service],
+    import: &mut Import,
+) -> BTreeMap<&'a str, Storage<'a>> {
+    let mut users: BTreeMap<&Source, Vec<Mount<'a>>> = BTreeMap::new();
+    let mut storage = BTreeMap::new();
+    for service in services {
+        storage.insert(&*service.name, Storage::default());
+        for attachment in &service.attachments {
+            let mounts = users.entry(&attachment.source).or_default();
+            mounts.push((service, attachment));
+        }
+    }
+    // The number keeps the names of different sources apart.
+    for (number, (source, mounts)) in (1..).zip(users) {
+        let (owner, others) = match source.volume() {
+            Some(volume) => split(volume, mounts, import),
+            None => (None, mounts),
+        };
+        let template = template(number, source, count(&others), import);
+        for &(service, attachment) in owner.iter().chain(&others) {
+            let (own, target) = (
+                storage.entry(&service.name).or_default(),
+                &attachment.target,
+            );
+            let is_owner = owner.is_some_and(|it| it.0.name == service.name);
+            match template.clone().filter(|_| !is_owner) {
+                Some(template) => drop(own.mounts.insert(target.clone(), template)),
+                None => own.volumes.push(target.clone()),
+            }
+            let writers = if is_owner { &others } else { owner.as_slice() };
+            let earlier = writers
+                .iter()
+                .filter(|it| service.ancestors.contains(&it.0.name));
+            let latest = earlier.max_by_key(|it| it.0.ancestors.len());
+            let copy = latest.map(|(from, path)| (&**target, (&*from.name, &*path.target)));
+            own.copies.extend(copy);
+        }
+    }
+    storage
+}
+
+/// Returns the number of nodes that have one of `mounts`.
+fn count(mounts: &[Mount<'_>]) -> u32 {
+    mounts.iter().map(|(service, _)| service.count).sum()
+}
+
+/// Separates the mount of the only server that uses `volume` from those of jobs and clients.
+fn split<'a>(
+    volume: &Path,
+    mounts: Vec<Mount<'a>>,
+    import: &mut Import,
+) -> (Option<Mount<'a>>, Vec<Mount<'a>>) {
+    let is_server = |(service, _): &Mount<'_>| service.kind == Kind::Server;
+    let (servers, others): (Vec<_>, Vec<_>) = mounts.iter().copied().partition(is_server);
+    let volume = volume.display();
+    if count(&mounts) == 1 {
+        (None, mounts)
+    } else if count(&servers) == 1 && servers[0].1.is_storage() {
+        let names = Vec::from_iter(others.iter().map(|it| &*it.0.name)).join(", ");
+        import.notes.push(format!(
+            "the volume {volume} is on the disk of {}; it is copied to or from {names} only at \
+             the first start, in the order of `depends_on`",
+            servers[0].0.name
+        ));
+        (Some(servers[0]), others)
+    } else {
+        import.notes.push(format!(
+            "the volume {volume} is mounted several times, so it is shared and disk faults do not \
+             affect it"
+        ));
+        (None, mounts)
+    }
+}
+
+/// Returns the template of `source` as a mount of `nodes` nodes, or `None` for a volume.
+fn template(number: u32, source: &Source, nodes: u32, import: &mut Import) -> Option<String> {
+    let name = |path: &Path| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        format!("{number}-{:.100}", name.replace(|c| !is_plain(c), "_"))
+    };
+    let mut copy = |path: &Path, contents| {
+        let name = format!("mounts/{}", name(path));
+        import.files.insert(name.clone(), contents);
+        format!("{{dir}}/{name}")
+    };
+    let is_public = |path: &Path| path.metadata().is_ok_and(|it| it.mode() & 0o004 != 0);
+    Some(match source {
+        Source::Memory => crate::target::image::TMPFS.to_owned(),
+        Source::Text(name, text) => copy(name.as_ref(), Contents::Text(text.clone())),
+        Source::File(path) if is_public(path) => copy(path, Contents::Copy(path.clone())),
+        // A private file keeps its mode and owner that way, and stays out of the plans.
+        Source::File(path) | Source::Directory(path) => literal(&path.display().to_string()),
+        _ => format!(
+            "{{shared}}/{}",
+            name(source.volume().filter(|_| nodes > 1)?)
+        ),
+    })
+}

@@ -1,0 +1,305 @@
+//! Variable interpolation and environment files, as the Compose Specification defines them.
+
+use super::quote;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The limit on the nesting of `${A:-${B}}`.
+const DEPTH_MAX: usize = 16;
+/// The limit on the total length of the values that replace variables.
+const BYTES_MAX: usize = 16 << 20;
+
+/// The variables that a compose file can refer to.
+#[derive(Default)]
+pub(super) struct Variables {
+    values: BTreeMap<String, String>,
+    /// The total length of the values so far.
+    bytes: usize,
+    /// The variables that were used without a value or a default.
+    pub(super) unset: BTreeSet<String>,
+}
+
+impl Variables {
+    /// Returns this process's environment, and then the variables in `directory/.env`.
+    pub(super) fn of_project(directory: &Path) -> Result<Self, String> {
+        let text = |it: std::ffi::OsString| it.into_string().ok();
+        let values = std::env::vars_os().filter_map(|(name, it)| Some((text(name)?, text(it)?)));
+        let mut variables = Variables {
+            values: values.collect(),
+            ..Variables::default()
+        };
+        let path = directory.join(".env");
+        if path.is_file() {
+            let mut entries = BTreeMap::new();
+            variables.read_file(&path, false, &mut entries)?;
+            for (name, value) in entries {
+                variables.values.entry(name).or_insert(value);
+            }
+        }
+        Ok(variables)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<String> {
+        self.values.get(name).cloned()
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: &str) {
+        self.values.insert(name.to_owned(), value.to_owned());
+    }
+
+    /// Adds the variables of the environment file at `path` to `entries`, to which they can refer.
+    /// The values of a file that `is_raw` are taken as written.
+    pub(super) fn read_file(
+        &mut self,
+        path: &Path,
+        is_raw: bool,
+        entries: &mut BTreeMap<String, String>,
+    ) -> Result<(), String> {
+        let parsed = self.parse_file(&super::read(path)?, is_raw, entries);
+        parsed.map_err(|problem| format!("{}: {problem}", path.display()))
+    }
+
+    fn parse_file(
+        &mut self,
+        text: &str,
+        is_raw: bool,
+        entries: &mut BTreeMap<String, String>,
+    ) -> Result<(), String> {
+        let mut rest = text.trim_start_matches('\u{feff}');
+        while !rest.is_empty() {
+            let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
+            if line.trim().is_empty() || line.trim_start().starts_with('#') {
+                rest = next;
+                continue;
+            }
+            // Docker Compose also accepts `NAME: value`.
+            let entry = line.split_once(|c| c == '=' || c == ':' && !is_raw);
+            let name = entry.map_or(line, |(name, _)| name).trim();
+            let exported = name
+                .strip_prefix("export")
+                .filter(|it| it.starts_with([' ', '\t']));
+            let name = exported.unwrap_or(name).trim();
+            if name.is_empty() || name.contains(char::is_whitespace) {
+                return Err(format!("expected NAME=VALUE, got {}", quote(line)));
+            }
+            let Some((before, unquoted)) = entry.filter(|_| !is_raw) else {
+                let value = entry.map(|(_, it)| it.trim_end_matches('\r').to_owned());
+                entries.extend(
+                    value
+                        .or_else(|| self.get(name))
+                        .map(|it| (name.to_owned(), it)),
+                );
+                rest = next;
+                continue;
+            };
+            let value = rest[before.len() + 1..].trim_start_matches([' ', '\t']);
+            let template;
+            (template, rest) = if value.starts_with(['"', '\'']) {
+                let unclosed = || format!("the value of {name} has no closing quote");
+                let (template, after) = unquote(value).ok_or_else(unclosed)?;
+                (
+                    template,
+                    after.split_once('\n').map_or("", |(_, next)| next),
+                )
+            } else {
+                let value = unquoted.split(" #").next().unwrap_or_default();
+                (value.trim().to_owned(), next)
+            };
+            let value = self.expand(&template, entries, 0)?;
+            entries.insert(name.to_owned(), value);
+        }
+        Ok(())
+    }
+
+    /// Interpolates every string in `value`, whose key in the file is `key`.
+    pub(super) fn interpolate_all(&mut self, key: &str, value: &mut Value) -> Result<(), String> {
+        match value {
+            Value::String(text) => {
+                let expanded = self.expand(text, &BTreeMap::new(), 0);
+                *text = expanded.map_err(|problem| format!("{key}: {problem}"))?;
+            }
+            Value::Array(all) => all
+                .iter_mut()
+                .try_for_each(|it| self.interpolate_all(key, it))?,
+            Value::Object(entries) => {
+                for (name, value) in entries {
+                    self.interpolate_all(&format!("{key}.{name}"), value)?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Interpolates `text`. `earlier` has the preceding entries of an environment file.
+    fn expand(
+        &mut self,
+        text: &str,
+        earlier: &BTreeMap<String, String>,
+        depth: usize,
+    ) -> Result<String, String> {
+        let (mut expanded, mut rest) = (String::new(), text);
+        while let Some((before, after)) = rest.split_once('$') {
+            expanded += before;
+            let expression;
+            (expression, rest) = match after.strip_prefix('{') {
+                Some(inner) => {
+                    braced(inner).ok_or_else(|| format!("{} lacks a `}}`", quote(text)))?
+                }
+                None => after.split_at(name_length(after)),
+            };
+            if expression.is_empty() && !after.starts_with('{') {
+                expanded.push('$');
+                rest = rest.strip_prefix('$').unwrap_or(rest);
+                continue;
+            }
+            let value = self.evaluate(expression, earlier, depth + 1)?;
+            (expanded, self.bytes) = (expanded + &value, self.bytes + value.len());
+            if self.bytes > BYTES_MAX {
+                return Err("the variables expand to more than the limit of 16 MiB".to_owned());
+            }
+        }
+        Ok(expanded + rest)
+    }
+
+    /// Returns the value of `${expression}`.
+    fn evaluate(
+        &mut self,
+        expression: &str,
+        earlier: &BTreeMap<String, String>,
+        depth: usize,
+    ) -> Result<String, String> {
+        let quoted = || quote(format!("${{{expression}}}"));
+        let invalid = || format!("invalid variable {}; write $$ for a literal $", quoted());
+        if depth > DEPTH_MAX {
+            let problem = format!("exceeds the limit of {DEPTH_MAX} nested variables");
+            return Err(format!("{} {problem}", quoted()));
+        }
+        let (name, modifier) = expression.split_at(name_length(expression));
+        if name.is_empty() {
+            return Err(invalid());
+        }
+        let value = self.get(name).or_else(|| earlier.get(name).cloned());
+        if modifier.is_empty() {
+            self.unset.extend(value.is_none().then(|| name.to_owned()));
+            return Ok(value.unwrap_or_default());
+        }
+        let value = value.filter(|it| !it.is_empty() || !modifier.starts_with(':'));
+        let modifier = modifier.strip_prefix(':').unwrap_or(modifier);
+        match (modifier.split_at_checked(1).ok_or_else(invalid)?, value) {
+            (("-" | "?", _), Some(value)) => Ok(value),
+            (("-", other), None) | (("+", other), Some(_)) => self.expand(other, earlier, depth),
+            (("+", _), None) => Ok(String::new()),
+            (("?", why), None) => Err(format!("${name} is required ({why}); set it, also in .env")),
+            _ => Err(invalid()),
+        }
+    }
+}
+
+/// Returns the length of the variable name at the start of `text`.
+fn name_length(text: &str) -> usize {
+    let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    if text.starts_with(|c: char| c.is_ascii_digit()) {
+        return 0;
+    }
+    text.find(|c| !is_part(c)).unwrap_or(text.len())
+}
+
+/// Splits `text` around the brace that closes the one before it.
+fn braced(text: &str) -> Option<(&str, &str)> {
+    let mut open = 1;
+    let end = text.find(|c| {
+        open += i64::from(c == '{') - i64::from(c == '}');
+        open == 0
+    })?;
+    Some((&text[..end], &text[end + 1..]))
+}
+
+/// Returns the quoted value at the start of `text` as a template, and the text after it.
+fn unquote(text: &str) -> Option<(String, &str)> {
+    let (mut chars, mut template) = (text.chars(), String::new());
+    let quote = chars.next()?;
+    loop {
+        match (chars.next()?, quote) {
+            (c, _) if c == quote => return Some((template, chars.as_str())),
+            ('$', '\'') => template += "$$",
+            ('\\', '\'') if chars.as_str().starts_with('\'') => template.push(chars.next()?),
+            ('\\', '"') => match chars.next()? {
+                'n' => template.push('\n'),
+                'r' => template.push('\r'),
+                't' => template.push('\t'),
+                '$' => template += "$$",
+                c @ ('"' | '\\') => template.push(c),
+                c => template.extend(['\\', c]),
+            },
+            (c, _) => template.push(c),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::fuzz::fuzz;
+
+    const FILE: &str =
+        "# a=1\nexport A = one # two\nB='$A\n\\'x'\nC=\"$A\\t\\$A\" # c\r\nSET\nNO\n";
+
+    fn variables() -> Variables {
+        let values = [("SET", "x"), ("EMPTY", "")].map(|(name, it)| (name.into(), it.into()));
+        Variables {
+            values: values.into(),
+            ..Variables::default()
+        }
+    }
+
+    #[test]
+    fn modifiers_distinguish_unset_from_empty() {
+        for (text, expected) in [
+            ("$SET/${SET}y $$SET $1 $", Some("x/xy $SET $1 $")),
+            ("${EMPTY:-a}${EMPTY-b}${NO-${NO:-c}}", Some("ac")),
+            ("${SET:+a}${EMPTY:+b}${EMPTY+c}${NO+d}", Some("ac")),
+            ("${EMPTY?a}${SET:?b}", Some("x")),
+            ("${EMPTY:?a}", None),
+            ("${SET", None),
+            ("${SET/a/b}", None),
+            ("${}", None),
+        ] {
+            let expanded = variables().expand(text, &BTreeMap::new(), 0);
+            assert_eq!(expanded.ok().as_deref(), expected, "{text}");
+        }
+    }
+
+    /// Returns the entries of an environment file as `NAME=VALUE`, separated by `|`.
+    fn parse(text: &str, is_raw: bool) -> Result<String, String> {
+        let mut entries = BTreeMap::new();
+        variables().parse_file(text, is_raw, &mut entries)?;
+        Ok(Vec::from_iter(entries.iter().map(|(name, it)| format!("{name}={it}"))).join("|"))
+    }
+
+    #[test]
+    fn environment_file_has_quotes_comments_and_earlier_entries() {
+        for (text, is_raw, expected) in [
+            (FILE, false, Some("A=one|B=$A\n'x|C=one\t$A|SET=x")),
+            ("A: b=c\nB=d:e\nC=", false, Some("A=b=c|B=d:e|C=")),
+            (
+                "#\nA='$b # c\r\nB:C= d\nSET",
+                true,
+                Some("A='$b # c|B:C= d|SET=x"),
+            ),
+            ("two words", false, None),
+            ("=1", true, None),
+        ] {
+            assert_eq!(parse(text, is_raw).ok().as_deref(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn environment_files_fuzzed() {
+        let samples = [FILE, "A=${NO:-${SET:+é}}\n"].map(str::to_owned);
+        fuzz("env_files", samples, |text| {
+            [false, true].map(|is_raw| parse(text, is_raw))[0].is_ok()
+        });
+    }
+}

@@ -1,0 +1,4 @@
+//! The measurement of time during a run.
+
+pub(crate) mod clock;
+pub(crate) mod latencies;
