@@ -39,7 +39,7 @@ pub(crate) use recovery::backoff_ms;
 pub(crate) use unhealed::{has_remaining_fault, member_doubt};
 pub(crate) use witness::{attach_operations, restore_values};
 
-use crate::checks::cause::{self, Course, Witnesses};
+use crate::checks::cause::{Course, Witnesses};
 use crate::checks::diagnosis::diagnose;
 use crate::evidence::Evidence;
 use crate::evidence::fault_view::FaultView;
@@ -90,11 +90,11 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         ordeal: env!("CARGO_PKG_VERSION").to_owned(),
         run: run.to_owned(),
         seed: plan.seed,
-        target: plan.target.clone(),
+        target: plan.cluster.target.clone(),
         workload: plan.workload_name().to_owned(),
         nemesis: plan.nemesis_name(),
-        defects: plan.defects.clone(),
-        guarantees: plan.guarantees.clone(),
+        defects: plan.cluster.defects.clone(),
+        guarantees: plan.checks.guarantees.clone(),
         convergence: record.convergence,
         consistency: axis(Axis::Consistency)?,
         durability: axis(Axis::Durability)?,
@@ -157,7 +157,7 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     let course = Course {
         faults: &FaultView::joined(&FaultView::all(&evidence.record)),
         observations: &evidence.cluster,
-        nodes: evidence.plan.nodes.into(),
+        nodes: evidence.plan.cluster.nodes.into(),
     };
     let has_built_in_operations = evidence.plan.capabilities().has_built_in_operations;
     let diagnoses = diagnose(verdict, has_built_in_operations, &history)?;

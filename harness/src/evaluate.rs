@@ -54,7 +54,7 @@ pub(crate) fn check_run(
         let events = evidence.history.events()?;
         Ok(Box::new(events.map(|event| Ok(event?))) as Events)
     };
-    let results = match &evidence.plan.custom {
+    let results = match &evidence.plan.clients.custom {
         Some(custom) => WorkloadResults::new(Checks::of_run(custom, history()?, budget)?),
         None => checks::check_history(evidence, history, workload, budget)?,
     };
@@ -140,7 +140,9 @@ fn message_counts(evidence: &Evidence) -> Option<Vec<MessageCounts>> {
         let path = confined::inside(evidence.history.directory(), name).ok()?;
         serde_json::from_slice(&confined::read(&path).ok()?).ok()
     };
-    Node::first(evidence.plan.nodes).map(counts).collect()
+    Node::first(evidence.plan.cluster.nodes)
+        .map(counts)
+        .collect()
 }
 
 /// Reads the run at `path` and its verdict. If `verdict.json` is missing, for example because the

@@ -334,7 +334,7 @@ impl Case {
         let mix = mix.and_then(|path| Path::new(path).file_stem());
         let mix = mix.map(|stem| stem.to_string_lossy().into_owned());
         let [target, workload, nemesis] = [
-            plan.target.clone(),
+            plan.cluster.target.clone(),
             mix.unwrap_or_else(|| plan.workload_name().to_owned()),
             plan.nemesis_name(),
         ];
@@ -342,7 +342,7 @@ impl Case {
         // Include `none` too, to distinguish the runs with and without a defect.
         parts.extend(choice[3].cloned());
         parts.push(plan.seed.to_string());
-        let (text, episodes) = (plan.identity(), plan.episodes.list());
+        let (text, episodes) = (plan.identity(), plan.faults.episodes());
         let settings = episodes
             .first()
             .map(|_| plan.settings(&*plan.resolve_target(targets).target));

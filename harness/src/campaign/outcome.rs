@@ -165,7 +165,7 @@ impl CaseOutcome {
             kept: self.kept.clone(),
             events: reached_events(verdict),
             themes: counted_themes(verdict),
-            unprivileged: opened.evidence.plan.sandbox == SandboxSetting::Unprivileged,
+            unprivileged: opened.evidence.plan.backends.sandbox == SandboxSetting::Unprivileged,
         }
     }
 

@@ -70,7 +70,8 @@ fn on_current_target(
 ) -> Result<Plan, String> {
     let mut plans = seeded.iter().map(|case| &case.plan);
     let wanted = stored.target.as_deref();
-    let Some(current) = plans.find(|plan| wanted.is_none_or(|name| plan.target == name)) else {
+    let Some(current) = plans.find(|plan| wanted.is_none_or(|name| plan.cluster.target == name))
+    else {
         let name = wanted.unwrap_or_default();
         return Err(format!(
             "the plan is for the target {name}, which this campaign does not test; add the target, \
@@ -79,10 +80,10 @@ fn on_current_target(
     };
     (stored.node_binary, stored.defects) = (None, None);
     let flags = Draft {
-        target: Some(current.target.clone()),
-        system: current.system.clone(),
-        node_binary: current.node_binary.clone(),
-        defects: Some(current.defects.clone()),
+        target: Some(current.cluster.target.clone()),
+        system: current.cluster.system.clone(),
+        node_binary: current.cluster.node_binary.clone(),
+        defects: Some(current.cluster.defects.clone()),
         ..Draft::default()
     };
     let made = plan::over(flags, stored, targets, || current.seed);

@@ -225,63 +225,69 @@ impl Shrink {
 
 /// Returns the number of faults or rounds that can be removed from `plan`.
 fn parts(plan: &Plan) -> usize {
-    plan.schedule.faults.len() + plan.episodes.rounds()
+    plan.faults.scheduled().len() + plan.faults.rounds()
 }
 
-/// Applies the reduction `one`. Returns `None` if it does not apply to `plan`.
-fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
+/// Applies `reduction`. Returns `None` if it does not apply to `plan`.
+fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
     let mut plan = plan.clone();
-    let (rounds, faults) = (plan.episodes.rounds(), &mut plan.schedule.faults);
-    match one {
+    let rounds = plan.faults.rounds();
+    let scheduled = plan.faults.scheduled().len();
+    match reduction {
         Reduction::Without(size, _) if (1..=*size).contains(&rounds) => return None,
         Reduction::Without(size, at) if rounds > 0 => {
             plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
                 .ok()?;
         }
         Reduction::WithoutStep(index) => return steps::without(&plan, *index),
-        Reduction::NoClosing => plan.closing = ClosingSteps::default(),
-        Reduction::Stop => plan.stop_on_violation = true,
+        Reduction::NoClosing => plan.phases.closing = ClosingSteps::default(),
+        Reduction::Stop => plan.phases.stop_on_violation = true,
         Reduction::Only(ids) => {
-            faults.retain(|fault| ids.contains(&fault.id));
-            if faults.is_empty() {
+            plan.faults
+                .retain_scheduled(|fault| ids.contains(&fault.id));
+            if plan.faults.scheduled().is_empty() {
                 return None;
             }
         }
         // Removing all faults is tried only when a single one is left.
-        Reduction::Without(size, _) if *size > 1 && *size >= faults.len() => return None,
+        Reduction::Without(size, _) if *size > 1 && *size >= scheduled => return None,
         Reduction::Without(size, at) => {
-            let end = (at + size).min(faults.len());
-            drop(faults.drain((*at).min(end)..end));
+            let removed = plan.faults.scheduled().iter().skip(*at).take(*size);
+            let removed = Vec::from_iter(removed.cloned());
+            plan.faults
+                .retain_scheduled(|fault| !removed.contains(fault));
         }
-        // Steps determine their own duration.
-        Reduction::Earlier if plan.scenario.is_some() || rounds > 0 => return None,
+        Reduction::Earlier if !plan.faults.policy().has_fixed_times => return None,
         Reduction::Earlier => {
-            let end = closer(faults);
+            let end = closer(plan.faults.scheduled_mut());
             let time = Span::from_millis(end.max(BEFORE_MS) + AFTER_MS);
-            plan.time = time.min(plan.time);
+            plan.phases.time = time.min(plan.phases.time);
         }
         Reduction::Shorter => {
-            let is_long = |fault: &&mut ScheduledFault| fault.for_ms >= 2 * BETWEEN_MS;
-            faults
-                .iter_mut()
-                .filter(is_long)
-                .for_each(|fault| fault.for_ms /= 2);
+            for fault in plan.faults.scheduled_mut() {
+                if fault.for_ms >= 2 * BETWEEN_MS {
+                    fault.for_ms /= 2;
+                }
+            }
         }
         Reduction::NoExtraWorkers => {
-            let workers = plan.concurrency + plan.long_timeout_clients + plan.readers;
-            plan.rate = (plan.rate * plan.concurrency)
-                .div_ceil(workers.max(1))
+            let workers = plan.workers().max(1);
+            let clients = &mut plan.clients;
+            clients.rate = (clients.rate * clients.concurrency)
+                .div_ceil(workers)
                 .max(1);
-            (plan.long_timeout_clients, plan.readers) = (0, 0);
+            clients.long_timeout_clients = 0;
+            clients.readers = 0;
         }
         Reduction::HalfOfWorkers => {
-            let fewer = plan.concurrency.div_ceil(2);
-            plan.rate = (plan.rate * fewer).div_ceil(plan.concurrency).max(1);
-            plan.concurrency = fewer;
+            let clients = &mut plan.clients;
+            let fewer = clients.concurrency.div_ceil(2);
+            clients.rate = (clients.rate * fewer).div_ceil(clients.concurrency).max(1);
+            clients.concurrency = fewer;
         }
         // With several roles, fewer nodes would give the faults' nodes other roles.
         Reduction::Nodes(_) if plan.topology().roles.len() > 1 => return None,
-        Reduction::Nodes(count) => plan.nodes = plan.nodes.min(*count),
+        Reduction::Nodes(count) => plan.cluster.nodes = plan.cluster.nodes.min(*count),
     }
     Some(plan)
 }
@@ -330,7 +336,7 @@ mod tests {
     }
 
     fn faults(plan: &Plan) -> Vec<String> {
-        let faults = plan.schedule.faults.iter();
+        let faults = plan.faults.scheduled().iter();
         faults.map(|fault| fault.fault.to_string()).collect()
     }
 
@@ -346,8 +352,19 @@ mod tests {
             faults(plan).contains(&"isolate leader".to_owned())
         });
         assert_eq!(faults(&small), ["isolate leader"]);
-        assert_eq!((small.nodes, small.concurrency, small.readers), (2, 1, 0));
-        assert!(small.time <= Span::from_secs(9), "{}", small.time);
+        assert_eq!(
+            (
+                small.cluster.nodes,
+                small.clients.concurrency,
+                small.clients.readers
+            ),
+            (2, 1, 0)
+        );
+        assert!(
+            small.phases.time <= Span::from_secs(9),
+            "{}",
+            small.phases.time
+        );
         assert!(tried < 20, "{tried}");
     }
 
@@ -370,7 +387,7 @@ mod tests {
             let text = plan.to_toml();
             text.matches("inject kill").count() == 2 && text.contains("heal all")
         });
-        for round in &small.episodes.list()[0].rounds {
+        for round in &small.faults.episodes()[0].rounds {
             let steps = Vec::from_iter(round.steps.iter().map(ToString::to_string));
             assert_eq!(steps, ["let $a = n1", "inject kill $a", "heal all"]);
         }
@@ -380,10 +397,10 @@ mod tests {
     fn keeps_two_faults_that_are_both_needed() {
         let needed = ["kill n1".to_owned(), "isolate leader".to_owned()];
         let (small, tried) = shrunk(many(), &[1, 2, 3, 4, 5, 6], |plan| {
-            needed.iter().all(|fault| faults(plan).contains(fault)) && plan.nodes == 5
+            needed.iter().all(|fault| faults(plan).contains(fault)) && plan.cluster.nodes == 5
         });
         assert_eq!(faults(&small), needed);
-        assert_eq!(small.nodes, 5);
+        assert_eq!(small.cluster.nodes, 5);
         assert!(tried < 30, "{tried}");
     }
 
@@ -396,9 +413,9 @@ mod tests {
             ("kill n1", 50_000, 1_000),
         ]);
         let closer = smaller(&plan, &Reduction::Earlier).unwrap();
-        let times = closer.schedule.faults.iter().map(|fault| fault.at_ms);
+        let times = closer.faults.scheduled().iter().map(|fault| fault.at_ms);
         assert_eq!(times.collect::<Vec<_>>(), [1_000, 4_000, 7_000, 17_000]);
-        assert_eq!(closer.time, Span::from_secs(21));
+        assert_eq!(closer.phases.time, Span::from_secs(21));
     }
 
     #[test]

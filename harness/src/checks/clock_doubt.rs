@@ -128,7 +128,7 @@ fn about_progress(survey: &Survey<'_>) -> Vec<ClockDoubt> {
     if failures.is_empty() && !(has_recovered && record.stalled_groups.is_empty()) {
         failures.push((Failure::Stall, record.phases.last_heal));
     }
-    if evidence.plan.episodes.availability.is_some() {
+    if evidence.plan.faults.availability().is_some() {
         let outages = record
             .episodes
             .iter()

@@ -103,7 +103,7 @@ fn remainder(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let is_decided = verdict.coverage.validity == Validity::Valid
         && checks.all(|check| check.validity != Validity::Unknown || has_finding(check));
     let faults = &evidence.record.faults;
-    let has_begun = evidence.plan.faults().faults.is_empty()
+    let has_begun = evidence.plan.possible_faults().faults.is_empty()
         || faults.iter().any(|fault| fault.effect.is_installed());
     let is_explained = verdict.progress.validity == Validity::Invalid && has_begun;
     if is_decided || is_explained {

@@ -28,7 +28,7 @@ pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
     let facts = Outages {
         count: outages.len(),
         first: outages.first()?.clone(),
-        is_promised: evidence.plan.episodes.availability.is_some(),
+        is_promised: evidence.plan.faults.availability().is_some(),
     };
     let validity = if facts.is_promised {
         Validity::Invalid

@@ -80,7 +80,8 @@ pub(crate) fn check_history(
             let mut view = HistoryView {
                 at_risk,
                 kept,
-                splits_sessions: plan.guarantees.needs_sessions() && !evidence.record.has_sessions,
+                splits_sessions: plan.checks.guarantees.needs_sessions()
+                    && !evidence.record.has_sessions,
                 splits: BTreeMap::new(),
             };
             Ok::<_, Failure>(history()?.map(move |event| Ok(view.rewrite(event?))))
@@ -91,7 +92,7 @@ pub(crate) fn check_history(
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(first));
     let has_failed =
         |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
-    let Some(window) = evidence.plan.guarantees.loss_window else {
+    let Some(window) = evidence.plan.checks.guarantees.loss_window else {
         return Ok(WorkloadResults::new(results));
     };
     let failed = checks.into_iter().zip(&results);
@@ -100,7 +101,8 @@ pub(crate) fn check_history(
     if failed.is_empty() || at_risk.0.is_empty() {
         return Ok(WorkloadResults::new(results));
     }
-    let (mut permitted, corrupt) = survey(plan.workload.as_str(), history, workload, &at_risk)?;
+    let (mut permitted, corrupt) =
+        survey(plan.clients.workload.as_str(), history, workload, &at_risk)?;
     permitted.window_ms = window.as_millis();
     let repeated = run(&failed, &at_risk, &corrupt)?;
     for ((axis, old), new) in results.iter_mut().filter(|it| has_failed(it)).zip(repeated) {
@@ -144,7 +146,7 @@ fn is_revocable(event: &Event) -> bool {
 
 /// Returns the times that are within `window` of a moment at which writes can be lost.
 fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
-    let classes = &evidence.plan.guarantees.loss_faults;
+    let classes = &evidence.plan.checks.guarantees.loss_faults;
     let mut moments = Vec::new();
     for report in &evidence.record.faults {
         let class = report.planned.fault.class();

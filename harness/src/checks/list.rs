@@ -56,17 +56,17 @@ pub(super) const CHECKS: &[Check] = &[
     (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
     (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
     (Progress,    "clock_faults",     always,            Maybe(clock_doubt::finding)),
-    (Progress,    "outages",          has_episodes,      Maybe(super::episodes::outages)),
-    (Progress,    "expectations",     has_scenario,      Maybe(steps::expectations)),
+    (Progress,    "outages",          always,            Maybe(super::episodes::outages)),
+    (Progress,    "expectations",     always,            Maybe(steps::expectations)),
     (Progress,    "availability",     is_measured,       Maybe(availability)),
     (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
 
     (Coverage,    "faults",           always,            One(|it| coverage::faults(&it.coverage))),
     (Coverage,    "operations",       has_history,       One(|it| it.coverage.service.finding())),
     (Coverage,    "failover",         must_fail_over,    Maybe(|it| failover(it.evidence))),
-    (Coverage,    "scenario",         has_scenario,      Maybe(steps::completion)),
-    (Coverage,    "triggers",         has_scenario,      Maybe(|it| triggers(it.evidence))),
-    (Coverage,    "episodes",         has_episodes,      One(|it| it.coverage.episodes())),
+    (Coverage,    "scenario",         needs_every_step,  Maybe(steps::completion)),
+    (Coverage,    "triggers",         needs_every_step,  Maybe(|it| triggers(it.evidence))),
+    (Coverage,    "episodes",         records_rounds,    One(|it| it.coverage.episodes())),
     (Coverage,    "activity",         has_history,       Maybe(|it| it.coverage.activity())),
     (Coverage,    "events",           always,            Maybe(assertions::reached)),
     (Coverage,    "crash_points",     always,            Maybe(crash_points)),
@@ -127,7 +127,7 @@ fn knows_operations(survey: &Survey<'_>) -> bool {
 }
 
 fn has_loss_window(survey: &Survey<'_>) -> bool {
-    has_history(survey) && survey.evidence.plan.guarantees.loss_window.is_some()
+    has_history(survey) && survey.evidence.plan.checks.guarantees.loss_window.is_some()
 }
 
 fn is_unhealed(survey: &Survey<'_>) -> bool {
@@ -149,19 +149,18 @@ fn needs_only_polls(survey: &Survey<'_>) -> bool {
     !needs_probe(survey)
 }
 
-fn has_episodes(survey: &Survey<'_>) -> bool {
-    !survey.evidence.plan.episodes.is_empty()
+fn records_rounds(survey: &Survey<'_>) -> bool {
+    survey.evidence.plan.faults.policy().records_rounds
 }
 
-fn has_scenario(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.scenario.is_some()
+fn needs_every_step(survey: &Survey<'_>) -> bool {
+    survey.evidence.plan.faults.policy().requires_every_step
 }
 
 /// Returns true if a schedule ran to its end on a cluster that can be seen to replace its leader.
 fn must_fail_over(survey: &Survey<'_>) -> bool {
     let (plan, record) = (&survey.evidence.plan, &survey.evidence.record);
-    !has_scenario(survey)
-        && !has_episodes(survey)
+    plan.faults.policy().requires_failover
         && record.interrupted.is_none()
         && plan.has_visible_failover()
 }

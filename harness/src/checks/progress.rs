@@ -23,7 +23,7 @@ pub(super) fn recovery(survey: &Survey<'_>) -> Finding {
 }
 
 fn overload(evidence: &Evidence) -> Option<Overload> {
-    excusing_overload(&evidence.record, evidence.plan.recovery_bound.0)
+    excusing_overload(&evidence.record, evidence.plan.phases.recovery_bound.0)
 }
 
 /// Returns the overload that can explain a missed recovery `bound`. It explains no outage that

@@ -27,7 +27,7 @@ fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
 
 /// Checks that every step ran.
 pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let planned = evidence.plan.scenario.as_ref()?.script.steps.len();
+    let planned = evidence.plan.faults.steps().len();
     let (steps, interrupted) = (&evidence.steps, evidence.record.interrupted.is_some());
     let has_run = |event: &&StepEvent| matches!(event.what, StepStatus::Met | StepStatus::Failed);
     let completed = steps.iter().filter(has_run).count();
@@ -55,14 +55,14 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 /// Expectations have deadlines, so an overload makes their failure inconclusive. It cannot
 /// explain an operation that succeeded although `no ok` was expected.
 pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let scenario = evidence.plan.scenario.as_ref()?;
+    let steps = evidence.plan.faults.steps();
     let is_expectation = |step: &&Step| matches!(step, Step::Expect { .. });
-    let expected = scenario.script.steps.iter().filter(is_expectation).count();
+    let expected = steps.iter().filter(is_expectation).count();
     let (load, at) = (&evidence.record.machine_load, &evidence.record.phases);
     let overload = load.overload(at.main, at.stopped);
     let failed = failed_steps(&evidence.steps, StepStatus::Failed);
     let forbids_success = |failed: &FailedStep| {
-        let step = scenario.script.steps.get(failed.step.wrapping_sub(1));
+        let step = steps.get(failed.step.wrapping_sub(1));
         matches!(
             step,
             Some(Step::Expect {

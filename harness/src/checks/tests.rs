@@ -11,6 +11,7 @@ use super::list::CHECKS;
 use super::{Events, History, Input, WorkloadResults, check_history};
 use crate::evidence::{Evidence, Milestones, Observation, RunRecord};
 use crate::maelstrom::MessageCounts;
+use crate::plan::Faults;
 use crate::tests::{MS, evidence, observation, parse, plan, record};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -136,7 +137,7 @@ impl Run {
     /// Gives the target a description with `keys`.
     fn describe(&mut self, keys: &str) {
         let text = format!("name = 't'\nport = 1\ncommand = ['t']\n{keys}");
-        self.evidence.plan.system = Some(toml::from_str(&text).unwrap());
+        self.evidence.plan.cluster.system = Some(toml::from_str(&text).unwrap());
     }
 
     /// Adds an event of n2 at `ms`.
@@ -148,7 +149,7 @@ impl Run {
     /// Gives the run a scenario of one expectation, which ends with `status`.
     fn expect(&mut self, status: &str) {
         let scenario = "name = 's'\nsummary = 's'\nstep = [{ expect = 'leader' }]";
-        self.evidence.plan.scenario = Some(toml::from_str(scenario).unwrap());
+        self.evidence.plan.faults = Faults::Scenario(toml::from_str(scenario).unwrap());
         let step = json!({ "time_ns": 1, "step": 1, "what": status, "text": "x", "message": "" });
         self.evidence.steps = vec![parse(step)];
     }

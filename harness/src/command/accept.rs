@@ -139,7 +139,7 @@ fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Fai
 fn adjacent_file(evidence: &Evidence) -> Option<PathBuf> {
     let file = Path::new(evidence.record.target_file.as_ref()?);
     let name = Description::name_in(file)?;
-    (name == evidence.plan.target).then(|| file.with_file_name(KNOWN_FILE))
+    (name == evidence.plan.cluster.target).then(|| file.with_file_name(KNOWN_FILE))
 }
 
 /// Returns the findings of `runs` that `args` select, and that `file` does not cover.
@@ -148,14 +148,14 @@ fn uncovered(runs: &mut [FailedRun], file: &KnownFile, args: &AcceptArgs) -> Vec
     let (today, mut observed) = (Date::today(), Vec::new());
     for (index, FailedRun { evidence, verdict }) in runs.iter_mut().enumerate() {
         let (plan, mut entries) = (&evidence.plan, file.entries.clone());
-        entries.retain(|entry| entry.applies(&plan.target, &today));
+        entries.retain(|entry| entry.applies(&plan.cluster.target, &today));
         identify_findings(verdict, evidence, &entries);
         let new = verdict.findings.iter().filter(|one| one.known.is_none());
         let selected = new.filter(|one| kinds.is_empty() || kinds.contains(&one.signature.kind));
         observed.extend(selected.map(|finding| Observed {
             run: index,
-            target: plan.target.clone(),
-            is_mix: plan.workload.is_mix(),
+            target: plan.cluster.target.clone(),
+            is_mix: plan.clients.workload.is_mix(),
             signature: finding.signature.clone(),
         }));
     }

@@ -58,19 +58,21 @@ impl Commands {
     /// Returns the commands of `plan`, or `None` if its target is compiled into this program and
     /// gets only its own random flags, and its workload is built in.
     pub(super) fn of(plan: &Plan) -> Option<Self> {
-        let random = match &plan.system {
+        let random = match &plan.cluster.system {
             Some(system) => system.random_flags.concat(),
             None => Raft.variations().concat(),
         };
-        let mut node_flags = plan.node_flags.clone();
+        let mut node_flags = plan.cluster.node_flags.clone();
         node_flags.retain(|flag| !random.contains(flag));
-        let is_custom = plan.node_binary.is_some() || !node_flags.is_empty();
-        (plan.system.is_some() || plan.custom.is_some() || is_custom).then(|| Commands {
-            node_binary: plan.node_binary.clone(),
-            node_flags,
-            options: plan.options.clone(),
-            system: plan.system.clone(),
-            custom: plan.custom.clone(),
+        let is_custom = plan.cluster.node_binary.is_some() || !node_flags.is_empty();
+        (plan.cluster.system.is_some() || plan.clients.custom.is_some() || is_custom).then(|| {
+            Commands {
+                node_binary: plan.cluster.node_binary.clone(),
+                node_flags,
+                options: plan.cluster.options.clone(),
+                system: plan.cluster.system.clone(),
+                custom: plan.clients.custom.clone(),
+            }
         })
     }
 
@@ -258,7 +260,7 @@ pub(super) fn approve_stored(directory: &Path) {
     let Ok(mut plan) = Plan::stored(&directory.join("plan.toml")) else {
         return;
     };
-    let mut system = plan.system.iter_mut();
+    let mut system = plan.cluster.system.iter_mut();
     if system.all(|system| system.resolve_programs(directory).is_ok()) {
         drop(admit(&plan, Origin::User, true));
     }

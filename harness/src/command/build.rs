@@ -20,7 +20,7 @@ const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_S
 /// If an image of the target is unavailable.
 pub(super) fn of_plan(plan: &Plan, targets: &Targets) -> Result<Build, Failure> {
     let mut plan = plan.clone();
-    if let Some(system) = &mut plan.system {
+    if let Some(system) = &mut plan.cluster.system {
         system.fetch_images().map_err(Failure::usage)?;
     }
     Ok(identify(&plan, &plan.resolve_target(targets)))
@@ -29,7 +29,7 @@ pub(super) fn of_plan(plan: &Plan, targets: &Targets) -> Result<Build, Failure> 
 /// Returns the build of `parts`, which are the target of `plan`. Its images must have been fetched.
 pub(super) fn identify(plan: &Plan, parts: &Parts) -> Build {
     let version = parts.programs.installed_version();
-    let node_binary = plan.node_binary.as_deref();
+    let node_binary = plan.cluster.node_binary.as_deref();
     Build {
         version: version.or_else(|| parts.target.version()),
         commit: commit(plan.target_file().or(node_binary)),
@@ -39,13 +39,13 @@ pub(super) fn identify(plan: &Plan, parts: &Parts) -> Build {
 
 fn digest(plan: &Plan) -> String {
     let mut digest = Digest::default();
-    if let Some(system) = &plan.system {
+    if let Some(system) = &plan.cluster.system {
         digest = system.files_digest();
-        for (name, path) in system.installed_files(&plan.options) {
+        for (name, path) in system.installed_files(&plan.cluster.options) {
             digest.add_text(&name);
             digest.add_file(&path);
         }
-    } else if let Some(binary) = &plan.node_binary {
+    } else if let Some(binary) = &plan.cluster.node_binary {
         digest.add_file(binary);
     } else {
         digest.add_checksum(own_checksum());

@@ -270,13 +270,15 @@ impl RunWorkload {
         let path = history.with_file_name("plan.toml");
         let plan = Plan::stored(&path);
         if let Ok(plan) = &plan
-            && args.workload.is_none_or(|name| name == plan.workload)
+            && args
+                .workload
+                .is_none_or(|name| name == plan.clients.workload)
         {
             return Ok(Some(RunWorkload {
-                name: plan.workload,
+                name: plan.clients.workload,
                 load: plan.load(),
                 components: plan.components(),
-                guarantees: plan.guarantees.clone(),
+                guarantees: plan.checks.guarantees.clone(),
                 is_guessed: false,
                 unreadable_plan: None,
             }));

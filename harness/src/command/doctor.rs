@@ -82,7 +82,7 @@ fn default_run(rows: &[Row], sandbox: SandboxSetting) -> Result<Vec<FaultClass>,
         let mut rows = rows.iter().filter(|row| row.fault == *class);
         class.uses_admin_commands() || rows.any(Row::is_available)
     };
-    let mut left_out = Vec::from_iter(plan.excluded_faults.keys().copied());
+    let mut left_out = Vec::from_iter(plan.injection.excluded_faults.keys().copied());
     while let Some(class) = plan
         .classes()
         .into_keys()

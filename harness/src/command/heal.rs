@@ -35,12 +35,12 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
     let mut plan = Plan::stored(&run.join("plan.toml"))?;
     let local = "the run's cluster was not external, so its faults ended with it";
     let count = plan.external().ok_or_else(|| invalid(&local))?.nodes.len();
-    if count != usize::from(plan.nodes) {
+    if count != usize::from(plan.cluster.nodes) {
         return Err(invalid(
             &"the plan's `nodes` differs from its list of nodes",
         ));
     }
-    let pending = UndoLog::read(&run, plan.nodes).map_err(|error| invalid(&error))?;
+    let pending = UndoLog::read(&run, plan.cluster.nodes).map_err(|error| invalid(&error))?;
     if pending.is_empty() {
         let printed = print("nothing to heal\n");
         return Ok(exit_after_printing(printed, Exit::Valid));
@@ -50,9 +50,9 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
             "ordeal: line {number} of undo.jsonl is invalid; heal its fault by hand, and delete it"
         ));
     }
-    if let Some(system) = &mut plan.system {
+    if let Some(system) = &mut plan.cluster.system {
         system.resolve_programs(&run)?;
-        System::new(system.clone(), &plan.options).map_err(|error| invalid(&error))?;
+        System::new(system.clone(), &plan.cluster.options).map_err(|error| invalid(&error))?;
     }
     approval::require(&plan, args.yes)?;
 
@@ -89,7 +89,11 @@ fn await_commands(run: &Path, plan: &Plan) -> bool {
     let Ok(lock) = confined::open(&run.join(COMMANDS_LOCK)) else {
         return true;
     };
-    let timeout = plan.system.as_ref().map(Description::command_timeout);
+    let timeout = plan
+        .cluster
+        .system
+        .as_ref()
+        .map(Description::command_timeout);
     let deadline = Instant::now() + timeout.unwrap_or_default();
     while matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
         if Instant::now() >= deadline {
@@ -127,12 +131,17 @@ fn commands(
     runtime: &Runtime,
 ) -> Result<Commands, Failure> {
     // The faults may keep the version command from working.
-    plan.system.iter_mut().for_each(|it| it.version.clear());
+    plan.cluster
+        .system
+        .iter_mut()
+        .for_each(|it| it.version.clear());
     let parts = plan.resolve_target(targets);
-    let begun = parts.programs.begin(directory, &addresses, plan.nodes);
+    let begun = parts
+        .programs
+        .begin(directory, &addresses, plan.cluster.nodes);
     begun.map_err(Failure::harness)?;
     let directory = RunDirectory::existing(directory.to_owned());
-    Node::first(plan.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+    Node::first(plan.cluster.nodes).try_for_each(|node| directory.node(node).map(drop))?;
     Ok(Commands {
         driver: parts.driver,
         addresses,

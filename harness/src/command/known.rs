@@ -26,11 +26,12 @@ pub(super) fn listed(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry
         return Ok(Vec::new());
     };
     let mut file = KnownFile::read(&path).map_err(Failure::usage)?;
-    for warning in file.warnings(&plan.target, &Date::today()) {
+    for warning in file.warnings(&plan.cluster.target, &Date::today()) {
         let path = printable::path(&path);
         print_error_line(format_args!("ordeal: warning: {path}: {warning}"));
     }
-    file.entries.retain(|entry| entry.is_about(&plan.target));
+    file.entries
+        .retain(|entry| entry.is_about(&plan.cluster.target));
     Ok(file.entries)
 }
 

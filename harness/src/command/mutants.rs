@@ -253,8 +253,9 @@ impl MutantRunner<'_> {
         };
         let made = plan::over(draft, Draft::default(), self.targets, || run.seed)?;
         let (mut plan, is_generated) = made;
-        plan.defects.extend(run.defect.clone());
-        plan.node_flags
+        plan.cluster.defects.extend(run.defect.clone());
+        plan.cluster
+            .node_flags
             .extend(run.black_box.then(|| NO_TRACE.to_owned()));
         Ok((plan.to_toml(), is_generated))
     }

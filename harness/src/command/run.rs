@@ -132,13 +132,18 @@ fn attempt(
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
     let (mut plan, is_generated, origin) = make(args, targets)?;
-    if let Some(system) = plan.system.as_mut().filter(|_| args.target_file.is_some()) {
+    if let Some(system) = plan
+        .cluster
+        .system
+        .as_mut()
+        .filter(|_| args.target_file.is_some())
+    {
         system.source.clone_from(&args.target_file);
     }
     let known = known::applicable(&plan, args.campaign.known.as_deref())?;
     if args.dry_run {
         if args.operations > 0 && origin == Origin::Plan {
-            approval::require_workload(plan.custom.as_ref(), args.yes)?;
+            approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
         }
         let workload = plan.load();
         let text = dry_run(&plan, is_generated, &*workload, args.operations);
@@ -163,9 +168,13 @@ fn attempt(
     if is_approved {
         approval::approve_stored(setting.directory.path());
     }
-    plan.plan.custom.iter().try_for_each(custom::try_programs)?;
+    plan.plan
+        .clients
+        .custom
+        .iter()
+        .try_for_each(custom::try_programs)?;
     (setting.rerun, setting.is_verbose) = (rerun(args, &plan.plan), args.verbose);
-    let recovery_bound = plan.plan.recovery_bound;
+    let recovery_bound = plan.plan.phases.recovery_bound;
     setting.limit = (args.campaign.limit).map(|total| Limit::new(total, recovery_bound));
     setting.known = known;
     print_error_line(header(&plan, &setting));
@@ -227,14 +236,14 @@ fn conclude(
 
 /// Prints a note if the plan's scenario expects another exit code.
 fn note_unexpected_exit(plan: &Plan, verdict: &Verdict) {
-    if let Some(scenario) = &plan.scenario
+    if let Some(expected) = plan.faults.expected_exit()
         && verdict.signal.is_none()
-        && scenario.exit != verdict.exit().code()
+        && expected != verdict.exit().code()
     {
         print_error_line(format_args!(
             "ordeal: scenario {} expects exit code {}, but the run's exit code is {}",
-            scenario.name,
-            scenario.exit,
+            plan.nemesis_name(),
+            expected,
             verdict.exit().code()
         ));
     }
@@ -246,7 +255,7 @@ fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool, Origin), 
     let origin = Origin::of(&flags, &file);
     let built = plan::over(flags, file, targets, fresh_seed)?;
     if let ((plan, false), Some(path)) = (&built, &args.plan)
-        && !plan.schedule.faults.is_empty()
+        && !plan.faults.scheduled().is_empty()
         && (args.settings.time.is_some()
             || args.settings.nodes.is_some()
             || args.settings.seed.is_some())

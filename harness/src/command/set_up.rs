@@ -33,7 +33,7 @@ pub(super) fn set_up(
     targets: &Targets,
     (provider, cleanup): (Option<&Arc<dyn Provider>>, impl FnOnce()),
 ) -> Result<(ResolvedPlan, RunSetting), Failure> {
-    if let Some(system) = &mut plan.system {
+    if let Some(system) = &mut plan.cluster.system {
         // The sandbox has no network.
         system.fetch_images().map_err(Failure::usage)?;
     }
@@ -41,7 +41,7 @@ pub(super) fn set_up(
     if let Some(reason) = parts.target.unavailable() {
         let reason = format!(
             "target {} is not available on this machine: {reason}",
-            plan.target
+            plan.cluster.target
         );
         return Err(Failure::usage(reason));
     }
@@ -95,14 +95,19 @@ fn create_directory(
     plan: &mut Plan,
     processes: Option<Result<RunProcesses, StoreError>>,
 ) -> Result<RunDirectory, Failure> {
-    let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
+    let name = format!(
+        "{}-{}-{}",
+        plan.cluster.target,
+        plan.workload_name(),
+        plan.seed
+    );
     let directory = RunDirectory::create(results, &name)?;
     if let Some(processes) = processes.transpose()? {
         // With this record, `ordeal clean` can find the run's processes if it is killed.
         let json = serde_json::to_vec(&processes).expect("process ids can be represented as JSON");
         directory.write(PROCESSES_FILE, &json)?;
     }
-    if let Some(system) = &mut plan.system {
+    if let Some(system) = &mut plan.cluster.system {
         let copied = system.copy_programs(directory.path());
         copied.map_err(
             directory.error_context("copy the target's executables to", directory.path()),
@@ -115,8 +120,10 @@ fn create_directory(
 /// and adapts the plan.
 fn lacks_namespaces(plan: &mut Plan, generated_for: Option<&dyn Target>) -> Result<bool, Failure> {
     // Naming a network backend asks for namespaces as clearly as `--sandbox` does.
-    if plan.sandbox != SandboxSetting::Auto || plan.network != BackendPreference::Auto {
-        return Ok(plan.sandbox == SandboxSetting::Unprivileged);
+    if plan.backends.sandbox != SandboxSetting::Auto
+        || plan.backends.network != BackendPreference::Auto
+    {
+        return Ok(plan.backends.sandbox == SandboxSetting::Unprivileged);
     }
     let failed = |error| Failure::harness(format!("cannot test for namespaces: {error}"));
     if namespace_obstacle().map_err(failed)?.is_none() {
@@ -138,17 +145,18 @@ fn set_up_namespaces(
     let sandbox = enter_with_cleanup(cleanup).map_err(Failure::harness)?;
     let (network, disk) = select_backends(plan, generated_for, |plan| {
         let needs_switch = plan
-            .faults()
+            .possible_faults()
             .faults
             .iter()
             .any(|it| it.fault.needs_switch());
         let preference = if needs_switch {
             BackendPreference::Switch
         } else {
-            plan.network
+            plan.backends.network
         };
-        let (mut network, mut rows) = choose_network(&sandbox, preference, &plan.faults().needs());
-        if preference != plan.network {
+        let (mut network, mut rows) =
+            choose_network(&sandbox, preference, &plan.possible_faults().needs());
+        if preference != plan.backends.network {
             "iptables cannot hold or wait for packets".clone_into(&mut network.why);
         }
         let (disk, disk_rows) = select_disks(plan, &sandbox)?;
@@ -171,7 +179,7 @@ fn set_up_unprivileged(
 ) -> Result<(LocalSite, BackendChoices), Failure> {
     let mark = enter_unprivileged(cleanup).map_err(Failure::harness)?;
     let disks = select_backends(plan, generated_for, |plan| {
-        let needs = plan.faults().needs();
+        let needs = plan.possible_faults().needs();
         let disks = needs.disk_fault_kinds().first().map(|_| DiskKind::Seccomp);
         Ok((disks, examine_unprivileged(mark, Some(&needs))))
     })?;
@@ -213,9 +221,9 @@ type DiskChoice = (DiskKind, String);
 
 /// Selects the disk backend. Also returns the results of its probes.
 fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
-    match plan.disk {
+    match plan.backends.disk {
         DiskSetting::Backend(preference) => {
-            let (choice, rows) = choose_disks(sandbox, preference, &plan.faults().needs());
+            let (choice, rows) = choose_disks(sandbox, preference, &plan.possible_faults().needs());
             Ok((
                 choice.map(|choice| (choice.backend.into(), choice.to_string())),
                 rows,

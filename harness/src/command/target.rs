@@ -220,7 +220,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         };
         print_error_line(format_args!("{mark}  {:<32} {detail}", inspection.name));
     };
-    let nodes = plan.plan.nodes;
+    let nodes = plan.plan.cluster.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
     if let (Err(error), Some(_)) = (&inspected, &temporary) {
         let logs = relevant_logs(error, nodes);

@@ -19,7 +19,7 @@ pub(super) fn record(
     verdict: &Verdict,
     run: &Path,
 ) -> Result<RunRecord, HistoryError> {
-    let faults = records(&plan.faults().faults, faults);
+    let faults = records(&plan.possible_faults().faults, faults);
     let history = HistoryFile::of(&RunDirectory::existing(run.to_owned()), u64::MAX);
     let span = span(history.events()?)?;
     let ms = |ms: u64| ms.saturating_mul(1_000_000);
@@ -42,7 +42,7 @@ pub(super) fn record(
             recovered: span.last,
         },
         faults,
-        served: vec![None; usize::from(plan.nodes)],
+        served: vec![None; usize::from(plan.cluster.nodes)],
         interrupted: verdict.interrupted.clone(),
         signal: verdict.signal,
         facts,

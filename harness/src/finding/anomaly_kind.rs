@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn manual_defines_every_kind() {
-        let manual = include_str!("../../docs/verdicts.md");
+        let manual = include_str!("../../../docs/verdicts.md");
         let is_undefined = |words: &&str| !manual.contains(&format!("`{words}`"));
         let undefined = Vec::from_iter(AnomalyKind::names().filter(is_undefined));
         assert!(undefined.is_empty(), "verdicts.md lacks {undefined:?}");

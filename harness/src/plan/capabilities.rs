@@ -53,10 +53,10 @@ pub(crate) struct Capabilities {
 impl Plan {
     /// Derives the capabilities. They are not cached, because callers may change a plan's fields.
     pub(crate) fn capabilities(&self) -> Capabilities {
-        let system = self.system.as_ref();
+        let system = self.cluster.system.as_ref();
         let (is_described, is_external) = (system.is_some(), self.external().is_some());
-        let is_maelstrom = self.maelstrom.is_some();
-        let has_bundled_api = !is_described && self.target == Raft.name();
+        let is_maelstrom = self.clients.maelstrom.is_some();
+        let has_bundled_api = !is_described && self.cluster.target == Raft.name();
         let lacks_cas =
             |it: &Description| it.client.unsupported.contains(&UnsupportedOperation::Cas);
         let is_other_mode =
@@ -64,7 +64,7 @@ impl Plan {
         let has_history = !system.is_some_and(|it| it.test_commands);
         Capabilities {
             has_history,
-            has_built_in_operations: self.custom.is_none(),
+            has_built_in_operations: self.clients.custom.is_none(),
             has_named_workload: has_history && !is_maelstrom,
             has_cas: !system.is_some_and(lacks_cas),
             has_deletes: system.is_some_and(|it| it.client.deletes),
@@ -79,25 +79,29 @@ impl Plan {
             reports_leader: system.is_none_or(Description::reports_leader),
             needs_polls_for_admin: is_described,
             declares_admin_commands: is_described,
-            needs_promotion: has_bundled_api && self.node_flags.iter().any(is_other_mode),
+            needs_promotion: has_bundled_api && self.cluster.node_flags.iter().any(is_other_mode),
         }
     }
 
     /// Returns the fixed primary, if the target has no failover.
     pub(crate) fn fixed_primary(&self) -> Option<Node> {
-        let system = self.system.as_ref();
+        let system = self.cluster.system.as_ref();
         system.filter(|system| !system.failover).map(|_| Node(1))
     }
 
     /// Returns the time that the target may take to elect a new leader.
     pub(crate) fn election_timeout(&self) -> Duration {
-        let system = self.system.as_ref();
+        let system = self.cluster.system.as_ref();
         system.map_or_else(Times::default, Description::times).elect
     }
 
     /// Returns the roles that the target declares.
     pub(crate) fn declared_roles(&self) -> Vec<Role> {
-        self.system.iter().flat_map(Description::roles).collect()
+        self.cluster
+            .system
+            .iter()
+            .flat_map(Description::roles)
+            .collect()
     }
 
     /// Returns the nodes that run in a root file system of their own, with their roles.
@@ -113,18 +117,19 @@ impl Plan {
 
     /// Returns the workloads that the target serves, if the plan records them.
     pub(crate) fn declared_workloads(&self) -> Option<&[WorkloadName]> {
-        Some(&self.system.as_ref()?.workloads)
+        Some(&self.cluster.system.as_ref()?.workloads)
     }
 
     /// Returns the patterns that the target declares for its nodes' output.
     pub(crate) fn log_patterns(&self) -> Option<&Logs> {
-        Some(&self.system.as_ref()?.logs)
+        Some(&self.cluster.system.as_ref()?.logs)
     }
 
     /// Returns the names by which the nodes know each other.
     pub(crate) fn node_names(&self) -> NodeNames {
-        let nodes = Node::first(self.nodes);
+        let nodes = Node::first(self.cluster.nodes);
         let ids = self
+            .clients
             .maelstrom
             .as_ref()
             .map(|test| nodes.map(|it| test.id(it)).collect());
@@ -133,17 +138,23 @@ impl Plan {
 
     /// Returns true if the live log includes the nodes' output.
     pub(crate) fn shows_node_output(&self) -> bool {
-        self.maelstrom.as_ref().is_some_and(|test| test.log_stderr)
+        self.clients
+            .maelstrom
+            .as_ref()
+            .is_some_and(|test| test.log_stderr)
     }
 
     /// Returns true if no fault can have an effect on `group`.
     pub(super) fn is_idle(&self, group: &str) -> bool {
-        self.system.as_ref().is_some_and(|it| it.is_idle(group))
+        self.cluster
+            .system
+            .as_ref()
+            .is_some_and(|it| it.is_idle(group))
     }
 
     /// Starts the measurements of availability, messages and stability, if the plan has them.
     pub(crate) fn measurements(&self) -> Option<Measurements<'_>> {
-        self.maelstrom.as_ref().map(Measurements::new)
+        self.clients.maelstrom.as_ref().map(Measurements::new)
     }
 }
 

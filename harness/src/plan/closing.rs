@@ -38,18 +38,20 @@ impl Plan {
     /// a nemesis that is not limited to one kind, and if the target must survive them without loss.
     pub(super) fn set_closing_steps(&mut self, written: [Option<bool>; 2], is_generated: bool) {
         // The steps precede final reads, which need a history.
-        let is_broad = (self.nemesis.is_combined() || self.is_sweep() || !self.episodes.is_empty())
+        let is_broad = (self.injection.nemesis.is_combined()
+            || self.is_sweep()
+            || self.faults.policy().chooses_classes)
             && self.capabilities().has_history;
-        let is_long = self.time.as_millis() >= TIME_MIN_MS;
+        let is_long = self.phases.time.as_millis() >= TIME_MIN_MS;
         let is_wanted = is_generated && is_broad && is_long;
-        let (promised, topology) = (&self.guarantees, self.topology());
+        let (promised, topology) = (&self.checks.guarantees, self.topology());
         let survives = |class: FaultClass| {
             let faults = &promised.loss_faults;
             let has_window = faults.is_empty() || faults.contains(&class.into());
             let mut groups = topology.groups().into_iter();
             promised.documented_loss.is_none()
                 && !(promised.loss_window.is_some() && has_window)
-                && !self.excluded_faults.contains_key(&class)
+                && !self.injection.excluded_faults.contains_key(&class)
                 && groups.all(|group| !self.unsupported_in(group).contains(&class))
         };
         let rotates = self.has_visible_failover()
@@ -59,7 +61,7 @@ impl Plan {
         // A node may detect damage only at a later start, and is then right to stop.
         let restarts =
             survives(FaultClass::Kill) && !self.classes().contains_key(&FaultKind::Damage);
-        self.closing = ClosingSteps {
+        self.phases.closing = ClosingSteps {
             rotate_leaders: written[0].unwrap_or(is_wanted && rotates),
             final_restart: written[1].unwrap_or(is_wanted && restarts),
         };
@@ -67,7 +69,11 @@ impl Plan {
 
     /// Returns true if a nemesis of the plan is a sweep.
     pub(crate) fn is_sweep(&self) -> bool {
-        self.nemesis.declared().iter().any(|name| is_sweep(name))
+        self.injection
+            .nemesis
+            .declared()
+            .iter()
+            .any(|name| is_sweep(name))
     }
 }
 
@@ -91,7 +97,7 @@ mod tests {
             ("loss_window = '1s'", (false, false)),
             ("target = 'postgres'", (false, true)),
         ] {
-            let steps = plan(&format!("seed = 2; {text}")).unwrap().closing;
+            let steps = plan(&format!("seed = 2; {text}")).unwrap().phases.closing;
             let actual = (steps.rotate_leaders, steps.final_restart);
             assert_eq!(actual, expected, "{text}");
         }
@@ -106,7 +112,7 @@ mod tests {
     fn default_runs_have_only_the_triggers_that_the_target_and_the_backends_permit() {
         let has = |text: &str, predicate: fn(&FaultSpec) -> bool| {
             let plans = (1..=3).map(|seed| plan(&format!("seed = {seed}; {text}")).unwrap());
-            let mut faults = plans.flat_map(|plan| plan.faults().into_owned().faults);
+            let mut faults = plans.flat_map(|plan| plan.possible_faults().into_owned().faults);
             faults.any(|one| predicate(&one.fault))
         };
         assert!(has("", FaultSpec::needs_switch));

@@ -72,17 +72,24 @@ impl Draft {
 impl Plan {
     /// Returns the capacity of each node's disk in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
-        let declared = self.system.as_ref().and_then(|system| system.disk_capacity);
-        let capacity = self.disk_capacity.or(declared);
+        let declared = self
+            .cluster
+            .system
+            .as_ref()
+            .and_then(|system| system.disk_capacity);
+        let capacity = self.backends.disk_capacity.or(declared);
         capacity.map_or(DEFAULT_CAPACITY, |capacity| capacity.0)
     }
 
     /// Describes the planned faults that the requested file system cannot inject, if there are any.
     fn unsupported_disk_faults(&self) -> Option<String> {
-        let all = self.faults();
-        let faults = all.faults.iter().filter(|it| self.disk.lacks(&it.fault));
+        let all = self.possible_faults();
+        let faults = all
+            .faults
+            .iter()
+            .filter(|it| self.backends.disk.lacks(&it.fault));
         let faults = faults.map(|planned| format!("fault {} ({})", planned.id, planned.fault));
-        let faults = faults.take(if self.episodes.is_empty() {
+        let faults = faults.take(if self.faults.policy().lists_each_fault {
             usize::MAX
         } else {
             1
@@ -109,9 +116,9 @@ impl Plan {
         mut self,
         disk: DiskSetting,
     ) -> Result<(Self, Option<String>), PlanError> {
-        self.disk = disk;
+        self.backends.disk = disk;
         let omitted = self.unsupported_disk_faults();
-        self.schedule.faults.retain(|it| !disk.lacks(&it.fault));
+        self.faults.retain_scheduled(|it| !disk.lacks(&it.fault));
         self.retain_rounds(|_, round| !round.faults().any(|fault| disk.lacks(&fault)))?;
         Ok((self.check_disk()?, omitted))
     }
@@ -127,13 +134,21 @@ mod tests {
         assert!(plan("disk = 'xfs'\nnemesis = 'wipe'").is_err());
         let generated = plan("disk = 'xfs'\nnemesis = 'flip-flop'\ntime = '10m'").unwrap();
         assert!(generated.to_toml().contains("disk = \"xfs\""));
-        let (moved, omitted) = plan("").unwrap().move_to(generated.disk).unwrap();
-        let faults = moved.faults().into_owned().faults;
-        assert!(omitted.is_some() && !faults.iter().any(|it| generated.disk.lacks(&it.fault)));
+        let (moved, omitted) = plan("").unwrap().move_to(generated.backends.disk).unwrap();
+        let faults = moved.possible_faults().into_owned().faults;
+        assert!(
+            omitted.is_some()
+                && !faults
+                    .iter()
+                    .any(|it| generated.backends.disk.lacks(&it.fault))
+        );
         let listed = "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'damage n1: wipe' }, \
                       { id = 2, at_ms = 9000, for_ms = 9, fault = 'kill n2' }]";
-        let (moved, omitted) = plan(listed).unwrap().move_to(generated.disk).unwrap();
-        assert_eq!(moved.schedule.faults.len(), 1);
+        let (moved, omitted) = plan(listed)
+            .unwrap()
+            .move_to(generated.backends.disk)
+            .unwrap();
+        assert_eq!(moved.faults.scheduled().len(), 1);
         insta::assert_snapshot!(omitted.unwrap());
     }
 
@@ -141,12 +156,15 @@ mod tests {
     fn first_start_is_crashed_only_on_request() {
         for time in ["2s", "30s"] {
             let text = format!("crash_first_start = true\ntime = '{time}'");
-            assert_eq!(plan(&text).unwrap().episodes.names()[0], "first-start");
+            assert_eq!(
+                plan(&text).unwrap().faults.episodes()[0].theme,
+                "first-start"
+            );
             let plan = plan(&format!("{text}\nnemesis = 'swarm'")).unwrap();
-            let first = &plan.schedule.faults[0];
+            let first = &plan.faults.scheduled()[0];
             assert_eq!(first.fault, "power-loss all".parse().unwrap());
-            assert_eq!((first.at_ms, plan.warm_up.as_millis()), (0, 0));
-            assert_eq!(plan.schedule.faults.len() > 1, time == "30s");
+            assert_eq!((first.at_ms, plan.phases.warm_up.as_millis()), (0, 0));
+            assert_eq!(plan.faults.scheduled().len() > 1, time == "30s");
         }
     }
 

@@ -332,12 +332,45 @@ pub(super) fn read_text(path: &Path) -> Result<String, PlanError> {
 /// If `text` is not a plan.
 pub(super) fn parse(text: &str, path: &Path) -> Result<Draft, PlanError> {
     let draft: Result<Draft, _> = toml::from_str(text);
-    let mut draft = draft.map_err(|source| PlanError::Malformed {
-        path: path.to_owned(),
-        source: Box::new(source),
-    })?;
+    let mut draft = draft.map_err(|source| explain(source, text, path))?;
     if let Some(scenario) = &mut draft.scenario {
         scenario.locate(&path.display().to_string(), text);
     }
     Ok(draft)
+}
+
+/// Returns the error for a `text` that is not a plan, with advice if it is another of our files.
+fn explain(source: toml::de::Error, text: &str, path: &Path) -> PlanError {
+    let table: toml::Table = toml::from_str(text).unwrap_or_default();
+    let has = |key: &str| table.contains_key(key);
+    let mut argument = printable::path(path);
+    if !crate::config::names::is_path(&argument) {
+        argument.insert_str(0, "./");
+    }
+    if has("name") && (has("rounds") || has("steps")) {
+        PlanError::ThemeAsPlan(argument)
+    } else if has("name") && ["client", "command", "roles", "image"].into_iter().any(has) {
+        PlanError::TargetAsPlan(argument)
+    } else {
+        PlanError::Malformed {
+            path: path.to_owned(),
+            source: Box::new(source),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn theme_or_target_given_as_a_plan_gets_advice() {
+        let error = |text| parse(text, Path::new("mine")).unwrap_err();
+        for (name, text) in crate::plan::THEMES {
+            assert!(matches!(error(*text), PlanError::ThemeAsPlan(_)), "{name}");
+        }
+        let target = error(include_str!("../../systems/etcd/target.toml"));
+        assert!(matches!(target, PlanError::TargetAsPlan(path) if path == "./mine"));
+        assert!(matches!(error("name = 'a'"), PlanError::Malformed { .. }));
+    }
 }

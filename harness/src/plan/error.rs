@@ -23,6 +23,11 @@ pub(crate) enum ListProblem {
     NotAlone(Nemesis),
     #[error("the run is too short for a fault of {0}; raise --time, or shorten the list")]
     NoTime(Nemesis),
+    #[error(
+        "the theme file {0} cannot be part of a list; use it alone, or copy it into a plan as a \
+         [[theme]] table and list its name"
+    )]
+    ThemeFile(String),
 }
 
 /// An invalid plan. Nothing has been started when this is returned.
@@ -64,6 +69,12 @@ pub(crate) enum PlanError {
         path: PathBuf,
         source: Box<toml::de::Error>,
     },
+    /// A theme was given in place of a plan.
+    #[error("{0} is a theme, not a plan; pass it as `--nemesis {0}`")]
+    ThemeAsPlan(String),
+    /// A target description was given in place of a plan.
+    #[error("{0} is a target description, not a plan; pass it as `--target {0}`")]
+    TargetAsPlan(String),
     /// The file has an unsupported format version.
     #[error("the plan has format version {0}, but this ordeal supports only version {FORMAT}")]
     Format(u32),

@@ -20,7 +20,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(120);
 pub(super) fn limited_nemesis(
     system: &Description,
     named: Option<&str>,
-    (model, themes): (&ClusterModel, &[&str]),
+    model: &ClusterModel,
+    themes: &[&str],
 ) -> Option<Result<Nemeses, PlanError>> {
     let external = system.external.as_ref();
     external.filter(|external| !external.has_commands())?;
@@ -41,13 +42,15 @@ pub(super) fn limited_nemesis(
 impl Plan {
     /// Returns the description of the cluster, if it is external.
     pub(crate) fn external(&self) -> Option<&External> {
-        self.system.as_ref()?.external.as_ref()
+        self.cluster.system.as_ref()?.external.as_ref()
     }
 
     /// Returns true if the run may do anything to an external cluster besides its workload.
     pub(crate) fn has_external_faults(&self) -> bool {
-        let has_faults = || !(self.faults().faults.is_empty() && self.closing.is_empty());
-        let has_steps = self.scenario.is_some() || self.promote_after.is_some();
+        let has_faults =
+            || !(self.possible_faults().faults.is_empty() && self.phases.closing.is_empty());
+        let has_steps =
+            self.faults.policy().acts_without_faults || self.cluster.promote_after.is_some();
         self.external().is_some() && (has_steps || has_faults())
     }
 
@@ -58,8 +61,16 @@ impl Plan {
             FaultKind::Pause | FaultKind::Partition => kind.released(),
             _ => None,
         });
-        let restart = self.closing.final_restart.then_some(FaultClass::Kill);
-        let rotation = self.closing.rotate_leaders.then_some(FaultClass::Partition);
+        let restart = self
+            .phases
+            .closing
+            .final_restart
+            .then_some(FaultClass::Kill);
+        let rotation = self
+            .phases
+            .closing
+            .rotate_leaders
+            .then_some(FaultClass::Partition);
         classes.chain(restart).chain(rotation).collect()
     }
 
@@ -83,7 +94,7 @@ impl Plan {
 
     /// Returns the reason why `fault` is impossible because the cluster is external, if it is.
     pub(super) fn external_obstacle(&self, fault: &FaultSpec) -> Option<String> {
-        let (system, _) = self.system.as_ref().zip(self.external())?;
+        let (system, _) = self.cluster.system.as_ref().zip(self.external())?;
         let class = fault.class().released();
         if let Some(reason) = class.and_then(|class| system.unsupported_faults.get(&class)) {
             return Some(reason.clone());
@@ -99,7 +110,7 @@ impl Plan {
                 "an external cluster has no packet faults"
             }
             (FaultAction::Partition(shape), _) => {
-                let grudge = shape.grudge(self.nodes, &[Node(1)])?;
+                let grudge = shape.grudge(self.cluster.nodes, &[Node(1)])?;
                 let mut ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);
                 ends.find(|end| end.node().is_none())?;
                 "the clients cannot be cut off from an external cluster"
@@ -115,17 +126,23 @@ impl Plan {
             return Ok(self);
         }
         let settings = [
-            ("--disk", self.disk != DiskSetting::default()),
-            ("--sandbox", self.sandbox != SandboxSetting::default()),
-            ("--network", self.network != BackendPreference::default()),
-            ("--node-flag", !self.node_flags.is_empty()),
-            ("--crash-first-start", self.crash_first_start),
+            ("--disk", self.backends.disk != DiskSetting::default()),
+            (
+                "--sandbox",
+                self.backends.sandbox != SandboxSetting::default(),
+            ),
+            (
+                "--network",
+                self.backends.network != BackendPreference::default(),
+            ),
+            ("--node-flag", !self.cluster.node_flags.is_empty()),
+            ("--crash-first-start", self.phases.crash_first_start),
         ];
         if let Some((flag, _)) = settings.iter().find(|(_, is_set)| *is_set) {
             let message = format!("{flag} does not apply to an external cluster; remove it");
             return Err(PlanError::Invalid(message));
         }
-        for planned in &self.faults().faults {
+        for planned in &self.possible_faults().faults {
             if let Some(reason) = self.external_obstacle(&planned.fault) {
                 let (id, fault) = (planned.id, &planned.fault);
                 let message = format!("cannot inject fault {id} ({fault}): {reason}");
@@ -138,14 +155,15 @@ impl Plan {
     /// Extends the recovery bound of an external cluster by its longest partition. The nodes' TCP
     /// connections may stay silent for that long afterward, which cannot be measured from here.
     pub(super) fn allow_for_tcp_backoff(&mut self, most: Span) {
-        let faults = self.schedule.faults.iter();
+        let faults = self.faults.scheduled().iter();
         let partitions = faults.filter(|it| it.fault.class() == FaultKind::Partition);
-        let longest_ms = partitions.map(|it| it.for_ms).max().unwrap_or(0);
-        let rounds_ms = u64::from(!self.episodes.is_empty()) * millis(self.election_timeout());
-        let longest_ms = longest_ms.max(rounds_ms);
+        let mut longest_ms = partitions.map(|planned| planned.for_ms).max().unwrap_or(0);
+        if self.faults.policy().outlasts_elections {
+            longest_ms = longest_ms.max(millis(self.election_timeout()));
+        }
         if self.external().is_some() {
             let backoff = Duration::from_secs(longest_ms.div_ceil(1000)).min(BACKOFF_MAX);
-            self.recovery_bound = Span(self.recovery_bound.0 + backoff).min(most);
+            self.phases.recovery_bound = Span(self.phases.recovery_bound.0 + backoff).min(most);
         }
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
     if plan.is_sweep() && schedule.faults.is_empty() {
         return Err(PlanError::Invalid(format!(
             "a run of {time_ms} ms is too short for a fault of {}; raise --time",
-            plan.nemesis
+            plan.injection.nemesis
         )));
     }
     Ok(schedule)
@@ -37,9 +37,15 @@ pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
 impl Generation<'_> {
     fn combined(&self, time_ms: u64) -> Result<FaultPlan, PlanError> {
         let (plan, model) = (self.plan, &self.model);
-        let spec = self.spec(plan.nodes, time_ms);
+        let spec = self.spec(plan.cluster.nodes, time_ms);
         let ranges = (spec.duration_ms, spec.interval_ms);
-        let named = named_bursts(model, plan.nemesis.declared(), ranges, time_ms, plan.seed);
+        let named = named_bursts(
+            model,
+            plan.injection.nemesis.declared(),
+            ranges,
+            time_ms,
+            plan.seed,
+        );
         let mut schedules = self.of_groups(time_ms)?;
         if model.topology.roles.len() == 1 && named.is_empty() {
             return Ok(schedules.swap_remove(0).1);
@@ -65,7 +71,7 @@ impl Generation<'_> {
     /// Returns a burst that cuts `group` off from the others, if the nemesis includes that.
     fn cut_off(&self, group: &str) -> Option<Burst> {
         use Nemesis::{Halves, Isolate, Mixed, Partition};
-        let mut members = self.plan.nemesis.members().iter();
+        let mut members = self.plan.injection.nemesis.members().iter();
         let is_included = members.any(|it| matches!(it, Mixed | Partition | Halves | Isolate));
         let is_supported = !self.without(group).contains(&FaultClass::Partition);
         Burst::cut_off(&self.model, group).filter(|_| is_included && is_supported)
@@ -103,7 +109,8 @@ impl Generation<'_> {
         let (plan, model) = (self.plan, &self.model);
         let is_admin = group == model.topology.admin_group();
         let excluded = plan.unsupported_in(group);
-        let is_flexible = plan.capabilities().declares_admin_commands && plan.nemesis.is_combined();
+        let is_flexible =
+            plan.capabilities().declares_admin_commands && plan.injection.nemesis.is_combined();
         let faults = schedule.faults.iter().filter_map(|one| {
             let fault = within(&one.fault, &model.topology, group)?;
             let is_supported = match fault.admin_kind() {
@@ -119,7 +126,7 @@ impl Generation<'_> {
     /// Returns the classes that a combined nemesis omits in `group`.
     fn without(&self, group: &str) -> BTreeSet<FaultClass> {
         let mut without = self.plan.unsupported_in(group);
-        without.extend(self.plan.excluded_faults.keys());
+        without.extend(self.plan.injection.excluded_faults.keys());
         if group != self.model.topology.admin_group() {
             without.extend([FaultClass::Admin, FaultClass::Membership]);
         }
@@ -127,8 +134,13 @@ impl Generation<'_> {
     }
 
     fn spec(&self, nodes: u16, time_ms: u64) -> PlanSpec {
-        let (plan, timing) = (self.plan, self.plan.timing);
-        let default = PlanSpec::new(plan.nemesis.members()[0], nodes, time_ms, plan.seed);
+        let (plan, timing) = (self.plan, self.plan.injection.timing);
+        let default = PlanSpec::new(
+            plan.injection.nemesis.members()[0],
+            nodes,
+            time_ms,
+            plan.seed,
+        );
         let or = |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
         PlanSpec {
             duration_ms: or(timing.fault_duration, default.duration_ms),
@@ -139,12 +151,12 @@ impl Generation<'_> {
 
     /// Generates the schedule of one group, as if it were the whole cluster.
     fn of_group(&self, spec: &PlanSpec) -> Result<FaultPlan, PlanError> {
-        let spacing = if self.plan.timing.is_custom() {
+        let spacing = if self.plan.injection.timing.is_custom() {
             Spacing::Sequential
         } else {
             Spacing::Overlapping
         };
-        let schedule = generate(spec, self.plan.nemesis.members(), spacing)?;
+        let schedule = generate(spec, self.plan.injection.nemesis.members(), spacing)?;
         check_members(self.plan, &schedule)?;
         Ok(schedule)
     }
@@ -152,11 +164,11 @@ impl Generation<'_> {
 
 /// Checks that `schedule` has a fault class of every member of a list of nemeses.
 fn check_members(plan: &Plan, schedule: &FaultPlan) -> Result<(), PlanError> {
-    let (members, planned) = (plan.nemesis.members(), schedule.classes());
+    let (members, planned) = (plan.injection.nemesis.members(), schedule.classes());
     let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
     match members.iter().find(is_absent) {
         Some(member) if members.len() > 1 => Err(PlanError::NemesisList {
-            list: plan.nemesis.to_string(),
+            list: plan.injection.nemesis.to_string(),
             problem: ListProblem::NoTime(*member),
         }),
         _ => Ok(()),
@@ -199,7 +211,7 @@ mod tests {
 
     /// Returns the names of the fault classes and partition shapes in `plan`.
     fn varieties(plan: &Plan) -> BTreeSet<String> {
-        let faults = plan.faults();
+        let faults = plan.possible_faults();
         let actions = faults.faults.iter().map(|it| &it.fault.action);
         let shapes = actions.filter_map(|action| match action {
             FaultAction::Partition(shape) => Some(shape.name().to_owned()),
@@ -213,7 +225,10 @@ mod tests {
     fn supported(plan: &Plan) -> BTreeSet<String> {
         let model = plan.model();
         let target = plan.resolve_target(&Targets::default()).target;
-        let (groups, commands) = (model.topology.groups(), target.orders(&plan.node_flags));
+        let (groups, commands) = (
+            model.topology.groups(),
+            target.orders(&plan.cluster.node_flags),
+        );
         let has_members = commands.contains(&AdminCommandKind::Membership);
         let is_excluded = |class: FaultClass| {
             target.without().contains_key(&class)
@@ -224,8 +239,8 @@ mod tests {
         let classes = FaultKind::ALL.into_iter().filter(|kind| match kind {
             _ if kind.released().is_some_and(is_excluded) => false,
             FaultKind::Admin => commands.len() > usize::from(has_members),
-            FaultKind::Membership => has_members && plan.nodes > 2,
-            FaultKind::Damage => target.distrusts_disks() && plan.nodes > 2,
+            FaultKind::Membership => has_members && plan.cluster.nodes > 2,
+            FaultKind::Damage => target.distrusts_disks() && plan.cluster.nodes > 2,
             FaultKind::Custom => !model.custom.is_empty(),
             FaultKind::Upgrade => !model.upgrades.is_empty(),
             _ => true,
@@ -277,11 +292,14 @@ mod tests {
             for (seed, nemesis) in (1..5).zip(["swarm", "mixed", "flip-flop"].iter().cycle()) {
                 let plan = plan(target, seed, nemesis);
                 let (text, case) = (plan.to_toml(), format!("{target}, {nemesis}, seed {seed}"));
-                assert_eq!(plan.episodes.is_empty(), *nemesis != "mixed", "{case}");
+                assert_eq!(
+                    plan.faults.episodes().is_empty(),
+                    *nemesis != "mixed",
+                    "{case}"
+                );
                 let draft: Draft = toml::from_str(&text).unwrap();
                 let again = draft.validate(&Targets::default(), || seed).unwrap();
-                assert_eq!(again.schedule, plan.schedule, "{case}");
-                assert_eq!(again.episodes, plan.episodes, "{case}");
+                assert_eq!(again.faults, plan.faults, "{case}");
             }
         }
     }
@@ -289,7 +307,7 @@ mod tests {
     #[test]
     fn default_workload_mixes_all_that_the_target_serves() {
         let plan = plan("etcd", 1, "none");
-        let served: BTreeSet<_> = plan.system.unwrap().workloads.into_iter().collect();
-        assert_eq!(plan.mix.unwrap().parts(), served);
+        let served: BTreeSet<_> = plan.cluster.system.unwrap().workloads.into_iter().collect();
+        assert_eq!(plan.clients.mix.unwrap().parts(), served);
     }
 }

@@ -61,19 +61,19 @@ impl Draft {
 impl Plan {
     /// Returns the workloads that the plan's clients run.
     pub(crate) fn components(&self) -> Vec<WorkloadName> {
-        components(self.workload, self.mix.as_ref())
+        components(self.clients.workload, self.clients.mix.as_ref())
     }
 
     /// Returns the checks of `workload` at the plan's levels.
     pub(crate) fn checks(&self, workload: &dyn Workload) -> Vec<HistoryCheck> {
-        checks_at(workload, &self.guarantees.levels)
+        checks_at(workload, &self.checks.guarantees.levels)
     }
 
     /// Returns the monitor of `workload` at the plan's levels. A plan with a loss window has none,
     /// because only a later fault can show that a loss is permitted.
     pub(crate) fn monitor(&self, workload: &dyn Workload) -> Option<Box<dyn Monitor>> {
-        let monitor = monitor_at(workload, &self.guarantees.levels);
-        monitor.filter(|_| self.guarantees.loss_window.is_none())
+        let monitor = monitor_at(workload, &self.checks.guarantees.levels);
+        monitor.filter(|_| self.checks.guarantees.loss_window.is_none())
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
     const RUN: &str = "target = 'postgres'\nworkload = 'append'\nnemesis = 'none'\n";
 
     fn level(flags: &str, file: &str) -> Option<String> {
-        let levels = plan(flags, file).unwrap().guarantees.levels;
+        let levels = plan(flags, file).unwrap().checks.guarantees.levels;
         levels.values().next().map(ToString::to_string)
     }
 

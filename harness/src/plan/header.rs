@@ -7,75 +7,89 @@ use std::fmt;
 
 /// The summary of the register workload for a target without compare-and-set.
 const REGISTER_WITHOUT_CAS: &str = "reads and unique writes on independent keys";
-/// The number of fault classes up to which the header lists each of them.
-const LISTED_CLASSES_MAX: usize = 4;
+
+/// The label of a header line, and its text if the plan has that line.
+type Line = (&'static str, Option<String>);
+
+/// Joins `items`, or returns `None` if there are none.
+fn list(items: &[String], separator: &str) -> Option<String> {
+    (!items.is_empty()).then(|| items.join(separator))
+}
 
 impl Plan {
-    /// Returns the label of each header line, and its text if the plan has that line.
-    fn header(&self, backends: &BackendChoices) -> Vec<(&'static str, Option<String>)> {
-        let list = |items: &[String], separator| (!items.is_empty()).then(|| items.join(separator));
-        let options = self.options.iter();
-        let options: Vec<_> = options
-            .map(|(key, value)| format!("{key}={value}"))
-            .collect();
-        let excluded: Vec<_> = self
-            .excluded_faults
-            .keys()
-            .map(ToString::to_string)
-            .collect();
-        let excluded = list(&excluded, ", ").map(|all| format!("{all} (reasons in plan.toml)"));
-        let defects = list(&self.defects, ", ").map(|all| format!("{all} (violation expected)"));
-        let promotion = |after| format!("after a majority has had no primary for {after}");
-        let stop = || "at the first violation".to_owned();
-        let capabilities = self.capabilities();
-        let of_clients = |text| capabilities.has_history.then_some(text);
-        let binary = self.node_binary.as_ref();
-        let network = backends.network.clone();
-        let network = network.or_else(|| match self.sandbox {
-            SandboxSetting::Unprivileged => Some("relay".to_owned()),
-            _ => Some(self.network.to_string()),
-        });
-        let phases = format!(
-            "{} warm-up, {}, recovery within {}",
-            self.warm_up,
-            self.describe_time(),
-            self.recovery_bound
-        );
+    /// Returns the lines about the system under test.
+    fn cluster_lines(&self) -> Vec<Line> {
+        let cluster = &self.cluster;
+        let options = cluster.options.iter();
+        let options = Vec::from_iter(options.map(|(key, value)| format!("{key}={value}")));
+        let defects = list(&cluster.defects, ", ").map(|all| format!("{all} (violation expected)"));
+        let binary = cluster.node_binary.as_ref();
         vec![
             ("target", Some(self.describe_cluster())),
             ("roles", self.describe_roles()),
             ("names", self.node_names().legend()),
             ("options", list(&options, ", ")),
             ("binary", binary.map(|path| path.display().to_string())),
-            ("flags", list(&self.node_flags, " ")),
+            ("flags", list(&cluster.node_flags, " ")),
             ("DEFECTS", defects),
+        ]
+    }
+
+    /// Returns the lines about the workload and its workers.
+    fn client_lines(&self) -> Vec<Line> {
+        let mut lines = vec![
             ("workload", Some(self.describe_workload())),
-            ("levels", self.guarantees.describe_levels()),
-            ("losses", self.guarantees.describe_loss_window()),
-            ("clients", of_clients(self.describe_workers())),
-            (
-                "rate",
-                of_clients(format!("up to {} operations/s", grouped(self.rate))),
-            ),
-            (
-                "timeout",
-                of_clients(format!("{} per request", self.op_timeout)),
-            ),
-            ("scenario", self.scenario.as_ref().map(ToString::to_string)),
-            (
-                "summary",
-                self.scenario.as_ref().map(|one| one.summary.clone()),
-            ),
-            ("nemesis", Some(self.describe_faults())),
+            ("levels", self.checks.guarantees.describe_levels()),
+            ("losses", self.checks.guarantees.describe_loss_window()),
+        ];
+        if self.capabilities().has_history {
+            let rate = format!("up to {} operations/s", grouped(self.clients.rate));
+            let timeout = format!("{} per request", self.clients.op_timeout);
+            lines.extend([
+                ("clients", Some(self.describe_workers())),
+                ("rate", Some(rate)),
+                ("timeout", Some(timeout)),
+            ]);
+        }
+        lines
+    }
+
+    /// Returns the lines about the faults.
+    fn fault_lines(&self) -> Vec<Line> {
+        let excluded = self.injection.excluded_faults.keys();
+        let excluded = Vec::from_iter(excluded.map(ToString::to_string));
+        let excluded = list(&excluded, ", ").map(|all| format!("{all} (reasons in plan.toml)"));
+        let leader = self.describe_substitute_leader(self.capabilities().reports_leader);
+        let promotion = |after| format!("after a majority has had no primary for {after}");
+        let own = self.faults.header(self).into_iter();
+        let mut lines = Vec::from_iter(own.map(|(label, text)| (label, Some(text))));
+        lines.extend([
             ("excluded", excluded),
-            (
-                "leader",
-                self.describe_substitute_leader(capabilities.reports_leader),
-            ),
-            ("promote", self.promote_after.map(promotion)),
+            ("leader", leader),
+            ("promote", self.cluster.promote_after.map(promotion)),
+        ]);
+        lines
+    }
+
+    /// Returns the lines about the phases, the backends and the seed.
+    fn run_lines(&self, backends: &BackendChoices) -> Vec<Line> {
+        let phases = format!(
+            "{} warm-up, {}, recovery within {}",
+            self.phases.warm_up,
+            self.describe_time(),
+            self.phases.recovery_bound
+        );
+        let stop = || "at the first violation".to_owned();
+        let network = match (&backends.network, self.backends.sandbox) {
+            (Some(chosen), _) => chosen.clone(),
+            (None, SandboxSetting::Unprivileged) => "relay".to_owned(),
+            (None, _) => self.backends.network.to_string(),
+        };
+        let has_network = self.capabilities().needs_sandbox;
+        vec![
             ("phases", Some(phases)),
-            ("stop", self.stop_on_violation.then(stop)),
-            ("network", network.filter(|_| capabilities.needs_sandbox)),
+            ("stop", self.phases.stop_on_violation.then(stop)),
+            ("network", has_network.then_some(network)),
             ("expiry", self.describe_expiry()),
             ("disks", backends.disk.clone()),
             ("seed", Some(self.seed.to_string())),
@@ -83,21 +97,25 @@ impl Plan {
     }
 
     fn describe_time(&self) -> String {
-        if self.episodes.is_empty() || self.episodes.fills_time() {
-            return format!("{} of faults", self.time);
+        if self.faults.policy().is_timed {
+            return format!("{} of faults", self.phases.time);
         }
         let seconds = self.estimate().as_secs().max(2);
         format!(
             "about {} to {} s of faults (at most {})",
             seconds / 2,
             seconds * 3 / 2,
-            self.time
+            self.phases.time
         )
     }
 
     fn describe_cluster(&self) -> String {
-        let cluster = format!("{}, {}", self.target, counted(self.nodes, "node"));
-        match self.processes() - self.nodes {
+        let cluster = format!(
+            "{}, {}",
+            self.cluster.target,
+            counted(self.cluster.nodes, "node")
+        );
+        match self.processes() - self.cluster.nodes {
             0 if !self.capabilities().needs_sandbox => format!("{cluster}, external"),
             0 => cluster,
             spares => format!("{cluster} and {}", counted(spares, "spare")),
@@ -120,31 +138,34 @@ impl Plan {
 
     fn describe_workload(&self) -> String {
         if !self.capabilities().has_history {
-            return format!("test commands, up to {} in parallel", self.concurrency);
+            return format!(
+                "test commands, up to {} in parallel",
+                self.clients.concurrency
+            );
         }
-        if let Some(custom) = &self.custom {
+        if let Some(custom) = &self.clients.custom {
             return format!("{}: from a workload file", custom.name);
         }
-        if let Some(test) = &self.maelstrom {
+        if let Some(test) = &self.clients.maelstrom {
             return test.to_string();
         }
-        let workload = self.workload;
-        match &self.mix {
+        let workload = self.clients.workload;
+        match &self.clients.mix {
             Some(mix) => format!("{workload}: {mix}"),
             None if workload == WorkloadName::REGISTER && !self.capabilities().has_cas => {
                 format!("{workload}: {REGISTER_WITHOUT_CAS}")
             }
             // The summary names the strictest level.
-            None if self.guarantees.describe_levels().is_some() => workload.to_string(),
+            None if self.checks.guarantees.describe_levels().is_some() => workload.to_string(),
             None => format!("{workload}: {}", workload.summary()),
         }
     }
 
     fn describe_workers(&self) -> String {
         let roles = [
-            (self.concurrency, "standard"),
-            (self.long_timeout_clients, "long-timeout"),
-            (self.readers, "read-only"),
+            (self.clients.concurrency, "standard"),
+            (self.clients.long_timeout_clients, "long-timeout"),
+            (self.clients.readers, "read-only"),
         ];
         let roles = roles.into_iter().filter(|(count, _)| *count > 0);
         let roles: Vec<String> = roles
@@ -156,31 +177,12 @@ impl Plan {
         }
     }
 
-    fn describe_faults(&self) -> String {
-        if !self.episodes.is_empty() {
-            let rounds = counted(self.episodes.rounds(), "round");
-            let episodes = counted(self.episodes.list().len(), "episode");
-            return format!("{}: {rounds} in {episodes}", self.nemesis);
-        }
-        let classes = self.classes();
-        let faults = counted(classes.values().sum::<usize>(), "fault");
-        let faults = match classes.len() {
-            0 => "no faults".to_owned(),
-            1..=LISTED_CLASSES_MAX => {
-                let each = classes.iter().map(|(class, n)| format!("{n} {class}"));
-                format!("{faults} ({})", each.collect::<Vec<_>>().join(", "))
-            }
-            count => format!("{faults} in {count} classes"),
-        };
-        format!("{}: {faults}", self.nemesis)
-    }
-
     /// Returns true if some fault targets the leader although the target does not report one.
     pub(super) fn needs_substitute_leader(&self, reports_leader: bool) -> bool {
-        let faults = self.faults();
+        let faults = self.possible_faults();
         let mut faults = faults.faults.iter();
         !reports_leader
-            && self.episodes.is_empty()
+            && self.faults.policy().substitutes_leader
             && faults.any(|planned| planned.fault.needs_leader())
     }
 
@@ -201,7 +203,13 @@ impl Plan {
         backends: &BackendChoices,
         f: &mut fmt::Formatter<'_>,
     ) -> fmt::Result {
-        for (label, text) in self.header(backends) {
+        let sections = [
+            self.cluster_lines(),
+            self.client_lines(),
+            self.fault_lines(),
+            self.run_lines(backends),
+        ];
+        for (label, text) in sections.concat() {
             if let Some(text) = text {
                 writeln!(f, "  {label:<9} {text}")?;
             }

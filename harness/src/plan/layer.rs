@@ -35,7 +35,7 @@ pub(crate) fn over(
         let draft = flags.or(file);
         let needs_faults = !draft.lists_faults();
         let plan = draft.validate(targets, fresh_seed)?;
-        let is_generated = needs_faults && plan.scenario.is_none();
+        let is_generated = needs_faults && plan.faults.policy().can_be_generated;
         return Ok((plan, is_generated));
     };
     file_faults.check_nemesis(&flags, &file)?;
@@ -49,47 +49,50 @@ pub(crate) fn over(
     }
 }
 
-/// The explicit faults of a plan file: a schedule or episodes, with their number, or a scenario.
-enum FileFaults {
-    Faults(usize),
-    Episodes(usize),
-    Steps,
+/// The explicit faults of a plan file, with which a flag may conflict.
+struct FileFaults {
+    /// The reason why a flag cannot select other faults.
+    reason: String,
+    /// The change to the file that would resolve a conflict.
+    remedy: &'static str,
+    /// Whether the faults are consistent with `--nemesis none`.
+    allows_no_nemesis: bool,
 }
 
 impl FileFaults {
     fn of(file: &Draft) -> Option<Self> {
-        let faults = file.fault.as_ref().map_or(0, Vec::len);
-        match (&file.scenario, faults) {
-            (Some(_), _) => Some(FileFaults::Steps),
-            (None, 0) => file
-                .episode
-                .as_ref()
-                .filter(|it| !it.is_empty())
-                .map(|it| FileFaults::Episodes(it.len())),
-            (None, count) => Some(FileFaults::Faults(count)),
+        if file.scenario.is_some() {
+            return Some(FileFaults {
+                reason: "it has a scenario".to_owned(),
+                remedy: "change the plan's steps",
+                allows_no_nemesis: true,
+            });
         }
+        let faults = file.fault.as_ref().map_or(0, Vec::len);
+        let episodes = file.episode.as_ref().map_or(0, Vec::len);
+        let (listed, remedy) = match (faults, episodes) {
+            (0, 0) => return None,
+            (0, _) => (
+                counted(episodes, "episode"),
+                "remove the plan's [[episode]] tables to generate new ones",
+            ),
+            _ => (
+                counted(faults, "fault"),
+                "remove the plan's [[fault]] tables to generate new faults",
+            ),
+        };
+        Some(FileFaults {
+            reason: format!("it already lists {listed}"),
+            remedy,
+            allows_no_nemesis: false,
+        })
     }
 
     fn conflict(&self, flag: String, reason: String) -> PlanError {
-        let remedy = match self {
-            FileFaults::Faults(_) => "remove the plan's [[fault]] tables to generate new faults",
-            FileFaults::Episodes(_) => "remove the plan's [[episode]] tables to generate new ones",
-            FileFaults::Steps => "change the plan's steps",
-        };
         PlanError::FlagConflict {
             flag,
             reason,
-            remedy,
-        }
-    }
-
-    fn reason(&self) -> String {
-        match self {
-            FileFaults::Faults(count) => format!("it already lists {}", counted(count, "fault")),
-            FileFaults::Episodes(count) => {
-                format!("it already lists {}", counted(count, "episode"))
-            }
-            FileFaults::Steps => "it has a scenario".to_owned(),
+            remedy: self.remedy,
         }
     }
 
@@ -108,7 +111,7 @@ impl FileFaults {
             ),
         ] {
             if let Some(range) = requested.filter(|_| requested != stored) {
-                return Err(self.conflict(format!("{flag} {range}"), self.reason()));
+                return Err(self.conflict(format!("{flag} {range}"), self.reason.clone()));
             }
         }
         Ok(())
@@ -118,12 +121,14 @@ impl FileFaults {
         let none = Nemesis::None.name();
         match &flags.nemesis {
             None => Ok(()),
-            Some(requested) if matches!(self, FileFaults::Steps) && requested == none => Ok(()),
+            Some(requested) if self.allows_no_nemesis && requested == none => Ok(()),
             // `--nemesis none` must not inject faults, even if the file's nemesis is also `none`.
             Some(requested) if file.nemesis.as_ref() == Some(requested) && requested != none => {
                 Ok(())
             }
-            Some(requested) => Err(self.conflict(format!("--nemesis {requested}"), self.reason())),
+            Some(requested) => {
+                Err(self.conflict(format!("--nemesis {requested}"), self.reason.clone()))
+            }
         }
     }
 
@@ -249,10 +254,10 @@ pub(super) mod tests {
 
     #[test]
     fn flags_never_change_the_faults_of_a_file() {
-        let schedule = apply("", WITH_FAULT).unwrap().schedule;
-        assert_eq!(schedule.faults.len(), 1);
+        let schedule = apply("", WITH_FAULT).unwrap().faults;
+        assert_eq!(schedule.scheduled().len(), 1);
         for flags in "time = '20s'; seed = 2; nodes = 7; nemesis = 'mixed'; rate = 50".split("; ") {
-            let kept = apply(flags, WITH_FAULT).unwrap().schedule;
+            let kept = apply(flags, WITH_FAULT).unwrap().faults;
             assert_eq!(kept, schedule, "{flags}");
         }
         assert_eq!(apply("seed = 2", WITH_FAULT).unwrap().seed, 2);

@@ -97,7 +97,7 @@ mod tests {
         for (name, _) in SCENARIOS {
             let draft = scenario(Path::new(name)).unwrap();
             let plan = draft.validate(&Targets::default(), || 7).unwrap();
-            assert_eq!(plan.scenario.as_ref().unwrap().name, *name);
+            assert_eq!(plan.nemesis_name(), *name);
             let stored = plan.to_toml();
             let reread = draft::parse(&stored, Path::new("plan.toml")).unwrap();
             let reread = reread.validate(&Targets::default(), || 0).unwrap();

@@ -118,7 +118,8 @@ impl Draft {
     /// Expands the prefixes in the `--nemesis` flag. The target, or else the one in `plan`,
     /// may declare further names. If one of these cannot be read, validation will say so.
     pub(crate) fn complete_nemesis(&mut self, plan: Option<&Path>) -> Result<(), UnknownName> {
-        let Some(list) = self.nemesis.as_mut().filter(|it| !names::is_path(it)) else {
+        let has_file = |list: &str| list.split(',').map(str::trim).any(names::is_path);
+        let Some(list) = self.nemesis.as_mut().filter(|list| !has_file(list)) else {
             return Ok(());
         };
         let named = |name: &str| {
@@ -180,6 +181,17 @@ impl std::str::FromStr for Nemeses {
 
 crate::config::notation::stored_as_text!(Nemeses);
 
+/// Returns the first path in `list`, if that is a list of several nemeses.
+pub(super) fn theme_file_in(list: &str) -> Option<&str> {
+    // The name of a single file may contain a comma.
+    if !list.contains(',') || Path::new(list).exists() {
+        return None;
+    }
+    list.split(',')
+        .map(str::trim)
+        .find(|name| names::is_path(name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -191,7 +203,7 @@ mod tests {
         for seed in 0..20 {
             let plan = plan(&format!("seed = {seed}; nemesis = 'kill, partition,clock'")).unwrap();
             assert_eq!(plan.nemesis_name(), "kill,partition,clock");
-            let first = plan.schedule.faults[..3].iter();
+            let first = plan.faults.scheduled()[..3].iter();
             let mut classes: Vec<_> = first.map(|planned| planned.fault.class()).collect();
             classes.sort();
             assert_eq!(classes, [Kill, Partition, Clock]);
@@ -222,5 +234,17 @@ mod tests {
             messages.push(plan(text).unwrap_err().to_string());
         }
         insta::assert_snapshot!(messages.join("\n"));
+    }
+
+    #[test]
+    fn theme_file_is_rejected_anywhere_in_a_list() {
+        for list in ["mine.toml,blackout", "blackout, mine.toml"] {
+            let mut draft = crate::tests::draft(&format!("nemesis = '{list}'"));
+            draft.complete_nemesis(None).unwrap();
+            let Err(PlanError::NemesisList { problem, .. }) = draft.read_files() else {
+                panic!("{list} was not rejected as a list");
+            };
+            assert_eq!(problem, ListProblem::ThemeFile("mine.toml".into()));
+        }
     }
 }

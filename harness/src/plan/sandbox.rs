@@ -20,7 +20,7 @@ pub(crate) enum SandboxSetting {
 impl Plan {
     /// Returns the reason why `fault` is impossible where the cluster runs, if it is.
     pub(super) fn site_obstacle(&self, fault: &FaultSpec) -> Option<String> {
-        match self.sandbox {
+        match self.backends.sandbox {
             SandboxSetting::Unprivileged => needs_namespaces(fault),
             _ => self.external_obstacle(fault),
         }
@@ -29,12 +29,15 @@ impl Plan {
     /// Returns the reason why a setting or the target needs namespaces, if one does.
     fn need_for_namespaces(&self) -> Option<String> {
         use DiskBackendPreference::{Auto, Seccomp};
-        let (roles, target) = (self.declared_roles(), &self.target);
-        if self.network != BackendPreference::Auto {
-            Some(format!("--network {} needs namespaces", self.network))
-        } else if !matches!(self.disk, DiskSetting::Backend(Auto | Seccomp)) {
+        let (roles, target) = (self.declared_roles(), &self.cluster.target);
+        if self.backends.network != BackendPreference::Auto {
+            Some(format!(
+                "--network {} needs namespaces",
+                self.backends.network
+            ))
+        } else if !matches!(self.backends.disk, DiskSetting::Backend(Auto | Seccomp)) {
             Some("this --disk needs namespaces; only seccomp does not".to_owned())
-        } else if self.crash_first_start {
+        } else if self.phases.crash_first_start {
             Some("--crash-first-start needs namespaces and FUSE".to_owned())
         } else if roles.iter().any(|role| role.image.is_some()) {
             Some(format!("the images of target {target} need namespaces"))
@@ -55,12 +58,12 @@ impl Plan {
 
     pub(super) fn check_without_namespaces(&self) -> Result<(), PlanError> {
         let of_faults = || {
-            self.faults().faults.iter().find_map(|planned| {
+            self.possible_faults().faults.iter().find_map(|planned| {
                 let reason = needs_namespaces(&planned.fault)?;
                 Some(format!("cannot inject `{}`: {reason}", planned.fault))
             })
         };
-        let is_limited = self.sandbox == SandboxSetting::Unprivileged;
+        let is_limited = self.backends.sandbox == SandboxSetting::Unprivileged;
         let reason = is_limited.then(|| self.need_for_namespaces().or_else(of_faults));
         reason.flatten().map_or(Ok(()), |reason| {
             Err(PlanError::Invalid(format!(
@@ -86,9 +89,9 @@ mod tests {
             assert!(!moved.to_toml().contains("sandbox"));
             assert!(moved.clone().leave_namespaces(None).is_err());
             moved.leave_namespaces(Some(&Raft)).unwrap();
-            assert_eq!(moved.faults(), requested.faults());
+            assert_eq!(moved.possible_faults(), requested.possible_faults());
             assert!(moved.to_toml().contains("sandbox = \"unprivileged\""));
-            let classes = moved.faults().classes();
+            let classes = moved.possible_faults().classes();
             assert!(!classes.contains(&PowerLoss));
             let kept = [Kill, Pause, Partition, Packet, Clock, Disk];
             assert!(

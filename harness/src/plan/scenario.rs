@@ -96,13 +96,13 @@ impl ScenarioDraft {
     /// # Errors
     /// The first problem, with its line number.
     pub(super) fn check(self, plan: &Plan, faults: usize) -> Result<Scenario, PlanError> {
-        if plan.nemesis != Nemesis::None {
+        if plan.injection.nemesis != Nemesis::None {
             return Err(PlanError::ScenarioConflict("a nemesis"));
         }
         if faults > 0 {
             return Err(PlanError::ScenarioConflict("[[fault]] tables"));
         }
-        let (model, unsurvivable) = (plan.model(), plan.unsurvivable);
+        let (model, unsurvivable) = (plan.model(), plan.injection.unsurvivable);
         let (file, lines) = self.origin;
         let error = |step, message| located(&file, &lines, step, message);
         if self.exit > Exit::NoProgress.code() {
@@ -145,7 +145,7 @@ impl ScenarioDraft {
             let message = too_close((step, &data_loss), (other_step, &other));
             return Err(error(step, message));
         }
-        let (time, least) = (plan.time.0, least(&script));
+        let (time, least) = (plan.phases.time.0, least(&script));
         if time < least {
             let message = format!(
                 "the scenario's waits take {least:?}, but the plan's time is only {time:?}"

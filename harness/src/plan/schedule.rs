@@ -4,6 +4,7 @@
 //! the machine or the target does not support, and the plan records each with the reason. An
 //! unsupported class that the user requested by name is an error.
 
+use super::faults::{Episodes, Faults};
 use super::generation::draw;
 use super::{DiskSetting, Plan, PlanError, SandboxSetting};
 use crate::target::Target;
@@ -27,26 +28,34 @@ const FIRST_START_CRASHES: usize = 40;
 /// The fault classes that were excluded from a generated schedule, each with the reason.
 pub(crate) type ExcludedFaults = BTreeMap<FaultClass, String>;
 
-/// Sets the schedule of `plan` to the `given` faults and exclusions, or generates one if there are
-/// none.
-pub(super) fn assign(
-    plan: &mut Plan,
-    target: &dyn Target,
-    given: Option<(Vec<ScheduledFault<String>>, Option<ExcludedFaults>)>,
-) -> Result<(), PlanError> {
-    if let Some((faults, excluded_faults)) = given {
-        let model = plan.model();
-        let faults = faults.iter().map(|one| match model.parse(&one.fault) {
-            Ok(fault) => Ok(one.with(fault)),
-            Err(problem) => Err(PlanError::Invalid(format!("fault {}: {problem}", one.id))),
+/// Parses and validates the `[[fault]]` tables of a plan file.
+pub(super) fn listed(
+    plan: &Plan,
+    written: &[ScheduledFault<String>],
+) -> Result<FaultPlan, PlanError> {
+    let model = plan.model();
+    let faults = written
+        .iter()
+        .map(|planned| match model.parse(&planned.fault) {
+            Ok(fault) => Ok(planned.with(fault)),
+            Err(problem) => Err(PlanError::Invalid(format!(
+                "fault {}: {problem}",
+                planned.id
+            ))),
         });
-        let faults = faults.collect::<Result<_, _>>()?;
-        plan.schedule = validate(plan, FaultPlan { faults })?;
-        plan.excluded_faults = excluded_faults.unwrap_or_default();
-        return plan.set_episodes(plan.episodes.list().to_vec());
-    }
-    if plan.nemesis == Nemesis::FlipFlop
-        && let Some(interval) = plan.timing.fault_interval
+    let faults = faults.collect::<Result<_, _>>()?;
+    validate(plan, FaultPlan { faults })
+}
+
+/// Generates the faults of `plan`, without the classes that `target` does not support. If they are
+/// episodes, they get the settings in `keys`.
+pub(super) fn generate_supported(
+    plan: &mut Plan,
+    keys: Episodes,
+    target: &dyn Target,
+) -> Result<(), PlanError> {
+    if plan.injection.nemesis == Nemesis::FlipFlop
+        && let Some(interval) = plan.injection.timing.fault_interval
     {
         return Err(PlanError::Invalid(format!(
             "--fault-interval {interval} conflicts with nemesis flip-flop, whose intervals are as \
@@ -54,21 +63,21 @@ pub(super) fn assign(
         )));
     }
     let unsupported = target.without();
-    plan.excluded_faults = match plan.nemesis.members() {
+    plan.injection.excluded_faults = match plan.injection.nemesis.members() {
         [Nemesis::Swarm | Nemesis::FlipFlop] => unsupported_admin_classes(plan, target),
         _ => ExcludedFaults::new(),
     };
-    if plan.nemesis.is_combined() {
-        plan.excluded_faults.extend(unsupported.clone());
+    if plan.injection.nemesis.is_combined() {
+        plan.injection.excluded_faults.extend(unsupported.clone());
     }
-    generate(plan, target)?;
-    let faults = plan.schedule.faults.iter();
+    generate(plan, keys, target)?;
+    let faults = plan.faults.scheduled().iter();
     let mut classes = faults.map(|planned| planned.fault.class());
     match classes.find_map(|class| unsupported.get(&class.released()?)) {
         None => Ok(()),
         Some(reason) => Err(PlanError::Invalid(format!(
             "target {1} does not support nemesis {0}: {reason}",
-            plan.nemesis, plan.target
+            plan.injection.nemesis, plan.cluster.target
         ))),
     }
 }
@@ -103,24 +112,31 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 }
 
 /// Gives `plan` new episodes or a new schedule, as its nemesis requires.
-fn generate(plan: &mut Plan, target: &dyn Target) -> Result<(), PlanError> {
-    if plan.sandbox == SandboxSetting::Unprivileged && plan.nemesis.is_combined() {
+fn generate(plan: &mut Plan, keys: Episodes, target: &dyn Target) -> Result<(), PlanError> {
+    if plan.backends.sandbox == SandboxSetting::Unprivileged && plan.injection.nemesis.is_combined()
+    {
         let reason = |class| (class, "it needs namespaces and FUSE".to_owned());
         let classes = [FaultClass::PowerLoss, FaultClass::Damage];
-        plan.excluded_faults.extend(classes.map(reason));
+        plan.injection.excluded_faults.extend(classes.map(reason));
     }
-    match plan.selected_themes()?.as_slice() {
-        [] => plan.schedule = generate_schedule(plan)?,
-        themes => plan.pack(themes, target)?,
-    }
+    let themes = plan.selected_themes(&keys.themes)?;
+    plan.faults = if themes.is_empty() {
+        Faults::Schedule(generate_schedule(plan)?)
+    } else {
+        plan.pack(&themes, keys, target)?
+    };
     Ok(())
 }
 
 fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
-    let time_ms = plan.time.as_millis();
+    let time_ms = plan.phases.time.as_millis();
     let mut faults = first_crashes(plan);
     let first = u32::try_from(faults.len()).expect("there are few first crashes");
-    let offset_ms = u64::from(plan.crash_first_start) * (FIRST_CRASH_MS + atlas::CATCH_UP_MS);
+    let offset_ms = if plan.phases.crash_first_start {
+        FIRST_CRASH_MS + atlas::CATCH_UP_MS
+    } else {
+        0
+    };
     if faults.is_empty() || time_ms >= 2 * offset_ms {
         for mut planned in draw(plan, time_ms - offset_ms)?.faults {
             planned.id += first;
@@ -128,12 +144,15 @@ fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
             faults.push(planned);
         }
     }
-    faults.retain(|planned| !(plan.nemesis.is_combined() && plan.disk.lacks(&planned.fault)));
+    faults.retain(|planned| {
+        !(plan.injection.nemesis.is_combined() && plan.backends.disk.lacks(&planned.fault))
+    });
     // A requested class of which no fault is possible stays, so that it is reported.
     let is_possible = |it: &ScheduledFault| plan.site_obstacle(&it.fault).is_none();
     let classes = BTreeSet::from_iter(faults.iter().filter(|it| is_possible(it)).map(class_of));
     faults.retain(|it| {
-        is_possible(it) || !(plan.nemesis.is_combined() || classes.contains(&class_of(it)))
+        is_possible(it)
+            || !(plan.injection.nemesis.is_combined() || classes.contains(&class_of(it)))
     });
     validate(plan, FaultPlan { faults })
 }
@@ -145,9 +164,13 @@ fn class_of(planned: &ScheduledFault) -> FaultKind {
 /// Returns the faults that `--crash-first-start` adds. In a sweep of crash points, the seed selects
 /// kills or power losses, of one node or of all.
 fn first_crashes(plan: &Plan) -> Vec<ScheduledFault> {
+    if !plan.phases.crash_first_start {
+        return Vec::new();
+    }
     let mut texts = vec![("power-loss all".to_owned(), FIRST_CRASH_MS)];
     // With several roles, a node may need others that only the startup brings up in order.
-    if plan.nemesis.declared().contains(CRASH_POINTS) && plan.topology().roles.len() == 1 {
+    if plan.injection.nemesis.declared().contains(CRASH_POINTS) && plan.topology().roles.len() == 1
+    {
         let crash = if plan.seed % 2 == 1 {
             "kill"
         } else {
@@ -162,22 +185,19 @@ fn first_crashes(plan: &Plan) -> Vec<ScheduledFault> {
         texts = vec![(text, 1); FIRST_START_CRASHES];
     }
 
-    let wanted = texts.into_iter().filter(|_| plan.crash_first_start);
-    let planned = (1..)
-        .zip(wanted)
-        .map(|(id, (text, for_ms))| ScheduledFault {
-            id,
-            at_ms: u64::from(id - 1),
-            for_ms,
-            fault: text.parse().expect("the notation is valid"),
-        });
+    let planned = (1..).zip(texts).map(|(id, (text, for_ms))| ScheduledFault {
+        id,
+        at_ms: u64::from(id - 1),
+        for_ms,
+        fault: text.parse().expect("the notation is valid"),
+    });
     planned.collect()
 }
 
 fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
     let topology = plan.topology();
-    schedule.validate(&topology, plan.time.as_millis())?;
-    if plan.unsurvivable {
+    schedule.validate(&topology, plan.phases.time.as_millis())?;
+    if plan.injection.unsurvivable {
         return Ok(schedule);
     }
     if let Some((destroyed, nodes)) = schedule.excess_damage(&topology) {
@@ -188,7 +208,7 @@ fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
         });
     }
     let seconds = atlas::CATCH_UP_MS / 1000;
-    match schedule.footprint(&topology).too_close(plan.nodes) {
+    match schedule.footprint(&topology).too_close(plan.cluster.nodes) {
         None => Ok(schedule),
         Some((one, other)) => Err(PlanError::Invalid(format!(
             "fault {} (`{}`) makes a node lose acknowledged data that other nodes may not have \
@@ -202,7 +222,7 @@ fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
 
 /// Returns the fault classes that need admin commands that the target does not support.
 fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults {
-    let supported = target.orders(&plan.node_flags);
+    let supported = target.orders(&plan.cluster.node_flags);
     let mut excluded_faults = ExcludedFaults::new();
     for kind in AdminCommandKind::ALL
         .iter()
@@ -234,9 +254,9 @@ impl Plan {
         &mut self,
         generated_for: Option<&dyn Target>,
     ) -> Result<(), PlanError> {
-        self.sandbox = SandboxSetting::Unprivileged;
+        self.backends.sandbox = SandboxSetting::Unprivileged;
         if let Some(target) = generated_for {
-            generate(self, target)?;
+            generate(self, self.faults.keys().episodes, target)?;
         }
         self.check_without_namespaces()
     }
@@ -255,10 +275,12 @@ impl Plan {
             // These classes define the nemesis, so they cannot be excluded.
             FaultClass::Kill | FaultClass::Pause | FaultClass::Partition => true,
             class => {
-                class.needs_disk() && self.disk == DiskSetting::Backend(DiskBackendPreference::Fuse)
+                class.needs_disk()
+                    && self.backends.disk == DiskSetting::Backend(DiskBackendPreference::Fuse)
             }
         };
-        let is_flexible = self.nemesis.is_combined() || !self.episodes.is_empty();
+        let is_flexible =
+            self.injection.nemesis.is_combined() || self.faults.policy().chooses_classes;
         if !is_flexible || missing.iter().any(|row| is_required(&row)) {
             return Ok(false);
         }
@@ -274,9 +296,11 @@ impl Plan {
         let missing = if first.is_empty() { missing } else { &first };
         for row in missing {
             let reason = row.reason().unwrap_or_default();
-            self.excluded_faults.insert(row.fault, reason.to_owned());
+            self.injection
+                .excluded_faults
+                .insert(row.fault, reason.to_owned());
         }
-        generate(self, target)?;
+        generate(self, self.faults.keys().episodes, target)?;
         Ok(true)
     }
 }

@@ -8,22 +8,38 @@ const TOLERANT: u32 = 3;
 /// Returns the sizes in `range` that seeds select, the usual one first. Two nodes tolerate no more
 /// than one, so they occur only as an end of the range.
 pub(super) fn sizes(range: &RangeInclusive<u32>) -> Vec<u32> {
-    let (least, most) = (*range.start(), *range.end());
-    let usual = TOLERANT.max(least).min(most);
-    (usual..=most)
-        .chain(Some(least).filter(|_| least < usual))
-        .collect()
+    let smallest = *range.start();
+    let usual = usual_size(range);
+    let mut sizes = Vec::from_iter(usual..=*range.end());
+    if smallest < usual {
+        sizes.push(smallest);
+    }
+    sizes
 }
 
-/// Returns the size for `seed`. Of three consecutive seeds, one gets the usual size, in which a
-/// bare majority is smallest, and one the largest. The third takes each size in turn.
+/// Returns the size in `range` that is closest to [`TOLERANT`].
+fn usual_size(range: &RangeInclusive<u32>) -> u32 {
+    TOLERANT.max(*range.start()).min(*range.end())
+}
+
+/// Returns the size for `seed`.
+///
+/// | seeds | size |
+/// |---|---|
+/// | 1, 4, 7, … | the usual one, in which a bare majority is smallest |
+/// | 2, 5, 8, … | the largest |
+/// | 3, 6, 9, … | each of [`sizes`] in turn |
 pub(super) fn size(range: &RangeInclusive<u32>, seed: u64) -> u32 {
-    let sizes = sizes(range);
-    let turn = (seed / 3).wrapping_sub(1) % sizes.len() as u64;
     match seed % 3 {
-        1 => sizes[0],
+        1 => usual_size(range),
         2 => *range.end(),
-        _ => sizes[usize::try_from(turn).expect("the remainder is less than a length")],
+        _ => {
+            let sizes = sizes(range);
+            // Seed 3 has turn 0, and seed 0 wraps around.
+            let turn = (seed / 3).wrapping_sub(1);
+            let index = turn % sizes.len() as u64;
+            sizes[usize::try_from(index).expect("the remainder is less than a length")]
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! that it names. A plan that is to be run again goes through [`Draft`](super::Draft) instead.
 
 use super::draft::read_text;
+use super::layout::{PlanFile, unset};
 use super::nemeses::Nemeses;
 use super::workload::check_custom;
 use super::{FORMAT, Plan, PlanError};
@@ -11,34 +12,17 @@ use crate::config::span::Span;
 use crate::store::confined;
 use crate::target::system::Protocol;
 use ordeal_nemesis::backend::AdminCommandKind;
-use ordeal_workloads::WorkloadName;
-use serde::{Deserialize, Deserializer};
 use std::path::Path;
 
 /// The minimum timeout of a read of all data, for stored plans from versions that did not record
 /// that timeout.
 const FULL_READ_TIMEOUT: Span = Span::from_secs(10);
 
-/// Returns the sentinel value that stands for a duration that the file does not set.
-pub(super) const fn unset() -> Span {
-    Span::from_millis(0)
-}
-
-/// Deserializes the name of a built-in workload, or `custom`.
-pub(super) fn workload_name<'de, D: Deserializer<'de>>(from: D) -> Result<WorkloadName, D::Error> {
-    match String::deserialize(from)? {
-        name if name == WorkloadName::CUSTOM.as_str() => Ok(WorkloadName::CUSTOM),
-        name => name.parse().map_err(serde::de::Error::custom),
-    }
-}
-
 impl Plan {
     /// Serializes the plan in its stored form.
     pub(crate) fn to_toml(&self) -> String {
-        let text = toml::to_string(self).expect("a plan serializes to TOML");
-        if !self.episodes.is_empty() {
-            return text.replacen("\nfault = []\n", "\n", 1);
-        }
+        let text =
+            toml::to_string(&PlanFile::from(self.clone())).expect("a plan serializes to TOML");
         if self.uses_protocol_2()
             || !self.needs_substitute_leader(self.capabilities().reports_leader)
         {
@@ -54,7 +38,7 @@ impl Plan {
 
     /// Returns the stored reason for excluding the faults that need the admin command `kind`.
     pub(super) fn unsupported_command_reason(&self, kind: AdminCommandKind) -> String {
-        let target = &self.target;
+        let target = &self.cluster.target;
         if self.uses_protocol_2() {
             format!("target {target} does not support the admin command `{kind}`")
         } else {
@@ -68,7 +52,7 @@ impl Plan {
     /// The plans of all other targets may be part of a campaign that an earlier release started.
     /// Campaigns identify runs by a hash of the stored text, so that text must not change.
     fn uses_protocol_2(&self) -> bool {
-        let system = self.system.as_ref();
+        let system = self.cluster.system.as_ref();
         system.is_some_and(|system| system.client.protocol() == Protocol::V2)
     }
 
@@ -87,39 +71,35 @@ impl Plan {
             return Err(PlanError::Format(plan.format));
         }
         let invalid = |message: String| Err(malformed(serde::de::Error::custom(message)));
-        if plan.nodes == 0 {
+        if plan.cluster.nodes == 0 {
             return invalid("nodes must be at least 1, got 0".to_owned());
         }
-        if let Some(system) = &plan.system
-            && let Err(error) = system.check_roles(Some(plan.nodes))
+        if let Some(system) = &plan.cluster.system
+            && let Err(error) = system.check_roles(Some(plan.cluster.nodes))
         {
             return invalid(error.to_string());
         }
-        if let Err(error) = plan.guarantees.check() {
+        if let Err(error) = plan.checks.guarantees.check() {
             return invalid(error);
         }
         let workload =
-            Some(plan.workload.as_str()).filter(|_| plan.capabilities().has_named_workload);
-        if let Err(error) = check_custom(workload, plan.custom.as_ref()) {
+            Some(plan.clients.workload.as_str()).filter(|_| plan.capabilities().has_named_workload);
+        if let Err(error) = check_custom(workload, plan.clients.custom.as_ref()) {
             return invalid(error);
         }
         if let Err(error) = Nemeses::parse(
-            &plan.nemesis.to_string(),
+            &plan.injection.nemesis.to_string(),
             &plan.model(),
-            &plan.episodes.names(),
+            &plan.faults.keys().episodes.names(),
         ) {
             return invalid(error.to_string());
         }
-        if let Some(scenario) = &plan.scenario
-            && let Err(error) = scenario.script.check_in(&plan.model())
-        {
-            return invalid(format!("step {}: {error}", error.step));
+        match plan.faults.checked(&plan) {
+            Ok(faults) => plan.faults = faults,
+            Err(error) => return invalid(error.to_string()),
         }
-        if let Err(error) = plan.set_episodes(plan.episodes.list().to_vec()) {
-            return invalid(error.to_string());
-        }
-        if plan.full_read_timeout == unset() {
-            plan.full_read_timeout = plan.op_timeout.max(FULL_READ_TIMEOUT);
+        if plan.clients.full_read_timeout == unset() {
+            plan.clients.full_read_timeout = plan.clients.op_timeout.max(FULL_READ_TIMEOUT);
         }
         Ok(plan)
     }
@@ -162,25 +142,31 @@ mod tests {
         let is_kept = |line: &&str| !absent.iter().any(|key| line.starts_with(key));
         let lines: Vec<&str> = text.lines().filter(is_kept).collect();
         let plan = read(&lines.join("\n")).unwrap();
-        assert_eq!(plan.full_read_timeout, Span::from_secs(10));
-        assert_eq!((plan.long_timeout_clients, plan.readers), (0, 0));
+        assert_eq!(plan.clients.full_read_timeout, Span::from_secs(10));
+        assert_eq!(
+            (plan.clients.long_timeout_clients, plan.clients.readers),
+            (0, 0)
+        );
     }
 
     #[test]
     fn only_new_plans_get_zipf_key_lifetimes() {
-        let rerun = |text: &str| plan(text).unwrap().key_lifetimes;
+        let rerun = |text: &str| plan(text).unwrap().clients.key_lifetimes;
         let text = plan("").unwrap().to_toml();
         assert_eq!(rerun(&text), KeyLifetimes::Zipf);
         let released = text.replace("key_lifetimes = \"zipf\"\n", "");
         assert_eq!(rerun(&released), KeyLifetimes::Fixed);
-        assert_eq!(read(&released).unwrap().key_lifetimes, KeyLifetimes::Fixed);
+        assert_eq!(
+            read(&released).unwrap().clients.key_lifetimes,
+            KeyLifetimes::Fixed
+        );
     }
 
     #[test]
     fn invalid_stored_plans_are_rejected() {
         let plan = plan("").unwrap();
         let text = plan.to_toml();
-        let no_nodes = read(&text.replace(&format!("nodes = {}", plan.nodes), "nodes = 0"));
+        let no_nodes = read(&text.replace(&format!("nodes = {}", plan.cluster.nodes), "nodes = 0"));
         let Err(PlanError::Malformed { source, .. }) = no_nodes else {
             panic!("{no_nodes:?}");
         };

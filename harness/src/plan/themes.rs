@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn repeated_lines_appear_that_often_in_a_round() {
         let plan = crate::tests::plan("nemesis = 'growing-delay'; nodes = 3").unwrap();
-        let round = &plan.episodes.list()[0].rounds[0];
+        let round = &plan.faults.episodes()[0].rounds[0];
         assert_eq!(round.faults().count(), 1 + 10 + 1);
     }
 

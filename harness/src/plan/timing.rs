@@ -46,10 +46,10 @@ impl Plan {
     /// Makes a generated schedule follow `target`, unless the user chose otherwise. `written` holds
     /// the draft's `await_elections` and `await_recovery`.
     pub(super) fn follow_target(&mut self, target: &dyn Target, written: [Option<bool>; 2]) {
-        let default = !self.schedule.faults.is_empty();
+        let default = !self.faults.scheduled().is_empty();
         let [elections, recovery] = written.map(|key| key.unwrap_or(default));
         let elects = self.has_visible_failover() && target.tells_leader();
-        let timing = &mut self.timing;
+        let timing = &mut self.injection.timing;
         timing.await_elections = elections && elects && timing.fault_duration.is_none();
         timing.await_recovery = recovery && timing.fault_interval.is_none();
     }
@@ -61,7 +61,7 @@ impl Plan {
             .groups()
             .iter()
             .any(|group| topology.can_fail_over(group))
-            && (!self.capabilities().needs_promotion || self.promote_after.is_some())
+            && (!self.capabilities().needs_promotion || self.cluster.promote_after.is_some())
     }
 
     /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for
@@ -69,9 +69,12 @@ impl Plan {
     /// belong to the build, which each shard may have made in a directory of its own.
     pub(crate) fn identity(&self) -> String {
         let mut plan = self.clone();
-        (plan.timing.await_elections, plan.timing.await_recovery) = (false, false);
-        plan.node_binary = None;
-        if let Some(system) = &mut plan.system {
+        (
+            plan.injection.timing.await_elections,
+            plan.injection.timing.await_recovery,
+        ) = (false, false);
+        plan.cluster.node_binary = None;
+        if let Some(system) = &mut plan.cluster.system {
             system.embedded_files.clear();
             system.programs.clear();
         }
@@ -153,7 +156,10 @@ mod tests {
             (&format!("await_elections = true; {LISTED}"), (true, false)),
         ] {
             let plan = plan(&format!("nemesis = 'swarm'; {text}")).unwrap();
-            let awaits = (plan.timing.await_elections, plan.timing.await_recovery);
+            let awaits = (
+                plan.injection.timing.await_elections,
+                plan.injection.timing.await_recovery,
+            );
             assert_eq!(awaits, expected, "{text}");
             let stored: Draft = toml::from_str(&plan.to_toml()).unwrap();
             assert_eq!(stored.validate(&Targets::default(), || 0).unwrap(), plan);
@@ -173,7 +179,7 @@ mod tests {
         for nemesis in ["mixed", "swarm", "isolate-leader", "kill,partition"] {
             let timing = "time = '2m'; fault_duration = '6s..8s'; fault_interval = '10s'";
             let plan = plan(&format!("nemesis = '{nemesis}'; {timing}")).unwrap();
-            let faults = &plan.schedule.faults;
+            let faults = plan.faults.scheduled();
             assert!(faults.len() >= 6, "{faults:?}");
             assert!(faults.iter().all(|one| (6000..=8000).contains(&one.for_ms)));
             let mut gaps = faults.windows(2).map(|two| two[1].at_ms - two[0].heal_ms());
@@ -201,6 +207,7 @@ mod tests {
         let workload = |more| {
             plan(&format!("node_binary = '/bin/sh'; {more}"))
                 .unwrap()
+                .clients
                 .workload
         };
         assert_eq!(workload(""), WorkloadName::REGISTER);

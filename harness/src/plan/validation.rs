@@ -1,15 +1,21 @@
 //! Turns a draft into a plan: checks its settings and fills in the defaults.
 
+mod faults;
 #[cfg(test)]
 mod tests;
 
 use super::draft::{Draft, FULL_READ};
-use super::episodes::{Episodes, TIME_MAX};
+use super::episodes::TIME_MAX;
 use super::error::{PlanError, within};
 use super::external::limited_nemesis;
+use super::faults::{Episodes, FaultPolicy, Faults};
 use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
+use super::settings::{
+    BackendSettings, CheckSettings, ClientSettings, ClusterSettings, InjectionSettings,
+    PhaseSettings,
+};
 use super::size::size;
 use super::worker::default_rate;
 use super::{ClosingSteps, FORMAT, Plan, recipe};
@@ -17,7 +23,7 @@ use crate::config::names;
 use crate::config::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, system};
-use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
+use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, Topology};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
 use std::collections::BTreeSet;
@@ -65,8 +71,15 @@ impl Draft {
         if !has_bound {
             plan.allow_for_tcp_backoff(*RECOVERY.end());
         }
-        if has_random_flags && plan.faults().classes().contains(&FaultKind::Memory) {
-            plan.node_flags.retain(|flag| !target.saves_memory(flag));
+        if has_random_flags
+            && plan
+                .possible_faults()
+                .classes()
+                .contains(&FaultKind::Memory)
+        {
+            plan.cluster
+                .node_flags
+                .retain(|flag| !target.saves_memory(flag));
         }
         Ok(plan)
     }
@@ -77,68 +90,105 @@ impl Draft {
         defects: Vec<String>,
         fresh_seed: impl FnOnce() -> u64,
     ) -> Result<Plan, PlanError> {
-        let (seed, key_lifetimes) = (self.seed.unwrap_or_else(fresh_seed), self.key_lifetimes());
-        let (workload, load) = self.select_workload(target)?;
-        let (node_binary, nodes) = (self.binary()?, self.node_count(target, seed)?);
+        let seed = self.seed.unwrap_or_else(fresh_seed);
+        let node_binary = self.binary()?;
+        let nodes = self.node_count(target, seed)?;
         let model = self.model(nodes);
-        let has_episodes = self.has_episodes(&model);
+        let policy = self.fault_policy(&model);
         // Hand-written faults or steps, and a custom node binary, get no random variation.
         let is_random = !self.lists_faults() && node_binary.is_none();
-        let (episodes, (op_timeout, full_read)) = (self.take_episodes()?, self.timeouts()?);
-        let workers = self.workers(workload, &*load, &model.topology, has_episodes)?;
-        let time = self.default_time(&model, has_episodes);
-        let [concurrency, long_timeout_clients, readers] = workers;
-        let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
+        let clients = self.client_settings(target, &model.topology, policy)?;
+        let episodes = self.take_episodes()?;
         let random_flags = schedule::random_flags(target, seed, is_random);
-        let directories = schedule::default_directories(target, is_random);
         let plan = Plan {
             format: FORMAT,
-            target: target.name().to_owned(),
+            seed,
+            checks: CheckSettings {
+                guarantees: self.resolve_guarantees(clients.workload)?,
+                level: self.level.clone(),
+                loss_window: self.loss_window,
+            },
+            injection: InjectionSettings {
+                nemesis: self.nemesis(&model, &episodes, policy)?,
+                timing: self.timing(),
+                unsurvivable: self.unsurvivable.unwrap_or(false),
+                excluded_faults: ExcludedFaults::new(),
+                admin_commands: self.admin_commands.unwrap_or(false),
+            },
+            backends: self.backend_settings(target, is_random)?,
+            phases: self.phase_settings(target, self.default_time(&model, policy))?,
+            cluster: ClusterSettings {
+                target: target.name().to_owned(),
+                system: self.system.take(),
+                options: self.options.take().unwrap_or_default(),
+                nodes,
+                node_binary,
+                node_flags: self.node_flags.take().unwrap_or(random_flags),
+                defects,
+                promote_after: check_promote_after(self.promote_after)?,
+            },
+            clients,
+            faults: Faults::Schedule(FaultPlan::default()),
+        };
+        faults::add(plan, self, episodes, target)
+    }
+
+    fn client_settings(
+        &mut self,
+        target: &dyn Target,
+        topology: &Topology,
+        policy: FaultPolicy,
+    ) -> Result<ClientSettings, PlanError> {
+        let key_lifetimes = self.key_lifetimes(policy);
+        let (workload, load) = self.select_workload(target, policy)?;
+        let (op_timeout, full_read_timeout) = self.timeouts()?;
+        let workers = self.workers(workload, &*load, topology, policy)?;
+        let [concurrency, long_timeout_clients, readers] = workers;
+        Ok(ClientSettings {
             workload,
-            guarantees: self.resolve_guarantees(workload)?,
-            level: self.level.clone(),
-            loss_window: self.loss_window,
-            nemesis: self.nemesis(&model, &episodes)?,
-            nodes,
-            sandbox: self.sandbox.unwrap_or_default(),
-            network: self.network()?,
-            disk: self.disk_setting()?,
-            disk_capacity: self.disk_capacity,
-            crash_first_start: self.crash_first_start.unwrap_or(false),
-            time: within("time", self.time.unwrap_or(time), TIME)?,
-            timing: self.timing(),
-            closing: ClosingSteps::default(),
-            warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
+            mix: self.mix.clone(),
+            custom: self.custom.clone(),
+            maelstrom: self.maelstrom.clone(),
+            key_lifetimes,
             rate: within("rate", self.rate(workers), RATE)?,
             concurrency,
             long_timeout_clients,
             readers,
-            key_lifetimes,
             op_timeout,
-            full_read_timeout: full_read,
-            recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
-            seed,
-            stop_on_violation: self.stop_on_violation.unwrap_or(false),
-            defects,
-            directories: self.directories.unwrap_or(directories),
+            full_read_timeout,
+        })
+    }
+
+    fn backend_settings(
+        &self,
+        target: &dyn Target,
+        is_random: bool,
+    ) -> Result<BackendSettings, PlanError> {
+        let directories = schedule::default_directories(target, is_random);
+        Ok(BackendSettings {
+            sandbox: self.sandbox.unwrap_or_default(),
+            network: self.network()?,
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
-            unsurvivable: self.unsurvivable.unwrap_or(false),
-            node_binary,
-            node_flags: self.node_flags.unwrap_or(random_flags),
-            promote_after: check_promote_after(self.promote_after)?,
-            excluded_faults: ExcludedFaults::new(),
-            admin_commands: self.admin_commands.unwrap_or(false),
-            schedule: FaultPlan::default(),
-            scenario: None,
-            episodes,
-            mix: self.mix,
-            custom: self.custom,
-            maelstrom: self.maelstrom,
-            options: self.options.unwrap_or_default(),
-            system: self.system,
-        };
-        let given = (self.fault, self.excluded_faults);
-        with_faults(plan, target, self.scenario, given)
+            disk: self.disk_setting()?,
+            disk_capacity: self.disk_capacity,
+            directories: self.directories.unwrap_or(directories),
+        })
+    }
+
+    fn phase_settings(
+        &self,
+        target: &dyn Target,
+        default_time: Span,
+    ) -> Result<PhaseSettings, PlanError> {
+        let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
+        Ok(PhaseSettings {
+            crash_first_start: self.crash_first_start.unwrap_or(false),
+            time: within("time", self.time.unwrap_or(default_time), TIME)?,
+            warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
+            stop_on_violation: self.stop_on_violation.unwrap_or(false),
+            recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
+            closing: ClosingSteps::default(),
+        })
     }
 
     fn network(&self) -> Result<BackendPreference, PlanError> {
@@ -185,8 +235,8 @@ impl Draft {
     }
 
     /// Returns the default length of the main phase. Each further group adds to it.
-    fn default_time(&self, model: &ClusterModel, has_episodes: bool) -> Span {
-        if has_episodes {
+    fn default_time(&self, model: &ClusterModel, policy: FaultPolicy) -> Span {
+        if !policy.is_timed {
             return TIME_MAX;
         }
         let further_groups = model.topology.groups().len() as u64 - 1;
@@ -215,7 +265,9 @@ impl Draft {
         let listed = system
             .map(Description::external_nodes)
             .filter(|count| *count > 0);
-        if let Some((listed, nodes)) = listed.zip(self.nodes).filter(|(it, nodes)| it != nodes) {
+        if let Some((listed, nodes)) = listed.zip(self.nodes)
+            && listed != nodes
+        {
             return Err(PlanError::Invalid(format!(
                 "the external cluster has {listed} nodes, but `nodes` is {nodes}; remove it"
             )));
@@ -246,18 +298,23 @@ impl Draft {
         }
     }
 
-    fn nemesis(&self, model: &ClusterModel, episodes: &Episodes) -> Result<Nemeses, PlanError> {
-        let system = self.system.as_ref().filter(|_| self.scenario.is_none());
-        let (named, themes) = (self.nemesis.as_deref(), episodes.names());
-        if let Some(limited) =
-            system.and_then(|system| limited_nemesis(system, named, (model, &themes)))
+    fn nemesis(
+        &self,
+        model: &ClusterModel,
+        episodes: &Episodes,
+        policy: FaultPolicy,
+    ) -> Result<Nemeses, PlanError> {
+        let themes = episodes.names();
+        if policy.can_be_generated
+            && let Some(system) = &self.system
+            && let Some(limited) = limited_nemesis(system, self.nemesis.as_deref(), model, &themes)
         {
             return limited;
         }
         Ok(match &self.nemesis {
             Some(name) => Nemeses::parse(name, model, &themes)?,
-            None if self.scenario.is_some() => Nemesis::None.into(),
-            None => Nemesis::Mixed.into(),
+            None if policy.can_be_generated => Nemesis::Mixed.into(),
+            None => Nemesis::None.into(),
         })
     }
 
@@ -265,73 +322,6 @@ impl Draft {
         match self.format.filter(|format| *format != FORMAT) {
             Some(format) => Err(PlanError::Format(format)),
             None => Ok(()),
-        }
-    }
-}
-
-/// Returns `plan` with its scenario, or else with the listed `faults` or generated ones.
-fn with_faults(
-    mut plan: Plan,
-    target: &dyn Target,
-    scenario: Option<ScenarioDraft>,
-    (faults, excluded): (Option<Vec<ScheduledFault<String>>>, Option<ExcludedFaults>),
-) -> Result<Plan, PlanError> {
-    let faults = faults.or((!plan.episodes.is_empty()).then(Vec::new));
-    let given = faults.map(|faults| (faults, excluded));
-    let listed = given.as_ref().map_or(0, |(faults, _)| faults.len());
-    if !plan.episodes.is_empty() && (listed > 0 || scenario.is_some()) {
-        let message = "a plan with [[episode]] tables cannot also have [[fault]] tables or a \
-                       [scenario]; remove one of them";
-        return Err(PlanError::Invalid(message.to_owned()));
-    }
-    if let Some(scenario) = scenario {
-        plan.scenario = Some(scenario.check(&plan, listed)?);
-    } else {
-        schedule::assign(&mut plan, target, given)?;
-    }
-    if plan.episodes.is_empty() {
-        plan.episodes = Episodes::default();
-    }
-    let plan = plan.check_external()?.check_sandbox()?.check_disk()?;
-    check_admin_commands(plan.check_network()?, target)
-}
-
-/// Returns `plan` if the target supports every admin command that its faults use.
-fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
-    let supported = target.orders(&plan.node_flags);
-    let is_declared = plan.capabilities().declares_admin_commands;
-    let faults = plan.faults().into_owned();
-    let needed = faults
-        .faults
-        .iter()
-        .filter_map(|one| one.fault.admin_kind());
-    match needed.filter(|kind| !supported.contains(kind)).min() {
-        None => Ok(plan),
-        Some(kind) if is_declared => Err(PlanError::Invalid(format!(
-            "target {} does not support the admin command `{kind}`; remove the faults that use it, \
-             or declare it under [admin]",
-            plan.target
-        ))),
-        Some(kind) => Err(PlanError::Invalid(format!(
-            "target {} does not support the admin command `{kind}` with these node flags; remove \
-             the faults that use it, or change node_flags",
-            plan.target
-        ))),
-    }
-}
-
-impl Plan {
-    /// Returns the plan if its network backend can inject all of its faults.
-    fn check_network(self) -> Result<Self, PlanError> {
-        let faults = self.faults().into_owned().faults;
-        match faults.iter().find(|one| one.fault.needs_switch()) {
-            Some(one) if self.network == BackendPreference::Iptables => {
-                Err(PlanError::Invalid(format!(
-                    "iptables cannot inject fault {} ({}); remove it, or use `--network switch`",
-                    one.id, one.fault
-                )))
-            }
-            _ => Ok(self),
         }
     }
 }

@@ -13,6 +13,7 @@
 
 use super::draft::LONG_TIMEOUT_CLIENTS;
 use super::error::within;
+use super::faults::FaultPolicy;
 use super::{Draft, Plan, PlanError};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::internal::Topology;
@@ -148,7 +149,7 @@ impl Worker {
     /// Returns the mean time between two requests of this worker.
     pub(crate) fn mean_gap(&self, plan: &Plan) -> Duration {
         let part = f64::from(self.role.share()) / f64::from(plan.shares());
-        Duration::from_secs_f64(1.0 / (part * f64::from(plan.rate)))
+        Duration::from_secs_f64(1.0 / (part * f64::from(plan.clients.rate)))
     }
 
     /// Returns true if the worker occasionally pauses for several seconds.
@@ -185,60 +186,70 @@ pub(super) fn default_rate(workers: [u32; 3]) -> u32 {
 impl Plan {
     /// Returns the total number of workers.
     pub(crate) fn workers(&self) -> u32 {
-        self.concurrency + self.long_timeout_clients + self.readers
+        self.clients.concurrency + self.clients.long_timeout_clients + self.clients.readers
     }
 
     /// Returns the number of concurrent logical processes: the workers, plus one harness process
     /// per node. A process that is retired is succeeded by the one whose ID is higher by this
     /// number.
     pub(crate) fn process_stride(&self) -> u64 {
-        u64::from(self.workers()) + u64::from(self.nodes)
+        u64::from(self.workers()) + u64::from(self.cluster.nodes)
     }
 
     /// Returns true unless the user or the target set a rate, which bursts must then respect.
     fn has_default_rate(&self) -> bool {
-        self.rate == default_rate([self.concurrency, self.long_timeout_clients, self.readers])
+        self.clients.rate
+            == default_rate([
+                self.clients.concurrency,
+                self.clients.long_timeout_clients,
+                self.clients.readers,
+            ])
     }
 
-    /// Returns true if episodes set the pace, which they do unless the user chose a rate.
-    pub(crate) fn is_paced_by_episodes(&self) -> bool {
-        let declared = self.system.as_ref().and_then(|system| system.rate);
-        let is_declared = declared.is_some_and(|rate| self.rate == u32::from(rate.get()));
-        !self.episodes.is_empty() && (is_declared || self.has_default_rate())
+    /// Returns true if the faults set the pace. A rate that the user chose takes precedence.
+    pub(crate) fn is_paced_by_faults(&self) -> bool {
+        let declared = self.cluster.system.as_ref().and_then(|system| system.rate);
+        let is_declared = declared.is_some_and(|rate| self.clients.rate == u32::from(rate.get()));
+        self.faults.policy().sets_pace && (is_declared || self.has_default_rate())
     }
 
     /// Returns the sum of the relative request rates of all workers.
     fn shares(&self) -> u32 {
-        shares([self.concurrency, self.long_timeout_clients, self.readers])
+        shares([
+            self.clients.concurrency,
+            self.clients.long_timeout_clients,
+            self.clients.readers,
+        ])
     }
 
     /// Returns true if the worker with index `worker` has a short timeout.
     pub(crate) fn has_short_timeout(&self, worker: u64) -> bool {
-        let short_timeout = self.concurrency - self.special_role_counts().1..self.concurrency;
-        let first_reader = self.concurrency + self.long_timeout_clients;
+        let short_timeout =
+            self.clients.concurrency - self.special_role_counts().1..self.clients.concurrency;
+        let first_reader = self.clients.concurrency + self.clients.long_timeout_clients;
         let readers = first_reader..first_reader + self.short_timeout_readers();
         u32::try_from(worker).is_ok_and(|it| short_timeout.contains(&it) || readers.contains(&it))
     }
 
     fn short_timeout_readers(&self) -> u32 {
-        if self.episodes.is_empty() {
-            self.readers
+        if self.faults.policy().has_brief_faults {
+            self.clients.readers - self.clients.readers / EPISODE_READERS_PER_NODE
         } else {
-            self.readers - self.readers / EPISODE_READERS_PER_NODE
+            self.clients.readers
         }
     }
 
     /// Returns how many standard workers pause between bursts, and how many have a short timeout.
     fn special_role_counts(&self) -> (u32, u32) {
         // A round is over before a worker with the full timeout has given up on the old leader.
-        if !self.episodes.is_empty() && self.long_timeout_clients > 0 {
-            return (0, self.concurrency / 2);
+        if self.faults.policy().has_brief_faults && self.clients.long_timeout_clients > 0 {
+            return (0, self.clients.concurrency / 2);
         }
-        let count = match self.long_timeout_clients {
+        let count = match self.clients.long_timeout_clients {
             0 => 0,
-            _ => self.concurrency / WORKERS_PER_SPECIAL_ROLE,
+            _ => self.clients.concurrency / WORKERS_PER_SPECIAL_ROLE,
         };
-        (count, if self.readers == 0 { count } else { 0 })
+        (count, if self.clients.readers == 0 { count } else { 0 })
     }
 
     /// Returns all workers. Standard workers, long-timeout workers and readers are each assigned to
@@ -246,25 +257,25 @@ impl Plan {
     pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
         let (nodes, timeout) = (
             usize::from(self.topology().serving_count()),
-            self.op_timeout.0,
+            self.clients.op_timeout.0,
         );
         let capabilities = self.capabilities();
         // Only built-in operations can be rewritten.
         let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
-        let has_large_values = self.scenario.is_none();
+        let has_large_values = self.faults.policy().has_varied_load;
         let (bursty, short_timeout) = self.special_role_counts();
-        let full_timeout = self.concurrency - short_timeout;
+        let full_timeout = self.clients.concurrency - short_timeout;
         let kinds = [
             (Role::Standard, 0..full_timeout - bursty, timeout),
             (Role::Bursty, full_timeout - bursty..full_timeout, timeout),
             (
                 Role::ShortTimeout,
-                full_timeout..self.concurrency,
+                full_timeout..self.clients.concurrency,
                 timeout / SHORT_TIMEOUT_DIVISOR,
             ),
             (
                 Role::LongTimeout,
-                0..self.long_timeout_clients,
+                0..self.clients.long_timeout_clients,
                 timeout * LONG_TIMEOUT_FACTOR,
             ),
             (
@@ -274,7 +285,7 @@ impl Plan {
             ),
             (
                 Role::Reader,
-                self.short_timeout_readers()..self.readers,
+                self.short_timeout_readers()..self.clients.readers,
                 timeout * LONG_TIMEOUT_FACTOR,
             ),
         ];
@@ -304,14 +315,14 @@ impl Draft {
         workload: WorkloadName,
         load: &dyn Workload,
         topology: &Topology,
-        has_episodes: bool,
+        policy: FaultPolicy,
     ) -> Result<[u32; 3], PlanError> {
         let concurrency = within(
             "concurrency",
             self.concurrency.unwrap_or(10),
             1..=WORKERS_MAX,
         )?;
-        let is_explicit = self.concurrency.is_some() || self.scenario.is_some();
+        let is_explicit = self.concurrency.is_some() || !policy.has_varied_load;
         let nodes = u32::from(topology.serving_count());
         let default_nodes = if is_explicit { 0 } else { nodes };
         let reads = load.read_generator(0, 0).is_some();
@@ -323,7 +334,7 @@ impl Draft {
             allowed,
         )?;
         let allowed = 0..=WORKERS_MAX - concurrency - long_timeout;
-        let per_node = match (reads, has_episodes) {
+        let per_node = match (reads, policy.has_brief_faults) {
             (false, _) => 0,
             (true, false) => 1,
             (true, true) => EPISODE_READERS_PER_NODE,
@@ -352,7 +363,7 @@ mod tests {
         let cases = workloads.flat_map(|it| [(it, "swarm", 2), (it, "mixed", 0)]);
         for (workload, nemesis, pausing) in cases {
             let plan = plan(&format!("workload = '{workload}'; nemesis = '{nemesis}'")).unwrap();
-            let short = plan.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
+            let short = plan.clients.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
             let short_timeout = plan.each_worker().filter(|worker| worker.deadline == short);
             let short_timeout: Vec<u64> =
                 short_timeout.map(|worker| worker.number.into()).collect();
@@ -373,7 +384,7 @@ mod tests {
         for (nemesis, expected) in [("mixed", &[0, 1, 2][..]), ("swarm", &[])] {
             let plan = plan(&format!("nemesis = '{nemesis}'; nodes = 3")).unwrap();
             let readers = plan.each_worker().filter(Worker::is_reader);
-            let slow = readers.filter(|it| it.deadline > plan.op_timeout.0);
+            let slow = readers.filter(|it| it.deadline > plan.clients.op_timeout.0);
             assert_eq!(Vec::from_iter(slow.map(|it| it.node)), expected);
         }
     }

@@ -1,6 +1,9 @@
 //! Selects a plan's workload, and checks that the target supports it.
 
 use super::draft::read_text;
+use super::error::ListProblem;
+use super::faults::FaultPolicy;
+use super::nemeses::theme_file_in;
 use super::{Draft, PlanError};
 use crate::config::names;
 use crate::custom::{self, Definition};
@@ -19,6 +22,7 @@ impl Draft {
     pub(super) fn select_workload(
         &mut self,
         target: &dyn Target,
+        policy: FaultPolicy,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         if let Some(settings) = &self.maelstrom {
             return self.select_maelstrom(settings);
@@ -30,12 +34,13 @@ impl Draft {
         if let Some(definition) = &self.custom {
             return self.select_custom(definition);
         }
-        self.select_built_in(target)
+        self.select_built_in(target, policy)
     }
 
     fn select_built_in(
         &mut self,
         target: &dyn Target,
+        policy: FaultPolicy,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
@@ -50,7 +55,7 @@ impl Draft {
         let default = match served.first() {
             _ if can_mix
                 && self.node_binary.is_none()
-                && !(is_released && self.scenario.is_some()) =>
+                && (policy.has_varied_load || !is_released) =>
             {
                 WorkloadName::MIXED
             }
@@ -101,9 +106,9 @@ impl Draft {
 
     /// Returns the rule for replacing keys. A stored plan that names none keeps its requests, and
     /// so does a scenario, whose steps may rely on keys that outlive its faults.
-    pub(super) fn key_lifetimes(&self) -> KeyLifetimes {
+    pub(super) fn key_lifetimes(&self, policy: FaultPolicy) -> KeyLifetimes {
         let is_stored = self.format.is_some() && self.workload.is_some();
-        let is_fixed = is_stored || self.scenario.is_some();
+        let is_fixed = is_stored || !policy.has_varied_load;
         self.key_lifetimes.unwrap_or(if is_fixed {
             KeyLifetimes::Fixed
         } else {
@@ -173,6 +178,14 @@ impl Draft {
             let system = Description::read(path.as_ref()).map_err(PlanError::Target)?;
             self.target = Some(system.name.clone());
             self.system = Some(system);
+        }
+        if let Some(list) = &self.nemesis
+            && let Some(file) = theme_file_in(list)
+        {
+            return Err(PlanError::NemesisList {
+                list: list.clone(),
+                problem: ListProblem::ThemeFile(file.to_owned()),
+            });
         }
         if let Some(path) = self.nemesis.take_if(|name| names::is_path(name)) {
             let theme = super::themes::read(path.as_ref())?;

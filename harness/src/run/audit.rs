@@ -36,7 +36,7 @@ impl Audit {
         // An auditor describes its first violation only in words, so any invariant may be known.
         let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
         let may_be_known = setting.known.iter().any(is_invariant);
-        let mut stops = plan.stop_on_violation && is_auditable(plan) && !may_be_known;
+        let mut stops = plan.phases.stop_on_violation && is_auditable(plan) && !may_be_known;
         let (stop, stopped) = mpsc::channel();
         let task = spawn_blocking(move || {
             let mut auditor = auditor?;
@@ -69,7 +69,7 @@ impl Audit {
 /// fsyncs and a few flipped bits do not count as destruction: a node that writes a trace must
 /// rewrite and verify the data that it reads back.
 fn is_auditable(plan: &Plan) -> bool {
-    let mut schedule = plan.faults().into_owned();
+    let mut schedule = plan.possible_faults().into_owned();
     schedule
         .faults
         .retain(|planned| match &planned.fault.action {
@@ -77,5 +77,5 @@ fn is_auditable(plan: &Plan) -> bool {
             FaultAction::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
             _ => true,
         });
-    schedule.max_destroyed(plan.nodes) == 0
+    schedule.max_destroyed(plan.cluster.nodes) == 0
 }

@@ -5,7 +5,7 @@
 //! connection after 254 s. If faults last longer, the nodes get a larger bound.
 
 use crate::config::span::Intervals;
-use crate::plan::{Plan, Scenario};
+use crate::plan::Plan;
 use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
 use ordeal_nemesis::process::Prepare;
@@ -27,9 +27,8 @@ fn longest_overlap_ms(faults: &[ScheduledFault]) -> u64 {
 /// Returns the longest continuous period with an active fault. For a scenario, this is the sum of
 /// all its waits.
 fn longest(plan: &Plan) -> Duration {
-    let planned = longest_overlap_ms(&plan.schedule.faults);
-    let waits = plan.scenario.as_ref().map(Scenario::least);
-    Duration::from_millis(planned).max(waits.unwrap_or_default())
+    let planned = longest_overlap_ms(plan.faults.scheduled());
+    Duration::from_millis(planned).max(plan.faults.timed_waits())
 }
 
 /// Returns a hook that sets the backoff bound and then calls `then`. It runs before every start of

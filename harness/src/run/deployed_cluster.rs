@@ -90,7 +90,7 @@ impl DeployedCluster {
             parts.programs.clone(),
         ));
         start_spares(plan, &nodes, &roster)?;
-        let kinds = parts.target.orders(&plan.node_flags);
+        let kinds = parts.target.orders(&plan.cluster.node_flags);
         let admin = (!kinds.is_empty()).then(|| Administration {
             nodes: nodes.clone(),
             roster: roster.clone(),
@@ -121,7 +121,7 @@ impl DeployedCluster {
         let target = &setting.parts.target;
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
         let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
-        let flags = &plan.node_flags;
+        let flags = &plan.cluster.node_flags;
         let mut all = vec![
             ("ordeal", Some(env!("CARGO_PKG_VERSION").to_owned())),
             ("kernel", Some(kernel)),
@@ -195,10 +195,10 @@ impl DeployedCluster {
 /// Starts the spares, except for those that start when they are added to the cluster. All spares of
 /// episodes do, because they would idle for most of the run.
 fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunError> {
-    for spare in Node::first(plan.processes()).skip(plan.nodes.into()) {
+    for spare in Node::first(plan.processes()).skip(plan.cluster.nodes.into()) {
         if nodes.lifecycle(spare).joins_empty {
             roster.set(spare, Some(Standing::Outside));
-        } else if plan.episodes.is_empty() {
+        } else if plan.faults.policy().starts_spares_early {
             nodes.start(spare)?;
         }
     }
@@ -214,7 +214,10 @@ fn exit_handler(
     cluster: &Arc<ClusterView>,
 ) -> ExitHandler {
     let clock = setting.clock;
-    let violation = plan.stop_on_violation.then(|| setting.violation.clone());
+    let violation = plan
+        .phases
+        .stop_on_violation
+        .then(|| setting.violation.clone());
     let (cluster, topology) = (cluster.clone(), plan.topology());
     Box::new(move |death| {
         if roster.get(death.node).is_none() {

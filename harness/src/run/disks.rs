@@ -77,8 +77,9 @@ impl DiskKind {
         let paths = data_directories(plan, directory)?;
         Ok(match self {
             DiskKind::Fuse => {
-                let points = plan.faults().holds_disks().then(Arc::default);
-                let disks = FuseDisks::mount_with(sandbox, paths, plan.directories, points)?;
+                let points = plan.possible_faults().holds_disks().then(Arc::default);
+                let disks =
+                    FuseDisks::mount_with(sandbox, paths, plan.backends.directories, points)?;
                 let disks = disks.with_capacity(plan.disk_bytes());
                 let disks = Arc::new(match &clocks {
                     Some(clocks) => disks.with_clocks(clocks),
@@ -114,7 +115,10 @@ pub(super) fn seccomp_disks(
     directory: &RunDirectory,
 ) -> Result<SeccompDisks, RunError> {
     let paths = data_directories(plan, directory)?;
-    Ok(SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?)
+    Ok(SeccompDisks::new(
+        paths,
+        &plan.possible_faults().disk_fault_kinds(),
+    )?)
 }
 
 fn data_directories(

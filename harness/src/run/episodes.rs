@@ -65,7 +65,7 @@ pub(super) fn run<'env>(
             has_history: plan.capabilities().has_history,
         };
         let records = play(
-            plan.episodes.list(),
+            plan.faults.episodes(),
             (&model, &limits),
             plan.seed,
             &mut cluster,
@@ -89,22 +89,22 @@ fn limits(plan: &Plan, election: Duration, is_backoff_bounded: bool) -> Limits {
     let writers = plan.each_worker().filter(|worker| !worker.is_reader());
     let served = BTreeSet::from_iter(writers.filter_map(|it| u16::try_from(it.node + 1).ok()));
     // A client first has to give up its last request, and to send another.
-    let slack =
-        plan.op_timeout.0 + Duration::from_secs((ATTEMPTS * plan.workers()).into()) / plan.rate;
+    let slack = plan.clients.op_timeout.0
+        + Duration::from_secs((ATTEMPTS * plan.workers()).into()) / plan.clients.rate;
     // Without a bound on TCP's backoff, a connection stays silent for as long as it was cut.
     let waits = if is_backoff_bounded { 1 } else { 2 };
     Limits {
         election,
-        bound: plan.recovery_bound.0.max(election) * waits + slack,
+        bound: plan.phases.recovery_bound.0.max(election) * waits + slack,
         demand: plan
-            .episodes
-            .availability
+            .faults
+            .availability()
             .unwrap_or(Demand::CleanPartitions),
         // A request crosses several links before its client gives up.
-        delay_max: DELAY_MAX.min(plan.op_timeout.0 / 20),
+        delay_max: DELAY_MAX.min(plan.clients.op_timeout.0 / 20),
         served: served.into_iter().map(Node).collect(),
-        repeats: plan.episodes.fills_time(),
-        time: (!plan.episodes.fills_time()).then_some(plan.time.0),
+        repeats: plan.faults.policy().is_timed,
+        time: (!plan.faults.policy().is_timed).then_some(plan.phases.time.0),
     }
 }
 
@@ -136,7 +136,14 @@ impl Cluster for LiveCluster<'_, '_> {
         self.finished
             .extend(self.running.extract_if(.., |it| it.is_finished()).map(end));
         let context = self.runner.context;
-        if self.marked.elapsed() > context.plan.recovery_bound.0.max(context.times.elect) {
+        if self.marked.elapsed()
+            > context
+                .plan
+                .phases
+                .recovery_bound
+                .0
+                .max(context.times.elect)
+        {
             context.control.traffic.relax();
         }
         !self.runner.injector.stop.wait_for(TICK)
@@ -148,7 +155,7 @@ impl Cluster for LiveCluster<'_, '_> {
         Observation {
             now_ms: self.now.time_ns / 1_000_000,
             leaders: leaders.unwrap_or_default(),
-            nodes: Node::first(context.plan.nodes)
+            nodes: Node::first(context.plan.cluster.nodes)
                 .map(|node| self.node(node, with_status))
                 .collect(),
             under_way: context.counters.in_flight(),
@@ -189,7 +196,7 @@ impl Cluster for LiveCluster<'_, '_> {
         let has_finished =
             |it: &RunningFault<'_>| self.runner.fault_states.status(it.id()).healed.is_some();
         let is_pending = self.running.iter().any(has_finished);
-        Node::first(context.plan.nodes).all(|node| match context.nodes.state(node) {
+        Node::first(context.plan.cluster.nodes).all(|node| match context.nodes.state(node) {
             State::Died(_) if context.cluster.revival.is_waiting(node) => true,
             State::Died(exit) => {
                 let time = context.cluster.mortality.lock().time_of(&exit);
@@ -224,11 +231,13 @@ impl Cluster for LiveCluster<'_, '_> {
     }
 
     fn end(&mut self, record: &EpisodeRecord) {
-        let (context, episodes) = (self.runner.context, &self.runner.context.plan.episodes);
-        context.live.announce_episode(record, episodes.list().len());
+        let (context, faults) = (self.runner.context, &self.runner.context.plan.faults);
+        context
+            .live
+            .announce_episode(record, faults.episodes().len());
         if record.outage.is_some()
-            && episodes.availability.is_some()
-            && context.plan.stop_on_violation
+            && faults.availability().is_some()
+            && context.plan.phases.stop_on_violation
             && !(context.known.iter()).any(|entry| entry.kind == AnomalyKind::Outage)
         {
             drop(

@@ -2,7 +2,7 @@
 
 use ordeal_nemesis::injector::FaultPhase;
 use ordeal_nemesis::internal::{
-    FaultEffect, FaultPlan, FaultReport, FaultSpec, FaultStatus, FaultUpdate, ScheduledFault,
+    FaultEffect, FaultReport, FaultSpec, FaultStatus, FaultUpdate, ScheduledFault,
 };
 use ordeal_nemesis::scenario::FaultState;
 use parking_lot::Mutex;
@@ -20,12 +20,9 @@ struct Entry {
 
 impl FaultStates {
     /// Registers the faults of `schedule`. Those of steps are added as they are injected.
-    pub(super) fn of(schedule: &FaultPlan) -> Self {
+    pub(super) fn of(schedule: &[ScheduledFault]) -> Self {
         let states = FaultStates(Mutex::default());
-        schedule
-            .faults
-            .iter()
-            .for_each(|planned| states.add(planned));
+        schedule.iter().for_each(|planned| states.add(planned));
         states
     }
 

@@ -6,6 +6,7 @@ use super::injection_context::InjectionContext;
 use super::scenario::ScenarioRunner;
 use crate::evidence::FaultLine;
 use crate::finding::facts::LostFiles;
+use crate::plan::Faults;
 use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
@@ -59,7 +60,7 @@ impl InjectionContext {
 
     /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
-        let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
+        let (plan, fault_states) = (&self.plan, &FaultStates::of(self.plan.faults.scheduled()));
         let sink = |event: FaultUpdate| {
             // The verdict counts the faults for which no time was left.
             if event.what != FaultPhase::Skipped || !stop.is_requested() {
@@ -85,7 +86,7 @@ impl InjectionContext {
             declared: Some(&*self.nodes),
             stop_timeout: self.times.stop,
             worked: &|time| self.worked(time),
-            spares: self.cluster.node_count() - plan.nodes,
+            spares: self.cluster.node_count() - plan.cluster.nodes,
             backends: &self.backends,
             observer: &*self.cluster,
             clock: &|| self.clock.now().0,
@@ -100,16 +101,16 @@ impl InjectionContext {
                 members: Duration::from_secs(30),
             },
         };
-        if plan.scenario.is_none() && plan.episodes.is_empty() {
+        if let Faults::Schedule(schedule) = &plan.faults {
             let has_leader = plan.has_visible_failover() && self.cluster.reports_leader();
             let pacing = Pacing {
-                awaits_elections: plan.timing.await_elections && has_leader,
-                awaits_recovery: plan.timing.await_recovery,
+                awaits_elections: plan.injection.timing.await_elections && has_leader,
+                awaits_recovery: plan.injection.timing.await_recovery,
                 has_leader,
-                time: plan.time.0,
+                time: plan.phases.time.0,
                 writes: &|| self.progress(),
             };
-            return injector.run(&plan.schedule, &pacing);
+            return injector.run(schedule, &pacing);
         }
         if let Some(disks) = &self.backends.disks {
             disks.remember();
@@ -121,9 +122,9 @@ impl InjectionContext {
             start: Instant::now(),
         };
         PacedRun {
-            records: match &plan.scenario {
-                Some(scenario) => runner.play(&scenario.script, || ended.cancel()),
-                None => super::episodes::run(&runner, || ended.cancel()),
+            records: match &plan.faults {
+                Faults::Scenario(scenario) => runner.play(&scenario.script, || ended.cancel()),
+                _ => super::episodes::run(&runner, || ended.cancel()),
             },
             unstarted: Vec::new(),
         }

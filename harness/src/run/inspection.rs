@@ -54,7 +54,7 @@ pub(crate) async fn inspect(
         setting.clock.now(),
         (plan.capabilities().has_cas, plan.request_settings()),
     );
-    let has_declared = !plan.schedule.faults.is_empty();
+    let has_declared = !plan.faults.scheduled().is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);

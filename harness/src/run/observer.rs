@@ -78,7 +78,7 @@ impl ClusterObservers {
                 probe,
                 namespace: inside.clone(),
                 interval: times.every,
-                promote_after: plan.promote_after.map(|after| after.0),
+                promote_after: plan.cluster.promote_after.map(|after| after.0),
                 cluster: cluster.clone(),
                 clock: setting.clock,
                 stream: stream.clone(),

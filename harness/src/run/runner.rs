@@ -95,7 +95,8 @@ impl<'a> Runner<'a> {
         let cluster = Arc::new(cluster);
         let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         live.names = plan.node_names().into();
-        (live.is_detailed, live.lists_faults) = (setting.is_verbose, plan.episodes.is_empty());
+        live.is_detailed = setting.is_verbose;
+        live.lists_faults = plan.faults.policy().lists_each_fault;
         let live = Arc::new(live);
         let (is_set_up, setup) = setup_watcher();
         let stopper = stopper(&plan, setting, cluster.clone());
@@ -110,7 +111,7 @@ impl<'a> Runner<'a> {
         let record = first_record(&plan, setting, &deployed);
         let observers =
             ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
-        if plan.stop_on_violation
+        if plan.phases.stop_on_violation
             && let Some(watched) = plan.monitor(&*setting.workload)
         {
             let (known, violation) = (setting.known.clone(), setting.violation.clone());
@@ -221,15 +222,15 @@ fn first_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -
         target_file: plan.target_file().map(|file| file.display().to_string()),
         known: setting.known.clone(),
         rerun: setting.rerun.clone(),
-        declared_workloads: setting.parts.target.serves_with(&plan.node_flags),
-        has_sessions: plan.guarantees.needs_sessions(),
+        declared_workloads: setting.parts.target.serves_with(&plan.cluster.node_flags),
+        has_sessions: plan.checks.guarantees.needs_sessions(),
         ..RunRecord::new()
     }
 }
 
 /// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
 fn stopper(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
-    let (stops, violation) = (plan.stop_on_violation, setting.violation.clone());
+    let (stops, violation) = (plan.phases.stop_on_violation, setting.violation.clone());
     let known = setting.known.clone();
     Box::new(move |event| {
         let is_known = |error: Signature| known.iter().any(|entry| entry.has_symptom(&error));
@@ -264,18 +265,19 @@ fn context(
     WorkerContext {
         has_unknown_responder: Arc::default(),
         driver: setting.parts.driver.clone(),
-        workload: (setting.workload.clone(), plan.workload.is_mix()),
+        workload: (setting.workload.clone(), plan.clients.workload.is_mix()),
         kinds: plan.kinds(),
         nodes: deployed.client_addresses.clone(),
         clock: setting.clock,
         recorder,
         requests_end: setting.limit.map(Limit::requests_end),
         deadlines: Deadlines {
-            default: plan.op_timeout.0,
-            full_read: plan.full_read_timeout.0,
+            default: plan.clients.op_timeout.0,
+            full_read: plan.clients.full_read_timeout.0,
         },
-        has_sessions: plan.guarantees.needs_sessions(),
-        has_writes: plan.episodes.is_empty() || setting.workload.kinds().contains(&Kind::Write),
+        has_sessions: plan.checks.guarantees.needs_sessions(),
+        has_writes: !plan.faults.policy().sets_pace
+            || setting.workload.kinds().contains(&Kind::Write),
         stride: plan.process_stride(),
     }
 }

@@ -133,7 +133,13 @@ impl ScenarioRunner<'_> {
     ) -> RunningFault<'scope> {
         let at_ms = millis(self.start.elapsed());
         // A fault without a duration lasts at most until the end of the main phase.
-        let left_ms = self.context.plan.time.as_millis().saturating_sub(at_ms);
+        let left_ms = self
+            .context
+            .plan
+            .phases
+            .time
+            .as_millis()
+            .saturating_sub(at_ms);
         let planned = ScheduledFault {
             id: request.id,
             at_ms,
@@ -189,7 +195,7 @@ impl ScenarioRunner<'_> {
         Observation {
             now_ms: millis(self.start.elapsed()),
             leaders: context.cluster.leaders(),
-            nodes: Node::first(context.plan.nodes).map(node).collect(),
+            nodes: Node::first(context.plan.cluster.nodes).map(node).collect(),
             under_way: context.counters.in_flight(),
             faults: self.fault_states.all(),
         }

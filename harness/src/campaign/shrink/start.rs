@@ -88,9 +88,13 @@ fn locate<'a>(
 /// round needs the previous one, it repeats both.
 fn repeated(plan: &Plan, record: &EpisodeRecord, round: usize, suspect: &Suspect) -> Option<Plan> {
     let mut alone = plan.with_only_episode(record.number)?;
-    alone.closing = ClosingSteps::default();
-    let mut episode = alone.episodes.list().first()?.clone();
-    if let Some(workload) = suspect.workload.clone().filter(|_| plan.workload.is_mix()) {
+    alone.phases.closing = ClosingSteps::default();
+    let mut episode = alone.faults.episodes().first()?.clone();
+    if let Some(workload) = suspect
+        .workload
+        .clone()
+        .filter(|_| plan.clients.workload.is_mix())
+    {
         episode.workloads = vec![workload];
     }
     let rounds = std::mem::take(&mut episode.rounds);
@@ -140,9 +144,9 @@ mod tests {
         let [(_, repeated), (_, alone), (_, whole)] = &plans[..] else {
             panic!("{plans:?}");
         };
-        let (original, episode) = (&plan.episodes.list()[1], &repeated.episodes.list()[0]);
+        let (original, episode) = (&plan.faults.episodes()[1], &repeated.faults.episodes()[0]);
         assert_eq!(episode.rounds, vec![original.rounds[1].clone(); 5]);
         assert_eq!(episode.workloads, ["set"]);
-        assert_eq!((&alone.episodes.list()[0], whole), (original, &plan));
+        assert_eq!((&alone.faults.episodes()[0], whole), (original, &plan));
     }
 }

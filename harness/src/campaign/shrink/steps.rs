@@ -32,13 +32,13 @@ fn places(episodes: &[Episode]) -> Vec<Place> {
 
 /// Returns the number of steps that [`without`] can try to remove.
 pub(super) fn count(plan: &Plan) -> usize {
-    places(plan.episodes.list()).len()
+    places(plan.faults.episodes()).len()
 }
 
 /// Returns `plan` without the step with this `index`, or `None` if other steps depend on it, or if
 /// its round would have no fault.
 pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
-    let mut episodes = plan.episodes.list().to_vec();
+    let mut episodes = plan.faults.episodes().to_vec();
     let place = places(&episodes).into_iter().nth(index)?;
     let episode = &mut episodes[place.episode];
     let Some(first) = place.round.map(|round| episode.rounds[round].clone()) else {

@@ -24,13 +24,13 @@ const WINDOW_MIN_NS: u64 = 1_000_000_000;
 /// whose time is then returned too.
 pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
     let (plan, record) = (&evidence.plan, &evidence.record);
-    if !plan.episodes.is_empty() {
+    if plan.faults.policy().records_rounds {
         let rounds = record.episodes.iter().flat_map(|it| &it.rounds);
         let rounds = rounds.filter(|round| !round.faults.is_empty());
         return (rounds.map(|it| (it.start_ns, it.end_ns)).collect(), None);
     }
     // A scenario that expects an outage tests a system for which a majority is not enough.
-    let mut steps = plan.scenario.iter().flat_map(|it| &it.script.steps);
+    let mut steps = plan.faults.steps().iter();
     let expects_outage = steps.any(|step| match step {
         Step::Expect { that, .. } => matches!(that, Condition::NoOk(nodes) if nodes.is_all()),
         _ => false,

@@ -36,12 +36,12 @@ impl<'a> ServiceCoverage<'a> {
     /// that an outage ended, because it held its faults for as long as any run would. But if that
     /// leaves at most half of the required ones, the run has tested too little.
     fn episodes(&self) -> Vec<Series<'a, &'a str>> {
-        let (planned, record) = (&self.evidence.plan.episodes, &self.evidence.record);
+        let (planned, record) = (&self.evidence.plan.faults, &self.evidence.record);
         let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
-        let is_time_up = (planned.fills_time() || record.limit.is_some())
+        let is_time_up = (planned.policy().is_timed || record.limit.is_some())
             && record.interrupted.is_none()
             && record.episodes.last().is_some_and(|it| is_stop(it.halt));
-        let all = (1..).zip(planned.list()).map(|(number, episode)| {
+        let all = (1..).zip(planned.episodes()).map(|(number, episode)| {
             let mut runs = record.episodes.iter().filter(|it| it.number == number);
             let rounds = runs.clone();
             let rounds = rounds.flat_map(|it| it.rounds.iter().zip(&episode.rounds));
@@ -100,9 +100,12 @@ impl<'a> ServiceCoverage<'a> {
     /// would have held those faults until clients were answered.
     pub(super) fn held(&self) -> Vec<Series<'a, IntervalNs>> {
         let (plan, record) = (&self.evidence.plan, &self.evidence.record);
+        if plan.faults.policy().records_rounds {
+            return Vec::new();
+        }
         let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.election_timeout());
         let long = self.periods.0.iter();
-        let long = long.filter(|it| plan.episodes.is_empty() && is_long(it.0));
+        let long = long.filter(|it| is_long(it.0));
         let all = long.map(|(period, tally)| {
             let mut faults = confirmed(&record.faults);
             let fault = faults.find(|(_, it)| it.0 <= period.0 && period.0 <= it.1);
@@ -120,7 +123,7 @@ impl<'a> ServiceCoverage<'a> {
 
     /// Returns the `episodes` finding.
     pub(super) fn rounds_finding(&self) -> Finding {
-        let (planned, all) = (&self.evidence.plan.episodes, self.episodes());
+        let (planned, all) = (&self.evidence.plan.faults, self.episodes());
         let counts = all.iter().map(|series| EpisodeCount {
             theme: series.subject.to_owned(),
             required: series.is_required,
@@ -130,8 +133,8 @@ impl<'a> ServiceCoverage<'a> {
         let halt = self.evidence.record.episodes.last().and_then(|it| it.halt);
         let facts = EpisodeCoverage {
             episodes: counts.collect(),
-            ended_in_outage: halt == Some(Halt::Silent) && planned.availability.is_some(),
-            omitted_themes: planned.omitted_themes.clone(),
+            ended_in_outage: halt == Some(Halt::Silent) && planned.availability().is_some(),
+            omitted_themes: planned.omitted_themes(),
         };
         let validity = match lacking(&all, Round::counts).next() {
             None if !facts.ended_in_outage => Validity::Valid,
@@ -146,16 +149,23 @@ impl<'a> ServiceCoverage<'a> {
 /// effect and `--time` did not cut it off.
 fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     let (plan, record, spec) = (&evidence.plan, &evidence.record, &fault.planned.fault);
-    let class = spec.class();
-    if !plan.nemesis.is_combined() {
-        let is_aid = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
-        return plan.episodes.is_empty() && !is_aid;
+    if plan.faults.policy().records_rounds {
+        return false;
     }
-    let end = record.phases.main.0.saturating_add(nanos(plan.time.0));
+    let class = spec.class();
+    if !plan.injection.nemesis.is_combined() {
+        let is_aid = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
+        return !is_aid;
+    }
+    let end = record
+        .phases
+        .main
+        .0
+        .saturating_add(nanos(plan.phases.time.0));
     let is_cut_off =
         fault.window_ns.is_some_and(|(_, to)| to >= end) || is_unstarted(evidence, fault);
     // A role such as a proxy may never use its disk.
     let is_idle = class == FaultKind::Disk && plan.topology().roles.len() > 1;
     let is_bound = is_certain(class) && spec.trigger.is_none() && !is_idle;
-    plan.episodes.is_empty() && is_bound && !is_cut_off
+    is_bound && !is_cut_off
 }

@@ -114,10 +114,10 @@ impl<'a> ServiceCoverage<'a> {
             (Vec::new(), self.main.unanswered_workloads()),
         ];
         // The `episodes` check judges the rounds of episodes, which leaves only the main phase.
-        let is_schedule = self.evidence.plan.episodes.is_empty();
+        let records_rounds = self.evidence.plan.faults.policy().records_rounds;
         let mut candidates = candidates
             .into_iter()
-            .filter(|it| is_schedule || it.0.is_empty());
+            .filter(|(periods, _)| !records_rounds || periods.is_empty());
         let (periods, shortfalls) = candidates.find(|it| !it.1.is_empty())?;
         let faults = |is_relevant: &dyn Fn(IntervalNs) -> bool| {
             let relevant = confirmed(&self.evidence.record.faults).filter(|it| is_relevant(it.1));

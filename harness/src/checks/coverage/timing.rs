@@ -19,7 +19,7 @@ pub(super) fn is_unstarted(evidence: &Evidence, fault: &FaultReport) -> bool {
 
 /// Returns the time that a schedule needs, if some of its faults did not start.
 pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
-    let (record, time_ms) = (&evidence.record, evidence.plan.time.as_millis());
+    let (record, time_ms) = (&evidence.record, evidence.plan.phases.time.as_millis());
     // More `--time` would not help a run that its limit ended.
     if record.limit.is_some() {
         return None;
@@ -68,10 +68,10 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         .map(|(_, (from, to))| to.saturating_sub(*from));
     let longest_ms = lengths.max().filter(|_| !has_failed_over)? / 1_000_000;
     let timeout_ms = millis(timeout);
-    let remedy = if !plan.timing.await_elections {
+    let remedy = if !plan.injection.timing.await_elections {
         FailoverRemedy::FaultDuration
     } else if longest_ms < timeout_ms {
-        let suggested_s = rounded_s(plan.time.as_millis().saturating_add(2 * timeout_ms));
+        let suggested_s = rounded_s(plan.phases.time.as_millis().saturating_add(2 * timeout_ms));
         FailoverRemedy::Time { suggested_s }
     } else {
         FailoverRemedy::ElectionTimeout { timeout_ms }

@@ -35,7 +35,7 @@ impl<'a> ProbedKind<'a> {
             f: request.f,
             kind: kinds.kind(request.f, &request.value),
             grace: if kinds.is_full_read(request) {
-                plan.full_read_timeout.0.max(IN_FLIGHT_GRACE)
+                plan.clients.full_read_timeout.0.max(IN_FLIGHT_GRACE)
             } else {
                 IN_FLIGHT_GRACE
             },

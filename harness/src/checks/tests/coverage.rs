@@ -18,7 +18,7 @@ fn finding(check: &str, change: impl FnOnce(&mut Run)) -> Option<Finding> {
 /// Returns the finding on `faults`, in a plan whose nemesis is `mixed`.
 fn of_faults(faults: &[FaultReport]) -> Finding {
     let change = |run: &mut Run| {
-        run.evidence.plan.nemesis = Nemesis::Mixed.into();
+        run.evidence.plan.injection.nemesis = Nemesis::Mixed.into();
         run.record().faults = faults.to_vec();
     };
     finding("faults", change).unwrap()
@@ -67,7 +67,8 @@ fn unreached_class_is_excused_unless_named() {
         let found = finding("faults", |run| {
             run.record().faults.truncate(kills);
             run.add_fault(late.clone());
-            (run.record().unstarted, run.evidence.plan.nemesis) = (vec![2], nemesis.into());
+            (run.record().unstarted, run.evidence.plan.injection.nemesis) =
+                (vec![2], nemesis.into());
         });
         let (found, short) = (found.unwrap(), json!({ "unstarted": 1, "suggested_s": 30 }));
         assert_eq!(found.validity, outcome, "{nemesis}");
@@ -89,7 +90,10 @@ fn leader_faults_must_change_the_leader() {
         let mut evidence = evidence();
         evidence.cluster = vec![leader("n1", 0), leader("n2", 60_000)];
         evidence.record.faults = vec![record(fault, (SECOND, (1 + seconds) * SECOND))];
-        (evidence.plan.timing.await_elections, evidence.plan.nodes) = (awaits, nodes);
+        (
+            evidence.plan.injection.timing.await_elections,
+            evidence.plan.cluster.nodes,
+        ) = (awaits, nodes);
         let found = crate::checks::coverage::failover(&evidence);
         assert_eq!(
             json!(found.map(|it| it.details["type"].clone())),
@@ -105,7 +109,7 @@ type Fails = fn(&Request, u32) -> Option<&'static str>;
 /// node is isolated for 10 s. Returns the finding on its operations.
 fn check_mixed(rate: u32, fails: Fails, expected: Validity) -> Finding {
     let mut run = Run::of(evidence());
-    (run.workload, run.evidence.plan.rate) = (WorkloadName::MIXED.build(4), rate);
+    (run.workload, run.evidence.plan.clients.rate) = (WorkloadName::MIXED.build(4), rate);
     let at = &mut run.record().phases;
     (at.main, at.stopped, at.healed) = (Time(0), Time(20 * SECOND), Time(20 * SECOND));
     run.record().faults = vec![record("isolate n2", (5 * SECOND, 15 * SECOND))];

@@ -14,7 +14,7 @@ fn play(outcome: &str, [keys, second]: [&str; 2], change: impl FnOnce(&mut Run))
         let plan = format!(
             "{keys}\n[[episode]]\ntheme = 'a'\n{round}\n[[episode]]\ntheme = 'b'\n{second}\n{round}"
         );
-        run.evidence.plan.episodes = toml::from_str(&plan).unwrap();
+        run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
         run.record().faults.clear();
         for (id, theme, from) in [(1, "a", 2000), (2, "b", 4000)] {
             let (start_ns, end_ns, faults) = (from * MS, (from + 2000) * MS, vec![id]);
@@ -80,7 +80,7 @@ fn round_that_ends_before_its_last_fault_does_not_count() {
     play(UNCOVERED, ["", ""], |run| {
         let round = "[[episode.round]]\nsteps = ['inject kill n2', 'inject pause $follower']";
         let plan = format!("[[episode]]\ntheme = 'a'\n{round}");
-        run.evidence.plan.episodes = toml::from_str(&plan).unwrap();
+        run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
     });
 }
 

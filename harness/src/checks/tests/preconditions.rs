@@ -57,7 +57,7 @@ fn failed_fsyncs_explain_only_built_in_operations() {
     expect(hinted, lose);
     expect("1 consistency.*! durability.*!", |run| {
         lose(run);
-        run.evidence.plan.custom = Some(parse(json!({ "name": "own", "reads": ["read"] })));
+        run.evidence.plan.clients.custom = Some(parse(json!({ "name": "own", "reads": ["read"] })));
     });
 }
 
@@ -68,7 +68,7 @@ fn loss_window_permits_only_nearby_rollbacks() {
             run.own = None;
             // This is the result of the read at 2.25 s, shortly after the kill.
             run.events[91].value = json!(value);
-            let guarantees = &mut run.evidence.plan.guarantees;
+            let guarantees = &mut run.evidence.plan.checks.guarantees;
             guarantees.loss_window = window.parse().ok();
             guarantees.loss_faults = parse(faults);
         })
@@ -92,7 +92,7 @@ fn loss_window_surrounds_a_change_of_leader() {
         // This is the result of the read at 8.25 s.
         run.events[331].value = json!(7800);
         run.evidence.cluster.push(leader("n3", 8000));
-        run.evidence.plan.guarantees.loss_window = "500ms".parse().ok();
+        run.evidence.plan.checks.guarantees.loss_window = "500ms".parse().ok();
     });
 }
 
@@ -145,7 +145,7 @@ fn scenario_checks_apply_only_to_a_scenario() {
     let failed = "3 progress.expectations! coverage.scenario";
     ended(failed, "failed", |run| {
         let scenario = "name = 's'\nsummary = 's'\nstep = [{ expect = 'no ok', for = '1s' }]";
-        run.evidence.plan.scenario = Some(toml::from_str(scenario).unwrap());
+        run.evidence.plan.faults = Faults::Scenario(toml::from_str(scenario).unwrap());
         run.overload();
     });
     let details = &ended(failed, "failed", |_| {}).progress.findings[1].details;
@@ -184,7 +184,7 @@ fn failover_is_required_only_where_it_can_be_seen() {
         run.expect("met");
     });
     killed("0", |run| {
-        run.evidence.plan.node_flags = vec!["--replication=async".into()];
+        run.evidence.plan.cluster.node_flags = vec!["--replication=async".into()];
     });
 }
 
@@ -208,13 +208,13 @@ fn recorded_results_are_reported() {
 #[test]
 fn no_run_needs_its_rate_but_a_measured_one_needs_availability() {
     let measure = |run: &mut Run, workload: &str| {
-        run.evidence.plan.maelstrom = Some(parse(json!({
+        run.evidence.plan.clients.maelstrom = Some(parse(json!({
             "workload": workload, "latency": 0, "latency_dist": "constant", "topology": "grid",
             "availability": 1.0, "key_count": 1, "max_txn_length": 1, "max_writes_per_key": 1,
             "log_net_send": false, "log_net_recv": false, "ids_from_zero": false,
         })));
     };
-    expect("0", |run| run.evidence.plan.rate = 50);
+    expect("0", |run| run.evidence.plan.clients.rate = 50);
     expect("0 progress.availability", |run| measure(run, "lin-kv"));
     expect("3 progress.availability!", |run| {
         measure(run, "lin-kv");

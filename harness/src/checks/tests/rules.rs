@@ -3,6 +3,7 @@
 use super::*;
 use crate::finding::facts::MemberDoubt;
 use ordeal_checker::history::Process;
+use ordeal_nemesis::internal::FaultPlan;
 use ordeal_nemesis::planner::Nemesis;
 
 pub(super) fn stall(run: &mut Run) {
@@ -209,8 +210,10 @@ fn only_combined_nemeses_have_optional_classes() {
         ] {
             expect(outcome, |run| {
                 let (fault, plan) = (unconfirmed(2, text), &mut run.evidence.plan);
-                (plan.nemesis, plan.schedule.faults) =
-                    (nemesis.into(), vec![fault.planned.clone()]);
+                plan.injection.nemesis = nemesis.into();
+                plan.faults = Faults::Schedule(FaultPlan {
+                    faults: vec![fault.planned.clone()],
+                });
                 run.add_fault(fault);
             });
         }
@@ -226,13 +229,13 @@ fn faults_are_exempt_for_the_reasons_that_the_plan_records() {
         })
     };
     with("0", "campaign n2", |run| {
-        run.evidence.plan.nemesis = parse(json!("crash-points"));
+        run.evidence.plan.injection.nemesis = parse(json!("crash-points"));
     });
     with("2 coverage.faults?", "pause n2", Run::interrupt);
     for (outcome, end_ms) in [("0", 10_000), ("2 coverage.faults!", 9999)] {
         expect(outcome, |run| {
             let mut late = unconfirmed(2, "pause n2");
-            run.evidence.plan.nemesis = Nemesis::Swarm.into();
+            run.evidence.plan.injection.nemesis = Nemesis::Swarm.into();
             late.window_ns = Some((9000 * MS, end_ms * MS));
             run.add_fault(late);
         });
@@ -306,7 +309,7 @@ fn service_is_required_after_faults_that_permit_none() {
 fn timeouts_of_impatient_clients_are_not_counted() {
     let mut run = Run::clean();
     let plan = &mut run.evidence.plan;
-    (plan.concurrency, plan.readers) = (1, 1);
+    (plan.clients.concurrency, plan.clients.readers) = (1, 1);
     run.fail(|f, ms| f == "read" && (2000..5000).contains(&ms));
     let reads = &run.verdict().coverage.findings[1].statistics["reads"];
     assert_eq!(*reads, json!({ "asked": 10, "ok": 10 }));
@@ -316,7 +319,7 @@ fn timeouts_of_impatient_clients_are_not_counted() {
 fn disk_faults_are_optional_among_several_roles() {
     expect("0", |run| {
         run.describe("roles.a.count = 2\nroles.b.count = 1");
-        run.evidence.plan.nemesis = Nemesis::Mixed.into();
+        run.evidence.plan.injection.nemesis = Nemesis::Mixed.into();
         let disk = unconfirmed(2, "disk n2: write-error");
         run.add_fault(disk);
     });
@@ -326,7 +329,7 @@ fn disk_faults_are_optional_among_several_roles() {
 fn node_that_serves_after_the_bound_is_late() {
     for (outcome, fails_until) in [("0", 6800), ("3 progress.recovery!", 7100)] {
         expect(outcome, |run| {
-            run.evidence.plan.recovery_bound = "1100ms".parse().unwrap();
+            run.evidence.plan.phases.recovery_bound = "1100ms".parse().unwrap();
             run.fail(|_, ms| (6000..fails_until).contains(&ms));
         });
     }

@@ -18,7 +18,7 @@ pub(super) fn outcomes(stored: &StoredCampaign, known: &KnownByTarget) -> Vec<Ca
         }
         let path = confined::inside(&stored.directory, outcome.kept.as_ref()?).ok()?;
         let (opened, mut verdict) = open_with_findings(&path).ok()?;
-        let target = &opened.evidence.plan.target;
+        let target = &opened.evidence.plan.cluster.target;
         let mut entries = known.get(target)?.clone();
         entries.retain(|entry| !entry.has_expired(&Date::today()));
         identify_findings(&mut verdict, &opened.evidence, &entries);

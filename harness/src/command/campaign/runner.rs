@@ -274,7 +274,7 @@ impl<'a> CampaignRunner<'a> {
     /// Checks that the run of `case` tested the campaign's build. Options can select other
     /// programs, so a regression that has its own is exempt.
     fn require_same_build(&self, case: &Case, verdict: &Verdict) -> Result<(), Failure> {
-        let (target, tested) = (&case.plan.target, verdict.build.as_ref());
+        let (target, tested) = (&case.plan.cluster.target, verdict.build.as_ref());
         let expected = self
             .state
             .builds

@@ -32,10 +32,13 @@ pub(super) fn current_state(
     };
     // The regressions come first, and may have other options than the campaign.
     for Case { plan, .. } in cases.iter().rev() {
-        if !state.builds.contains_key(&plan.target) {
-            by_target.insert(plan.target.clone(), known::listed(plan, known_file)?);
+        if !state.builds.contains_key(&plan.cluster.target) {
+            by_target.insert(
+                plan.cluster.target.clone(),
+                known::listed(plan, known_file)?,
+            );
             let build = build::of_plan(plan, targets)?;
-            state.builds.insert(plan.target.clone(), build);
+            state.builds.insert(plan.cluster.target.clone(), build);
         }
     }
     state.known = by_target.values().flatten().cloned().collect();

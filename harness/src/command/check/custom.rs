@@ -21,7 +21,7 @@ pub(super) fn workload_of(history: &Path, args: &CheckArgs) -> Result<Option<Def
         return Ok(None);
     }
     let plan = Plan::stored(&history.with_file_name("plan.toml"));
-    let custom = plan.ok().and_then(|plan| plan.custom);
+    let custom = plan.ok().and_then(|plan| plan.clients.custom);
     approval::require_workload(custom.as_ref(), args.yes)?;
     Ok(custom)
 }

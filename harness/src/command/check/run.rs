@@ -23,11 +23,13 @@ pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
 /// Replaces the guarantees in `plan` with those that `args` request.
 fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
     if let Some(window) = args.loss_window {
-        plan.guarantees.set_loss_window(window);
+        plan.checks.guarantees.set_loss_window(window);
     }
     let workloads = plan.components();
     let requested = args.level.as_ref();
-    requested.map_or(Ok(()), |levels| plan.guarantees.request(levels, &workloads))
+    requested.map_or(Ok(()), |levels| {
+        plan.checks.guarantees.request(levels, &workloads)
+    })
 }
 
 /// Computes the verdict of `run` again from its stored evidence.
@@ -39,12 +41,12 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     }
     let (dir, evidence) = (&opened.directory, &opened.evidence);
     let plan = &evidence.plan;
-    if let Some(custom) = &plan.custom {
+    if let Some(custom) = &plan.clients.custom {
         let refused = custom.refuse_level(args.level.is_some() || args.loss_window.is_some());
         refused.map_err(Failure::usage)?;
     }
     is_applied.map_err(|reason| invalid_level(run, &reason))?;
-    approval::require_workload(plan.custom.as_ref(), args.yes)?;
+    approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
     let workload = plan.load();
     let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
     let (verdict, note) = match opened.verdict {

@@ -78,7 +78,7 @@ impl<'a> Replay<'a> {
                 "{directory} has changed, but this replay uses the run's copy of it; to test \
                  today's code, add --target {directory}"
             );
-        } else if self.args.target.is_none() && self.plan.system.is_some() {
+        } else if self.args.target.is_none() && self.plan.cluster.system.is_some() {
             text +=
                 "this replay uses the run's copy of the target's files; --target selects others\n";
         }
@@ -89,6 +89,7 @@ impl<'a> Replay<'a> {
     fn changed_source(&self) -> Option<&Path> {
         let stored = self
             .plan
+            .cluster
             .system
             .as_ref()
             .filter(|_| self.args.target.is_none())?;

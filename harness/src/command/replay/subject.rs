@@ -36,20 +36,19 @@ impl Subject {
     /// If it is unreadable or valid, or lacks the requested finding.
     pub(super) fn open(args: &RerunArgs) -> Result<Self, Failure> {
         let (mut run, verdict) = open_with_findings(&args.run)?;
-        if let Some(system) = &mut run.evidence.plan.system {
+        if let Some(system) = &mut run.evidence.plan.cluster.system {
             system.resolve_programs(run.directory.path())?;
         }
         // Repeat the crash points and files that the run chose, instead of choosing new ones.
         let (plan, record) = (&mut run.evidence.plan, &run.evidence.record);
-        plan.schedule.faults.retain(|planned| {
-            let has_run = record.faults.iter().any(|one| one.planned == *planned);
-            has_run || !planned.fault.is_in_first_start()
+        plan.faults.retain_scheduled(|planned| {
+            let mut reports = record.faults.iter();
+            let Some(report) = reports.find(|report| report.planned == *planned) else {
+                return !planned.fault.is_in_first_start();
+            };
+            planned.fault = report.fault_as_injected();
+            true
         });
-        for planned in &mut plan.schedule.faults {
-            if let Some(report) = record.faults.iter().find(|one| one.planned == *planned) {
-                planned.fault = report.fault_as_injected();
-            }
-        }
         let name = run.directory.name();
         let sought = select(&campaign::problems(&verdict), args.finding.as_deref())
             .map_err(|why| Failure::usage(format!("run {name} {why}")))?;

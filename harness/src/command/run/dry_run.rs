@@ -12,11 +12,11 @@ pub(super) fn dry_run(
     workload: &dyn Workload,
     operations: u32,
 ) -> String {
-    if is_generated && plan.nemesis.is_combined() && plan.capabilities().needs_sandbox {
+    if is_generated && plan.injection.nemesis.is_combined() && plan.capabilities().needs_sandbox {
         print_error_line(format_args!(
             "ordeal: this plan uses every fault class of {}; a real run generates a new one \
              without any class that this machine does not support (see `ordeal doctor`)",
-            plan.nemesis
+            plan.injection.nemesis
         ));
     }
     let mut text = plan.to_toml();

@@ -25,7 +25,7 @@ fn same_seed_gives_identical_plan_text() {
     assert_eq!(text(42), text(42));
     assert_ne!(text(42), text(43));
     let stored = plan(&text(42)).unwrap();
-    assert!(!stored.episodes.is_empty() && stored == plan("seed = 42").unwrap());
+    assert!(!stored.faults.episodes().is_empty() && stored == plan("seed = 42").unwrap());
 }
 
 #[test]
@@ -102,20 +102,23 @@ fn unknown_key_is_reported_without_old_names() {
 #[test]
 fn defect_recipe_fills_only_unset_settings() {
     let plan_of = |more: &str| plan(&format!("defects = ['ack_on_append']\n{more}")).unwrap();
-    assert_eq!(plan_of("").workload, WorkloadName::SET);
-    assert_eq!(plan_of("").nemesis, Nemesis::IsolateLeader);
+    assert_eq!(plan_of("").clients.workload, WorkloadName::SET);
+    assert_eq!(plan_of("").injection.nemesis, Nemesis::IsolateLeader);
     let named = plan_of("workload = 'register'");
-    assert_eq!(named.workload, WorkloadName::REGISTER);
+    assert_eq!(named.clients.workload, WorkloadName::REGISTER);
     let masked = plan("defects = ['no_log_check_in_vote']").unwrap();
-    assert_eq!(masked.node_flags, ["--pre-vote=off", "--check-quorum=off"]);
+    assert_eq!(
+        masked.cluster.node_flags,
+        ["--pre-vote=off", "--check-quorum=off"]
+    );
     assert_eq!(plan(&masked.to_toml()).unwrap(), masked);
     let explicit = plan("defects = ['no_log_check_in_vote']\nnode_flags = []").unwrap();
-    assert!(explicit.node_flags.is_empty());
+    assert!(explicit.cluster.node_flags.is_empty());
 }
 
 #[test]
 fn recovery_bound_covers_the_restart_timeout() {
-    let bound = |toml: &str| plan(toml).unwrap().recovery_bound;
+    let bound = |toml: &str| plan(toml).unwrap().phases.recovery_bound;
     assert_eq!(bound(""), Span::from_secs(15));
     // ZooKeeper has a restart timeout of 30 s.
     assert_eq!(bound("target = 'zookeeper'"), Span::from_secs(35));
@@ -131,7 +134,7 @@ fn target_and_its_options_set_the_minimum_cluster_size() {
         ))
     };
     let sizes = [(0, "nodes = 1"), (2, "nodes = 3"), (1, ""), (6, "")];
-    let sizes = sizes.map(|(wait, more)| redis(wait, more).unwrap().nodes);
+    let sizes = sizes.map(|(wait, more)| redis(wait, more).unwrap().cluster.nodes);
     assert_eq!(sizes, [1, 3, 5, 7]);
     assert_eq!(out_of_range(redis(2, "nodes = 2")), ("nodes", "3".into()));
     let too_few = over("nodes = 1", &with_system("nodes = 2"));
@@ -169,7 +172,11 @@ fn protocol_survives_flags_and_storage() {
         let first = over("nodes = 3", &with_system(keys)).unwrap();
         let second = over("rate = 9", &first.to_toml()).unwrap();
         let stored: Plan = toml::from_str(&second.to_toml()).unwrap();
-        assert_eq!(stored.system.unwrap().client.protocol(), protocol, "{keys}");
+        assert_eq!(
+            stored.cluster.system.unwrap().client.protocol(),
+            protocol,
+            "{keys}"
+        );
     }
 }
 
@@ -184,8 +191,13 @@ fn old_style_target_is_stored_as_released() {
     let faults = faults
         .iter()
         .map(|one| one.with(one.fault.parse().unwrap()));
-    plan.schedule.faults = faults.collect();
-    (plan.timing.await_elections, plan.timing.await_recovery) = (false, false);
+    plan.faults = Faults::Schedule(FaultPlan {
+        faults: faults.collect(),
+    });
+    (
+        plan.injection.timing.await_elections,
+        plan.injection.timing.await_recovery,
+    ) = (false, false);
     assert_eq!(plan.to_toml(), released);
 }
 
@@ -260,14 +272,14 @@ fn plans_fuzzed() {
         };
         let addresses = vec![Ipv4Addr::LOCALHOST; usize::from(plan.processes())];
         let node = NodeSpec {
-            id: plan.nodes,
+            id: plan.cluster.nodes,
             addresses: &addresses,
-            members: plan.nodes,
+            members: plan.cluster.nodes,
             cluster: "c",
             data_dir: Path::new("/run/n1/data"),
             seed: plan.seed,
-            defects: &plan.defects,
-            flags: &plan.node_flags,
+            defects: &plan.cluster.defects,
+            flags: &plan.cluster.node_flags,
             binary: None,
         };
         plan.resolve_target(&Targets::default())

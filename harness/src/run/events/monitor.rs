@@ -126,7 +126,7 @@ impl Drop for OutputMonitor {
 }
 
 fn has_log_trigger(plan: &Plan) -> bool {
-    plan.faults().faults.iter().any(
+    plan.possible_faults().faults.iter().any(
         |one| matches!(&one.fault.trigger, Some(Trigger::Event(wanted, _)) if wanted.is_logged()),
     )
 }

@@ -1,7 +1,7 @@
 //! Tests the declarations of a target by injecting each of its own faults once.
 
 use super::InspectionResult;
-use crate::plan::Plan;
+use crate::plan::{Faults, Plan};
 use crate::target::parts::Status;
 use ordeal_nemesis::internal::{FaultEffect, FaultReport, NOTHING_TO_SNAPSHOT};
 use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
@@ -28,8 +28,8 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
         let crash = model.parse(&text).expect("the group exists");
         bursts.push(Burst::single(crash, 100, 500));
     }
-    plan.schedule = sequence(bursts, TIME_MS);
-    plan.time = crate::config::span::Span::from_millis(TIME_MS);
+    plan.faults = Faults::Schedule(sequence(bursts, TIME_MS));
+    plan.phases.time = crate::config::span::Span::from_millis(TIME_MS);
 }
 
 /// Returns the result of one of those faults.

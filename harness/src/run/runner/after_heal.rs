@@ -41,7 +41,7 @@ impl Runner<'_> {
         let has_died = |node| self.deployed.nodes.has_died(node);
         if !is_stalled
             || record.probe_skip_reason.is_some()
-            || Node::first(self.plan.nodes).any(has_died)
+            || Node::first(self.plan.cluster.nodes).any(has_died)
         {
             return Ok(());
         }
@@ -73,9 +73,11 @@ impl Runner<'_> {
             let start = self.extend_probe(start).await?;
             self.record.stalled_groups = self.stalled_groups(start).await;
             self.note_limit_in_probe(start);
-            let nodes = Node::first(self.plan.nodes);
+            let nodes = Node::first(self.plan.cluster.nodes);
             let tasks = &self.deployed.nodes.tasks;
-            for failure in Node::first(self.plan.nodes).filter_map(|node| tasks.unready(node)) {
+            for failure in
+                Node::first(self.plan.cluster.nodes).filter_map(|node| tasks.unready(node))
+            {
                 self.live.log("warning", failure);
             }
             self.record.statuses = nodes.map(|node| self.status(node)).collect();
@@ -99,7 +101,9 @@ impl Runner<'_> {
 
     /// Records that the run's limit ended the probe that began at `start`, if it did.
     fn note_limit_in_probe(&mut self, start: Time) {
-        let end = start.0.saturating_add(nanos(self.plan.recovery_bound.0));
+        let end = start
+            .0
+            .saturating_add(nanos(self.plan.phases.recovery_bound.0));
         let has_failed =
             self.record.served.contains(&None) || !self.record.stalled_groups.is_empty();
         if has_failed && self.setting.is_out_of_time()() && self.setting.clock.now().0 < end {
@@ -113,7 +117,11 @@ impl Runner<'_> {
     /// Returns the start of the last probe.
     async fn extend_probe(&mut self, start: Time) -> Result<Time, RunError> {
         let mut last_start = start;
-        let first_end = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        let first_end = Time(
+            start
+                .0
+                .saturating_add(nanos(self.plan.phases.recovery_bound.0)),
+        );
         for _ in 0..PROBE_EXTENSIONS_MAX {
             let (load, now) = (self.load_monitor.current(), self.setting.clock.now());
             let has_died = |node| self.deployed.nodes.has_died(node);
@@ -121,13 +129,13 @@ impl Runner<'_> {
             if self.probers.is_empty()
                 || self.record.served.iter().any(Option::is_some)
                 || halts.any(|halt| halt == Some(Halt::Unrecovered))
-                || Node::first(self.plan.nodes).any(has_died)
+                || Node::first(self.plan.cluster.nodes).any(has_died)
                 || self.setting.interrupt.is_requested()
                 || self.setting.is_out_of_time()()
                 || load
                     .overload(self.record.phases.last_heal, first_end)
                     .is_none()
-                || load.effective_time(start, now) >= self.plan.recovery_bound.0
+                || load.effective_time(start, now) >= self.plan.phases.recovery_bound.0
             {
                 break;
             }
@@ -165,7 +173,11 @@ impl Runner<'_> {
     /// Probes every node, and returns the time at which each served the probe.
     async fn served(&mut self, start: Time) -> Result<Vec<Option<Time>>, RunError> {
         let clock = self.setting.clock;
-        let until = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        let until = Time(
+            start
+                .0
+                .saturating_add(nanos(self.plan.phases.recovery_bound.0)),
+        );
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
         self.on_every_node(move |mut session, has_died| {
             let (workload, probes) = (workload.clone(), probes.clone());
@@ -184,7 +196,7 @@ impl Runner<'_> {
     pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
         let settled = sleep(self.setting.parts.target.times().settle);
         let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
-        if self.plan.guarantees.needs_convergence() {
+        if self.plan.checks.guarantees.needs_convergence() {
             self.converge(&reads).await?;
         }
         settled.await;
@@ -192,8 +204,8 @@ impl Runner<'_> {
         // The nodes share one cleanup queue, so that an unreachable node does not block it.
         let cleanup = Arc::new(Mutex::new(std::mem::take(&mut self.cleanup)));
         // An unavailable cluster must not delay the verdict indefinitely.
-        let silence_max = self.plan.recovery_bound.0;
-        let end = Instant::now() + silence_max + self.plan.time.0;
+        let silence_max = self.plan.phases.recovery_bound.0;
+        let end = Instant::now() + silence_max + self.plan.phases.time.0;
         let is_done = self.on_every_node(move |mut session, has_died| {
             let (reads, cleanup) = (reads.clone(), cleanup.clone());
             async move {
@@ -227,7 +239,7 @@ impl Runner<'_> {
         let mut reads = self.setting.workload.final_requests(&self.used_keys);
         reads.retain(Request::is_read);
         let index = Some(usize::from(leader.0) - 1).filter(|index| *index < self.probers.len());
-        let end = Instant::now() + self.plan.recovery_bound.0;
+        let end = Instant::now() + self.plan.phases.recovery_bound.0;
         let should_give_up = |_| Instant::now() >= end;
         let session = &mut self.probers[index.unwrap_or(0)];
         read_all(session, (&reads, RunPhase::Recovery), should_give_up).await?;
@@ -245,7 +257,7 @@ impl Runner<'_> {
         W: Fn(ClientSession, Box<dyn Fn() -> bool + Send + Sync>) -> F,
     {
         let processes = &self.deployed.nodes;
-        let nodes = Node::first(self.plan.nodes);
+        let nodes = Node::first(self.plan.cluster.nodes);
         let tasks: Vec<_> = nodes
             .zip(self.probers.drain(..))
             .map(|(node, session)| {

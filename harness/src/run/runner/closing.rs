@@ -24,7 +24,7 @@ impl Runner<'_> {
     /// Makes the replicas lead in turn and restarts all nodes, as far as the plan says so. Does
     /// nothing if the run has already failed or was interrupted.
     pub(in crate::run) async fn close(&mut self) -> Result<(), RunError> {
-        let (record, steps) = (&self.record, self.plan.closing);
+        let (record, steps) = (&self.record, self.plan.phases.closing);
         let has_recovered = !record.served.is_empty() && !record.served.contains(&None);
         let is_sound = has_recovered && record.stalled_groups.is_empty();
         if !is_sound || record.interrupted.is_some() || steps.is_empty() {
@@ -81,7 +81,7 @@ impl Runner<'_> {
             || !record.stalled_groups.is_empty();
         if !has_failed {
             let second = std::mem::replace(&mut self.record, first);
-            if self.plan.guarantees.loss_window.is_some() {
+            if self.plan.checks.guarantees.loss_window.is_some() {
                 self.record.faults = second.faults;
             }
         }

@@ -39,7 +39,7 @@ impl Runner<'_> {
             return Ok(());
         }
         let mut progress = Instant::now();
-        let end = progress + self.plan.recovery_bound.0 + self.plan.time.0;
+        let end = progress + self.plan.phases.recovery_bound.0 + self.plan.phases.time.0;
         loop {
             let results = self.on_every_node(|mut session, has_died| {
                 let (reads, index) = (pending.clone(), usize::from(session.node().0) - 1);
@@ -59,7 +59,7 @@ impl Runner<'_> {
                 progress = Instant::now();
             }
             pending = Arc::new(differing);
-            let is_stuck = progress.elapsed() >= self.plan.recovery_bound.0;
+            let is_stuck = progress.elapsed() >= self.plan.phases.recovery_bound.0;
             let is_late = Instant::now() >= end || self.setting.is_out_of_time()();
             if pending.is_empty() || is_stuck || is_late {
                 break;

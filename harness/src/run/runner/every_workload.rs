@@ -17,10 +17,10 @@ impl Runner<'_> {
     /// Runs the workloads of a mix until their consistency checks are conclusive.
     pub(super) async fn use_each_workload(&self) {
         let (plan, traffic) = (&self.plan, &self.control.traffic);
-        if !plan.is_paced_by_episodes() {
+        if !plan.is_paced_by_faults() {
             return;
         }
-        let (mut count, mut answers) = (plan.mix.iter().flat_map(Mix::parts).count(), 0);
+        let (mut count, mut answers) = (plan.clients.mix.iter().flat_map(Mix::parts).count(), 0);
         let use_them = async {
             for _ in 0..LOOKS_MAX {
                 if count == 0 {
@@ -33,7 +33,7 @@ impl Runner<'_> {
                 traffic.focus(lacking, false);
             }
         };
-        let _ = tokio::time::timeout(plan.recovery_bound.0, use_them).await;
+        let _ = tokio::time::timeout(plan.phases.recovery_bound.0, use_them).await;
         traffic.focus(Vec::new(), false);
         traffic.set_awaited(false);
     }

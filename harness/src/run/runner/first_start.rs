@@ -7,7 +7,8 @@ impl Runner<'_> {
     /// Injects the plan's faults of the first start, one after another, until one is not reached.
     /// Each starts the nodes that are down, and leaves its own nodes down.
     pub(in crate::run) async fn crash_first_start(&mut self) -> Result<(), RunError> {
-        for planned in self.plan.schedule.faults.clone() {
+        let scheduled = self.plan.faults.scheduled().to_vec();
+        for planned in scheduled {
             if !planned.fault.is_in_first_start() || self.setting.interrupt.is_requested() {
                 continue;
             }

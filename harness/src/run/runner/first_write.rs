@@ -68,13 +68,13 @@ impl Runner<'_> {
     /// a complete cluster. A node that does not join in time is left to the recovery check, but an
     /// exit is an error.
     pub(in crate::run) async fn await_members(&mut self) -> Result<(), RunError> {
-        if self.plan.crash_first_start {
+        if self.plan.phases.crash_first_start {
             return Ok(());
         }
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
         let (cluster, interrupt) = (self.cluster.clone(), self.setting.interrupt.clone());
         let deadline = Instant::now() + self.setting.parts.target.times().serve;
-        let (nodes, count) = (self.deployed.nodes.clone(), self.plan.nodes);
+        let (nodes, count) = (self.deployed.nodes.clone(), self.plan.cluster.nodes);
         let joined = self.on_every_node(move |mut session, _| {
             let nodes = nodes.clone();
             let has_died = move || Node::first(count).any(|node| nodes.has_died(node));
@@ -108,7 +108,7 @@ impl Runner<'_> {
 
     /// Sends the setup request to each node in turn until one succeeds.
     async fn set_up(&self, start: Time, within: Duration) -> Result<(), RunError> {
-        let (target, deadline) = (&self.setting.parts.target, self.plan.op_timeout.0);
+        let (target, deadline) = (&self.setting.parts.target, self.plan.clients.op_timeout.0);
         for node in self.context.nodes[..self.probers.len()].iter().cycle() {
             self.check_startup()?;
             let Err(last) = target.set_up(*node, deadline).await else {
@@ -162,12 +162,15 @@ impl Runner<'_> {
     /// Returns an error if a node's seeded defects differ from the plan's, so that a run cannot
     /// silently test the wrong configuration.
     fn check_defects(&self) -> Result<(), RunError> {
-        match self.cluster.find_defect_mismatch(&self.plan.defects) {
+        match self
+            .cluster
+            .find_defect_mismatch(&self.plan.cluster.defects)
+        {
             None => Ok(()),
             Some((node, reported)) => Err(RunError::Defects {
                 node,
                 reported: reported.join(", "),
-                planned: self.plan.defects.join(", "),
+                planned: self.plan.cluster.defects.join(", "),
             }),
         }
     }

@@ -35,11 +35,15 @@ impl Runner<'_> {
             let control = self.control.clone();
             self.workers.spawn(work(session, generator, pace, control));
         }
-        let is_timed = self.plan.episodes.is_empty() || self.plan.episodes.fills_time();
-        let planned = (self.plan.time.0 + self.plan.warm_up.0) * is_timed.into();
-        self.live.begin(planned, self.plan.episodes.list().len());
+        let warm_up = self.plan.phases.warm_up.0;
+        let planned = if self.plan.faults.policy().is_timed {
+            self.plan.phases.time.0 + warm_up
+        } else {
+            Duration::ZERO
+        };
+        self.live.begin(planned, self.plan.faults.episodes().len());
         tokio::select! {
-            _ = async { tokio::join!(sleep(self.plan.warm_up.0), self.use_each_workload()) } => {}
+            _ = async { tokio::join!(sleep(warm_up), self.use_each_workload()) } => {}
             () = self.setting.interrupt.requested() => {}
             () = self.warn_of_a_stall() => {}
         }
@@ -51,7 +55,7 @@ impl Runner<'_> {
         }
         // A real cluster's installation is durable long before its first crash.
         let disks = self.deployed.disks.clone();
-        if let Some(disks) = disks.filter(|_| !self.plan.crash_first_start) {
+        if let Some(disks) = disks.filter(|_| !self.plan.phases.crash_first_start) {
             tokio::task::spawn_blocking(move || disks.flush()).await??;
         }
         self.control.main_begun.cancel();
@@ -108,8 +112,8 @@ impl Runner<'_> {
     /// Injects faults until the main phase ends, then heals them and stops the workers.
     pub(in crate::run) async fn main_phase(&mut self) -> Result<(), RunError> {
         let allowed = self.setting.time_for_faults();
-        let shortened = allowed.filter(|allowed| *allowed < self.plan.time.0);
-        let end = Instant::now() + shortened.unwrap_or(self.plan.time.0);
+        let shortened = allowed.filter(|allowed| *allowed < self.plan.phases.time.0);
+        let end = Instant::now() + shortened.unwrap_or(self.plan.phases.time.0);
         let lost_files = Arc::default();
         let injection = self.inject(Arc::clone(&lost_files))?;
         self.record.interrupted = tokio::select! {
@@ -178,7 +182,7 @@ impl Runner<'_> {
         let nodes = &self.deployed.nodes;
         let announce = |node| self.live.announce_revival(node);
         let mut has_restarted = self.cluster.revival.restart_waiting(&**nodes, &announce);
-        for node in Node::first(self.plan.nodes) {
+        for node in Node::first(self.plan.cluster.nodes) {
             let State::Died(exit) = nodes.state(node) else {
                 continue;
             };
@@ -200,9 +204,8 @@ impl Runner<'_> {
         lost_files: Arc<Mutex<Vec<LostFiles>>>,
     ) -> Result<Injection, RunError> {
         let mut plan = self.plan.clone();
-        plan.schedule
-            .faults
-            .retain(|it| !it.fault.is_in_first_start());
+        plan.faults
+            .retain_scheduled(|it| !it.fault.is_in_first_start());
         self.start_injection(plan, lost_files)
     }
 

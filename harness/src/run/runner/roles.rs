@@ -157,7 +157,11 @@ impl Runner<'_> {
     /// The clients' probes show this for a single group, but a probe reaches only one shard.
     pub(super) async fn stalled_groups(&self, start: Time) -> Vec<StalledGroup> {
         let (topology, clock) = (self.plan.topology(), self.setting.clock);
-        let until = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        let until = Time(
+            start
+                .0
+                .saturating_add(nanos(self.plan.phases.recovery_bound.0)),
+        );
         let stalled = |group: &str| {
             let mut silent = topology.members(Some(group));
             let leads = |node: &Node| self.cluster.view(*node).is_some_and(|view| view.leads);

@@ -26,6 +26,7 @@ impl Runner<'_> {
     pub(in crate::run) async fn run_test_commands(&mut self) -> Result<(), RunError> {
         let system = self
             .plan
+            .cluster
             .system
             .clone()
             .expect("the target has a description");
@@ -61,7 +62,7 @@ impl Runner<'_> {
         }
         self.check_startup()?;
         self.warm_up().await?;
-        let parallel = usize::try_from(self.plan.concurrency).unwrap_or(usize::MAX);
+        let parallel = usize::try_from(self.plan.clients.concurrency).unwrap_or(usize::MAX);
         let drivers = tokio::spawn(composer.drive(parallel, self.control.stop.clone()));
         let driven = self.main_phase().await;
         self.control.stop.cancel();

@@ -66,14 +66,14 @@ impl Attachment {
         cluster: Arc<ClusterView>,
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
-        let described = plan.system.as_ref().zip(plan.external());
+        let described = plan.cluster.system.as_ref().zip(plan.external());
         let (system, external) = described.expect("the plan describes an external cluster");
         let (parts, directory) = (&setting.parts, &setting.directory);
         let unfit = |message| RunError::Unfit(ClientError::new(message));
         let addresses = external.resolve().map_err(unfit)?;
-        let begun = (parts.programs).begin(directory.path(), &addresses, plan.nodes);
+        let begun = (parts.programs).begin(directory.path(), &addresses, plan.cluster.nodes);
         begun.map_err(RunError::Unfit)?;
-        Node::first(plan.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+        Node::first(plan.cluster.nodes).try_for_each(|node| directory.node(node).map(drop))?;
         let address = |ip: &Ipv4Addr| parts.driver.address(*ip);
         let nodes = Vec::from_iter(addresses.iter().map(address));
         let reservation = reserve(&nodes, setting, &live)?;

@@ -67,9 +67,9 @@ impl Site for LocalSite {
         let clocks = plan.sets_clocks().then(clocks);
         let (mut disks, mut prepare, mut relay) = (None, None, None);
         let network: Arc<dyn Network> = match &self.isolation {
-            Isolation::Namespaces(sandbox, backend) => {
-                backend.create(sandbox, nodes, plan.tcp_backoff)?.into()
-            }
+            Isolation::Namespaces(sandbox, backend) => backend
+                .create(sandbox, nodes, plan.backends.tcp_backoff)?
+                .into(),
             Isolation::Unprivileged(mark) => {
                 let seccomp = kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
                 let seccomp = seccomp.transpose()?;
@@ -201,7 +201,7 @@ fn prepare_files(
     addresses: &[Ipv4Addr],
 ) -> Result<(), RunError> {
     let programs = &setting.parts.programs;
-    let prepared = programs.begin(setting.directory.path(), addresses, plan.nodes);
+    let prepared = programs.begin(setting.directory.path(), addresses, plan.cluster.nodes);
     prepared.map_err(RunError::Unfit)?;
     if plan.capabilities().needs_host_names {
         name_hosts(setting, addresses).map_err(RunError::Hosts)?;
@@ -241,13 +241,13 @@ fn commands(
         let program = setting.parts.programs.command(&NodeSpec {
             id: node.0,
             addresses,
-            members: plan.nodes,
+            members: plan.cluster.nodes,
             cluster: &cluster,
             data_dir: &data_dir,
             seed: seed::derive(plan.seed, "node", u64::from(node.0)).next_u64(),
-            defects: &plan.defects,
-            binary: plan.node_binary.as_deref(),
-            flags: &plan.node_flags,
+            defects: &plan.cluster.defects,
+            binary: plan.cluster.node_binary.as_deref(),
+            flags: &plan.cluster.node_flags,
         });
         let command = NodeCommand {
             program: program.program,

@@ -88,8 +88,11 @@ impl Site for ProvidedSite {
         let (topology, interrupt) = (plan.topology(), setting.interrupt.clone());
         let groups = topology.groups().into_iter();
         let addresses = Vec::from_iter(Node::first(plan.processes()).map(address));
-        let begun =
-            (setting.parts.programs).begin(setting.directory.path(), &addresses, plan.nodes);
+        let begun = (setting.parts.programs).begin(
+            setting.directory.path(),
+            &addresses,
+            plan.cluster.nodes,
+        );
         begun.map_err(RunError::Unfit)?;
         let mut logs = Vec::new();
         for node in Node::first(plan.processes()) {
@@ -100,7 +103,7 @@ impl Site for ProvidedSite {
             groups: groups.map(|group| topology.members(Some(group))).collect(),
             logs,
             seed: plan.seed,
-            defects: plan.defects.clone(),
+            defects: plan.cluster.defects.clone(),
             workload: setting.workload.clone(),
             on_exit: watchers.on_exit,
             interrupt: Box::new(move |signal| _ = interrupt.request(signal)),

@@ -97,7 +97,7 @@ impl WorkerPace {
             rests: worker.pauses_between_bursts().then_some(now),
             skips: worker.is_reader(),
             sprints: worker.starts_bursts_unpaced(plan),
-            follows_episodes: plan.is_paced_by_episodes(),
+            follows_episodes: plan.is_paced_by_faults(),
             is_steady: plan.capabilities().needs_steady_rate,
         }
     }

@@ -187,7 +187,7 @@ mod tests {
     use target_node::trace::Record;
 
     /// The beginning of a follower's trace.
-    const TRACE: &str = include_str!("../../fuzz/trace.ndjson");
+    const TRACE: &str = include_str!("../../tests/fuzz/trace.ndjson");
 
     #[test]
     fn fuzzed_traces_are_audited_without_panicking() {

@@ -50,20 +50,8 @@ pub(super) struct Search<'a> {
 /// Describes the size of a plan: `7 faults, 30s, 20 clients, 5 nodes`.
 pub(super) fn describe(plan: &Plan) -> String {
     let clients = counted(plan.workers() as usize, "client");
-    let nodes = counted(usize::from(plan.nodes), "node");
-    let faults = match plan.episodes.rounds() {
-        0 => format!(
-            "{}, {}",
-            counted(plan.schedule.faults.len(), "fault"),
-            plan.time
-        ),
-        rounds => {
-            let episodes = plan.episodes.list().iter();
-            let all = episodes.flat_map(|episode| &episode.rounds);
-            let steps: usize = all.map(|round| round.steps.len()).sum();
-            format!("{}, {}", counted(rounds, "round"), counted(steps, "step"))
-        }
-    };
+    let nodes = counted(usize::from(plan.cluster.nodes), "node");
+    let faults = plan.faults.describe_size(plan);
     format!("{faults}, {clients}, {nodes}")
 }
 
@@ -237,7 +225,7 @@ fn report(tally: &Tally, times: u32) {
 
 /// Writes `plan` to `path`, and copies the programs that it needs next to it.
 fn write(mut plan: Plan, path: &Path) -> io::Result<()> {
-    if let Some(system) = &mut plan.system {
+    if let Some(system) = &mut plan.cluster.system {
         system.copy_programs(path.parent().expect("the path has a parent"))?;
     }
     confined::replace(path, plan.to_toml())
