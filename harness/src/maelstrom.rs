@@ -30,7 +30,7 @@ mod workload;
 pub(crate) use adapter::run_node;
 pub(crate) use client::with_hub;
 pub(crate) use description::{TARGET, describe};
-pub(crate) use facts::{AVAILABILITY, MESSAGES, MESSAGES_FILE, MessageCounts, STABILITY};
+pub(crate) use facts::{MESSAGES_FILE, MessageCounts};
 pub(crate) use measurements::Measurements;
 pub(crate) use settings::{MaelstromWorkload, Settings};
 pub(crate) use workload::load;

@@ -12,6 +12,7 @@
 
 mod anomaly;
 mod anomaly_box;
+mod anomaly_text;
 mod bands;
 pub(crate) mod campaign;
 mod clients;

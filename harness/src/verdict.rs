@@ -7,6 +7,8 @@ pub(crate) use crate::output::exit::Exit;
 
 use crate::config::guarantees::Guarantees;
 use crate::config::span::Span;
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
 use crate::finding::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes};
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
@@ -112,7 +114,7 @@ pub(crate) struct DistinctFinding {
     #[serde(flatten)]
     pub(crate) signature: Signature,
     /// The axis of the first of them.
-    pub(crate) axis: String,
+    pub(crate) axis: Axis,
     /// The number of anomalies.
     pub(crate) count: usize,
     /// The time at which the first came about.
@@ -150,27 +152,6 @@ pub(crate) struct NotExercised {
     pub(crate) workloads: Vec<String>,
 }
 
-/// The name of the check that every node serves requests again after the last heal.
-pub(crate) const RECOVERY: &str = "recovery";
-
-/// The name of the check that counts log events and reached assertions.
-pub(crate) const EVENTS: &str = "events";
-
-/// The name of the check that counts the rounds of episodes.
-pub(crate) const EPISODES: &str = "episodes";
-
-/// The name of the check that lists the crash points.
-pub(crate) const CRASH_POINTS: &str = "crash_points";
-
-/// The name of the coverage check that reports the steps before the final reads.
-pub(crate) const CLOSING: &str = "closing";
-
-/// The name of the finding that stands for the history checks in a run of test commands.
-pub(crate) const NO_HISTORY: &str = "no_history";
-
-/// The name of the coverage check that counts the test commands.
-pub(crate) const TEST_COMMANDS: &str = "test_commands";
-
 /// The version of the `verdict.json` format that this program writes.
 pub(crate) const FORMAT: u32 = 1;
 
@@ -186,6 +167,11 @@ pub(crate) struct AxisVerdict {
 }
 
 impl AxisVerdict {
+    /// Returns the first finding of `check`.
+    pub(crate) fn finding(&self, check: Check) -> Option<&Finding> {
+        self.findings.iter().find(|finding| check.produced(finding))
+    }
+
     /// Combines `findings` into an axis. Without findings the result is unknown, which happens only
     /// if a workload has no consistency or no durability check.
     pub(crate) fn of(findings: Vec<Finding>) -> Self {
@@ -258,28 +244,31 @@ impl Verdict {
         self.responders_known.unwrap_or(self.target == "raft")
     }
 
-    /// Returns the four axes that every run has, with their names, in display order.
-    pub(crate) fn axes(&self) -> [(&'static str, &AxisVerdict); 4] {
+    /// Returns the four axes that every run has, with their results, in display order.
+    pub(crate) fn axes(&self) -> [(Axis, &AxisVerdict); 4] {
         [
-            ("consistency", &self.consistency),
-            ("durability", &self.durability),
-            ("progress", &self.progress),
-            ("coverage", &self.coverage),
+            (Axis::Consistency, &self.consistency),
+            (Axis::Durability, &self.durability),
+            (Axis::Progress, &self.progress),
+            (Axis::Coverage, &self.coverage),
         ]
     }
 
     /// Returns the four [axes](Self::axes), followed by the optional ones.
-    pub(crate) fn all_axes(&self) -> impl Iterator<Item = (&'static str, &AxisVerdict)> {
-        let trace = self.trace.as_ref().map(|trace| ("trace", trace));
-        let assertions = self.assertions.as_ref().map(|axis| ("assertions", axis));
+    pub(crate) fn all_axes(&self) -> impl Iterator<Item = (Axis, &AxisVerdict)> {
+        let trace = self.trace.as_ref().map(|trace| (Axis::Trace, trace));
+        let assertions = self
+            .assertions
+            .as_ref()
+            .map(|axis| (Axis::Assertions, axis));
         self.axes().into_iter().chain(assertions).chain(trace)
     }
 
-    /// Returns the name of the axis of `group`, its example, and the finding that has it.
-    pub(crate) fn example(&self, group: &Group) -> Option<(&'static str, &Finding, &Anomaly)> {
-        let (name, axis) = self.all_axes().find(|(name, _)| *name == group.axis)?;
-        let finding = axis.findings.get(group.example.0)?;
-        Some((name, finding, finding.anomalies.get(group.example.1)?))
+    /// Returns the axis of `group`, its example, and the finding that has it.
+    pub(crate) fn example(&self, group: &Group) -> Option<(Axis, &Finding, &Anomaly)> {
+        let (axis, result) = self.all_axes().find(|(axis, _)| *axis == group.axis)?;
+        let finding = result.findings.get(group.example.0)?;
+        Some((axis, finding, finding.anomalies.get(group.example.1)?))
     }
 
     /// Merges this recomputed verdict with the one that an older version stored, for a run

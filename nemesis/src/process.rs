@@ -4,6 +4,7 @@
 //! The pid reported for a node is that of its root.
 
 mod crash_message;
+mod ending;
 mod exit;
 mod log;
 mod memory;
@@ -36,10 +37,10 @@ use crate::{
     sys::{Boot, Machine},
 };
 
-/// Log parsing for the `ordeal` crate. Not a stable API.
+/// Readers of logs and exits for the `ordeal` crate. Not a stable API.
 #[doc(hidden)]
 pub mod internal {
-    pub use super::{crash_message::last_panic, log::log_excerpt};
+    pub use super::{crash_message::last_panic, ending::Ending, log::log_excerpt};
 }
 
 /// The command that starts a node.

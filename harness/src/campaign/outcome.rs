@@ -3,10 +3,13 @@
 use super::matrix::CaseEntry;
 use crate::evidence::StoredRun;
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::finding::facts::EpisodeCoverage;
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
+use crate::finding::details;
+use crate::finding::facts::{EpisodeCoverage, ReachedEvents};
 use crate::finding::signature::{Signature, masked};
 use crate::plan::SandboxSetting;
-use crate::verdict::{AxisVerdict, DistinctFinding, EPISODES, EVENTS, Exit, Verdict, WithKnown};
+use crate::verdict::{AxisVerdict, DistinctFinding, Exit, Verdict, WithKnown};
 use ordeal_checker::finding::{Finding, Validity};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,13 +57,23 @@ pub(crate) struct CaseOutcome {
 /// The reason for a run's status, under the name that its check stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ground {
-    /// The check category, such as `consistency`.
-    pub(crate) axis: String,
+    #[serde(rename = "axis")]
+    origin: Origin,
     /// The kind of anomaly, such as `nonlinearizable`.
     pub(crate) kind: String,
     /// A crash message, the class of the likely cause, or the reason why a check was inconclusive.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) cause: String,
+}
+
+/// The part of ordeal that gave a run its status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Origin {
+    /// The run has no verdict.
+    Harness,
+    #[serde(untagged)]
+    Check(Axis),
 }
 
 impl Ground {
@@ -69,7 +82,7 @@ impl Ground {
         let kind = AnomalyKind::named(&self.kind);
         let is_fault_class = exit.validity() == Validity::Invalid
             && kind != AnomalyKind::Crash
-            && self.axis != "assertions";
+            && self.origin != Origin::Check(Axis::Assertions);
         match self.cause.as_str() {
             "" => Signature::of_kind(kind),
             class if is_fault_class => Signature {
@@ -95,7 +108,7 @@ impl Ground {
             groups.find(|group| group.axis == axis && group.anomaly_kind() == signature.kind);
         let cause = signature.message.as_ref().or(signature.cause.as_ref());
         let ground = Ground {
-            axis: axis.to_owned(),
+            origin: Origin::Check(axis),
             kind: group.map_or_else(|| signature.kind.to_string(), |group| group.kind.clone()),
             cause: cause.cloned().unwrap_or_default(),
         };
@@ -107,15 +120,15 @@ impl Ground {
             let is_inconclusive = |check: &&Finding| match check.validity {
                 Validity::Valid => false,
                 Validity::Unknown => true,
-                Validity::Invalid => axis == "coverage",
+                Validity::Invalid => axis == Axis::Coverage,
             };
             let inconclusive = result.findings.iter().filter(is_inconclusive);
             // `max_by_key` returns the last of equal elements.
             let check = inconclusive.rev().max_by_key(|check| check.validity)?;
             let anomaly = check.anomalies.first();
-            let reason = check.details["type"].as_str().unwrap_or_default();
+            let reason = details::outcome_name(check).unwrap_or_default();
             let ground = Ground {
-                axis: axis.to_owned(),
+                origin: Origin::Check(axis),
                 kind: anomaly
                     .map_or(&check.check, |anomaly| &anomaly.kind)
                     .clone(),
@@ -176,7 +189,7 @@ impl CaseOutcome {
             plan: case.plan.clone(),
             exit,
             ground: Some(Ground {
-                axis: "harness".to_owned(),
+                origin: Origin::Harness,
                 kind: "no_verdict".to_owned(),
                 cause: masked(&summary),
             }),
@@ -230,29 +243,18 @@ impl CaseOutcome {
 }
 
 fn counted_themes(verdict: &Verdict) -> BTreeSet<String> {
-    let findings = verdict
-        .coverage
-        .findings
-        .iter()
-        .filter(|it| it.check == EPISODES);
-    let episodes = findings.filter_map(|it| it.details.get::<EpisodeCoverage>());
-    let counted = episodes
-        .flat_map(|it| it.episodes)
-        .filter(|it| it.counted > 0);
-    counted.map(|it| it.theme).collect()
+    let finding = verdict.coverage.finding(Check::Episodes);
+    let facts = finding.and_then(|finding| finding.details.get::<EpisodeCoverage>());
+    let episodes = facts.into_iter().flat_map(|facts| facts.episodes);
+    let counted = episodes.filter(|episode| episode.counted > 0);
+    counted.map(|episode| episode.theme).collect()
 }
 
 fn reached_events(verdict: &Verdict) -> BTreeMap<String, bool> {
-    let finding = verdict
-        .coverage
-        .findings
-        .iter()
-        .find(|it| it.check == EVENTS);
-    let counts = finding.and_then(|it| it.details["counts"].as_object());
-    let counts = counts.into_iter().flatten();
-    counts
-        .map(|(name, count)| (name.clone(), *count != 0))
-        .collect()
+    let finding = verdict.coverage.finding(Check::Events);
+    let facts = finding.and_then(|finding| finding.details.get::<ReachedEvents>());
+    let counts = facts.unwrap_or_default().counts.into_iter();
+    counts.map(|(name, count)| (name, count > 0)).collect()
 }
 
 #[cfg(test)]
@@ -274,6 +276,15 @@ mod tests {
         ] {
             let ground: Ground = parse(json!({ "axis": axis, "kind": kind, "cause": cause }));
             assert_eq!(ground.signature(Exit::Violated).to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn origin_is_stored_as_the_name_of_an_axis() {
+        for axis in ["harness", "progress"] {
+            let stored = json!({ "axis": axis, "kind": "outage" });
+            let ground: Ground = parse(stored.clone());
+            assert_eq!(json!(ground), stored);
         }
     }
 }

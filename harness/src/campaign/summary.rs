@@ -4,6 +4,7 @@
 use super::matrix::CaseEntry;
 use super::outcome::CaseOutcome;
 use super::pairs::{self, SettingCoverage};
+use crate::finding::axis::Axis;
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit};
@@ -148,9 +149,9 @@ impl Group {
 /// not explain its status.
 fn add_to_groups(groups: &mut Vec<Group>, target: &str, run: &CaseOutcome) {
     let of_finding = |finding: &DistinctFinding| {
-        let exit = match (&finding.known, finding.axis.as_str()) {
+        let exit = match (&finding.known, finding.axis) {
             (Some(_), _) => Exit::Known,
-            (None, "progress") => Exit::NoProgress,
+            (None, Axis::Progress) => Exit::NoProgress,
             (None, _) => Exit::Violated,
         };
         (finding.signature.clone(), exit, finding.known.clone())

@@ -3,10 +3,10 @@
 use super::excuse::Symptom;
 use super::survey::Survey;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{AssertionSummary, ReachedEvents};
 use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use crate::finding::signature::Signature;
-use crate::verdict::EVENTS;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         None if facts.properties + facts.patterns == 0 && facts.digests == 0 => return None,
         None => Validity::Valid,
     };
-    let mut finding = Finding::new("assertions", validity, &facts);
+    let mut finding = Check::Assertions.finding(validity, &facts);
     let anomalies = violations
         .into_iter()
         .take(ANOMALIES_MAX)
@@ -97,5 +97,5 @@ pub(super) fn reached(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
         };
         *facts.counts.entry(name.clone()).or_default() += u64::from(is_reached);
     }
-    (!facts.counts.is_empty()).then(|| Finding::new(EVENTS, Validity::Valid, &facts))
+    (!facts.counts.is_empty()).then(|| Check::Events.finding(Validity::Valid, &facts))
 }

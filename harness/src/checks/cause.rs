@@ -20,8 +20,10 @@ use crate::checks::diagnosis::Diagnosis;
 use crate::evidence::Observation;
 use crate::evidence::fault_view::FaultView;
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
 use crate::finding::facts::Group;
-use crate::verdict::{Exit, RECOVERY, Verdict};
+use crate::verdict::{Exit, Verdict};
 use ordeal_checker::history::Time;
 use scene::Scene;
 use std::cmp::Reverse;
@@ -61,7 +63,7 @@ pub(crate) fn groups(
         });
         let (axis, finding) = (diagnosis.axis, diagnosis.finding);
         let group = Group {
-            axis: axis.to_owned(),
+            axis,
             kind: diagnosis.anomaly.kind.clone(),
             symptom: Some(root.kind.clone()),
             workload: finding.workload.clone(),
@@ -72,10 +74,10 @@ pub(crate) fn groups(
             time,
             cause: cause.map(|(cause, _)| cause),
         };
-        let is_secondary = axis == "coverage" || axis == "progress" && is_violated;
+        let is_secondary = axis == Axis::Coverage || axis == Axis::Progress && is_violated;
         // A crash explains a failure to recover, and an unseen message may only be late.
         let is_weak = group.is_consequence
-            || finding.check == RECOVERY
+            || Check::Recovery.produced(finding)
             || root.kind == AnomalyKind::UnseenMessage;
         let rank = (Reverse(finding.validity), is_secondary, is_weak);
         let order = (rank, time.unwrap_or(Time(u64::MAX)), position);

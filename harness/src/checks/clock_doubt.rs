@@ -9,6 +9,7 @@ use super::excuse::EXCUSED_WITHIN;
 use super::progress::unplanned_deaths;
 use super::survey::Survey;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{ClockCause, ClockDoubt, ClockDoubts, FaultRef};
 use crate::time::clock::nanos;
 use ordeal_checker::finding::{Finding, Validity};
@@ -187,5 +188,5 @@ pub(super) fn finding(survey: &Survey<'_>) -> Option<Finding> {
         }
     }
     let facts = ClockDoubts { doubts };
-    (!facts.doubts.is_empty()).then(|| Finding::new("clock_faults", Validity::Unknown, &facts))
+    (!facts.doubts.is_empty()).then(|| Check::ClockFaults.finding(Validity::Unknown, &facts))
 }

@@ -13,11 +13,11 @@ mod timing;
 
 use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
 };
-use crate::maelstrom::{MESSAGES, STABILITY};
-use crate::verdict::{AxisVerdict, CLOSING};
+use crate::verdict::AxisVerdict;
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::{FaultEffect, FaultReport};
@@ -78,7 +78,8 @@ impl<'a> Coverage<'a> {
 
 /// Combines the coverage findings. The summary omits measurements.
 pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
-    let is_measurement = |it: &Finding| [MESSAGES, STABILITY].contains(&&*it.check);
+    let is_measurement =
+        |finding: &Finding| Check::Messages.produced(finding) || Check::Stability.produced(finding);
     let (measurements, findings): (Vec<_>, _) = findings.into_iter().partition(is_measurement);
     let mut axis = AxisVerdict::of(findings);
     axis.findings.extend(measurements);
@@ -118,7 +119,7 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
         outcome,
         short_time: timing::short_time(evidence),
     };
-    let mut finding = Finding::new("faults", validity, &facts);
+    let mut finding = Check::Faults.finding(validity, &facts);
     let started = records
         .iter()
         .filter(|it| !timing::is_unstarted(evidence, it));
@@ -159,10 +160,10 @@ pub(super) fn triggers(evidence: &Evidence) -> Option<Finding> {
     let is_missed =
         |it: &&FaultReport| it.planned.fault.trigger.is_some() && !it.effect.is_installed();
     let facts = unconfirmed(evidence.record.faults.iter().find(is_missed)?);
-    Some(Finding::new("triggers", Validity::Unknown, &facts))
+    Some(Check::Triggers.finding(Validity::Unknown, &facts))
 }
 
 pub(super) fn closing(evidence: &Evidence) -> Option<Finding> {
     let closing = evidence.record.closing.as_ref()?;
-    Some(Finding::new(CLOSING, Validity::Valid, closing))
+    Some(Check::Closing.finding(Validity::Valid, closing))
 }

@@ -24,6 +24,8 @@ pub(crate) use register::written;
 pub(crate) use subject::Subject;
 
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
+use crate::finding::details;
 use crate::verdict::Verdict;
 use excerpt::Excerpt;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -36,7 +38,7 @@ const WITNESSES_MAX: usize = 16;
 
 /// One anomaly of a verdict, and what it is.
 pub(crate) struct Diagnosis<'a> {
-    pub(crate) axis: &'static str,
+    pub(crate) axis: Axis,
     /// The index of the finding in its axis, and that of the anomaly in the finding.
     pub(crate) position: (usize, usize),
     pub(crate) finding: &'a Finding,
@@ -111,9 +113,7 @@ pub(crate) fn prove<'a>(
 ) -> Option<(&'a Operation, Proof<'a>)> {
     // If the checker blames some operations, the proof must be about one of them, or about a result
     // that contradicts one. They come first in the anomaly.
-    let blamed_count = anomaly.details["repair"]["operations"]
-        .as_array()
-        .map_or(0, Vec::len);
+    let blamed_count = details::blamed_count(anomaly);
     let is_blamed = |operation: &Operation| {
         let mut blamed = anomaly.events.iter().take(blamed_count);
         blamed.any(|index| *index == operation.invocation.index)
@@ -182,13 +182,13 @@ impl Diagnosis<'_> {
                 self.writes = writes.map(|invocation| invocation.index).collect();
             }
             // The checker names the strongest cycle that it could not rule out.
-            _ if anomaly.details["type"] == "no_order" => self.kind = AnomalyKind::NotSerializable,
+            _ if details::has_no_order(anomaly) => self.kind = AnomalyKind::NotSerializable,
             // A lost write is invoked before the operations that show its loss.
             kind if kind.is_loss() => self.writes.extend(anomaly.events.iter().min()),
             _ => {}
         }
         // A write that the final read of another node reflects is late, and not lost.
-        if self.kind.is_loss() && anomaly.details["is_kept"] == true {
+        if self.kind.is_loss() && details::is_write_kept(anomaly) {
             (self.kind, self.writes) = (AnomalyKind::StaleRead, Vec::new());
         }
     }

@@ -4,6 +4,8 @@ use super::episodes::culprit;
 use super::progress::unplanned_deaths;
 use crate::evidence::Evidence;
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
 use crate::finding::facts::{FailedStep, Group, NodeEvent};
 use crate::finding::known::{KnownEntry, LogSearch};
 use crate::finding::signature::Signature;
@@ -14,13 +16,10 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Outage;
 use std::collections::BTreeSet;
 
-/// The name of the finding that only suggests the cause of another.
-const HINT: &str = "failed_fsyncs";
-
 /// One group of anomalies, or one error that a node reported.
 struct Occurrence {
     signature: Signature,
-    axis: &'static str,
+    axis: Axis,
     count: usize,
     time: Option<Time>,
     /// The index of its group in the verdict, if it has one.
@@ -50,7 +49,7 @@ pub(crate) fn identify_findings(
             Some(finding) => finding.count += occurrence.count,
             None => findings.push(DistinctFinding {
                 signature,
-                axis: occurrence.axis.to_owned(),
+                axis: occurrence.axis,
                 count: occurrence.count,
                 time,
                 known: entry.cloned(),
@@ -119,9 +118,12 @@ fn occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Occurrence> {
         return Vec::new();
     }
     let mut all = Vec::new();
-    for (axis, result) in verdict.all_axes().filter(|(axis, _)| *axis != "coverage") {
+    for (axis, result) in verdict
+        .all_axes()
+        .filter(|(axis, _)| *axis != Axis::Coverage)
+    {
         for (index, finding) in result.findings.iter().enumerate() {
-            if finding.validity != Validity::Invalid || finding.check == HINT {
+            if finding.validity != Validity::Invalid || Check::FailedFsyncs.produced(finding) {
                 continue;
             }
             let groups = verdict.groups.iter().enumerate();
@@ -135,7 +137,7 @@ fn occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Occurrence> {
 
 /// Returns the occurrences of the invalid `finding`, which has these numbered `groups`.
 fn of_finding(
-    axis: &'static str,
+    axis: Axis,
     finding: &Finding,
     groups: &[(usize, &Group)],
     evidence: &Evidence,

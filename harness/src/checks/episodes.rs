@@ -2,6 +2,7 @@
 
 use super::survey::Survey;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeOutage, EpisodeRef, FaultRef, Group, Outages};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -35,7 +36,7 @@ pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
     } else {
         Validity::Valid
     };
-    let mut finding = Finding::new("outages", validity, &facts);
+    let mut finding = Check::Outages.finding(validity, &facts);
     for outage in outages.iter().filter(|_| facts.is_promised) {
         let mut anomaly = Anomaly::new("outage", outage);
         anomaly.faults = outage.faults.iter().map(|it| it.id.into()).collect();

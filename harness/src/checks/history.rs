@@ -9,6 +9,7 @@ use super::corrupt_reads::CorruptReads;
 use crate::config::span::Intervals;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
+use crate::finding::check::Check;
 use crate::finding::facts::PermittedLosses;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
@@ -57,7 +58,7 @@ impl WorkloadResults {
         } else {
             Validity::Unknown
         };
-        Some(Finding::new("loss_window", validity, &permitted))
+        Some(Check::LossWindow.finding(validity, &permitted))
     }
 }
 

@@ -1,25 +1,15 @@
 //! The list of all checks, and the conditions under which each applies. `docs/verdicts.md` explains
 //! their rules.
 
-use super::coverage::{self, closing, failover, triggers};
+use super::coverage;
 use super::survey::{Survey, final_reads};
 use super::{assertions, clock_doubt, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
+use crate::finding::axis::Axis;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
 use Rule::{Fsyncs, Maybe, One, Workload};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Axis as WorkloadAxis;
-
-/// A category of findings in a verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Axis {
-    Consistency,
-    Durability,
-    Progress,
-    Coverage,
-    Assertions,
-    Trace,
-}
 
 /// A function that returns the findings of one check.
 #[derive(Clone, Copy)]
@@ -35,18 +25,18 @@ pub(super) enum Rule {
 }
 
 /// The axis of a check, the name of its finding, its precondition and its rule.
-type Check = (Axis, &'static str, fn(&Survey<'_>) -> bool, Rule);
+type Row = (Axis, &'static str, fn(&Survey<'_>) -> bool, Rule);
 
 /// All checks, in the order of their findings.
 #[rustfmt::skip]
-pub(super) const CHECKS: &[Check] = &[
+pub(super) const CHECKS: &[Row] = &[
     // axis       name                applies if         rule
     (Consistency, "*",                has_history,       Workload(WorkloadAxis::Consistency)),
     (Consistency, "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Consistency)),
     (Consistency, "no_history",       lacks_history,     One(test_commands::no_history)),
 
     (Durability,  "*",                has_history,       Workload(WorkloadAxis::Durability)),
-    (Durability,  "loss_window",      has_loss_window,   Maybe(|it| it.input.results.losses())),
+    (Durability,  "loss_window",      has_loss_window,   Maybe(permitted_losses)),
     (Durability,  "final_reads",      reads_under_fault, Maybe(final_reads)),
     (Durability,  "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Durability)),
     (Durability,  "no_history",       lacks_history,     One(test_commands::no_history)),
@@ -61,16 +51,16 @@ pub(super) const CHECKS: &[Check] = &[
     (Progress,    "availability",     is_measured,       Maybe(availability)),
     (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
 
-    (Coverage,    "faults",           always,            One(|it| coverage::faults(&it.coverage))),
-    (Coverage,    "operations",       has_history,       One(|it| it.coverage.service.finding())),
-    (Coverage,    "failover",         must_fail_over,    Maybe(|it| failover(it.evidence))),
+    (Coverage,    "faults",           always,            One(faults)),
+    (Coverage,    "operations",       has_history,       One(operations)),
+    (Coverage,    "failover",         must_fail_over,    Maybe(failover)),
     (Coverage,    "scenario",         needs_every_step,  Maybe(steps::completion)),
-    (Coverage,    "triggers",         needs_every_step,  Maybe(|it| triggers(it.evidence))),
-    (Coverage,    "episodes",         records_rounds,    One(|it| it.coverage.episodes())),
-    (Coverage,    "activity",         has_history,       Maybe(|it| it.coverage.activity())),
+    (Coverage,    "triggers",         needs_every_step,  Maybe(triggers)),
+    (Coverage,    "episodes",         records_rounds,    One(episodes)),
+    (Coverage,    "activity",         has_history,       Maybe(activity)),
     (Coverage,    "events",           always,            Maybe(assertions::reached)),
     (Coverage,    "crash_points",     always,            Maybe(crash_points)),
-    (Coverage,    "closing",          always,            Maybe(|it| closing(it.evidence))),
+    (Coverage,    "closing",          always,            Maybe(closing)),
     (Coverage,    "messages",         is_measured,       Maybe(messages)),
     (Coverage,    "stability",        is_measured,       Maybe(stability)),
     (Coverage,    "test_commands",    lacks_history,     One(test_commands::coverage)),
@@ -85,7 +75,10 @@ pub(super) const CHECKS: &[Check] = &[
 /// If the history cannot be read.
 pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, Failure> {
     let (input, mut found) = (survey.input, Vec::new());
-    for (.., rule) in CHECKS.iter().filter(|it| it.0 == axis && it.2(survey)) {
+    for (row_axis, _, applies, rule) in CHECKS {
+        if *row_axis != axis || !applies(survey) {
+            continue;
+        }
         match *rule {
             One(rule) => found.push(rule(survey)),
             Maybe(rule) => found.extend(rule(survey)),
@@ -190,4 +183,36 @@ fn trace(survey: &Survey<'_>) -> Option<Finding> {
 
 fn crash_points(survey: &Survey<'_>) -> Option<Finding> {
     coverage::crash_points(&survey.evidence.record)
+}
+
+fn permitted_losses(survey: &Survey<'_>) -> Option<Finding> {
+    survey.input.results.losses()
+}
+
+fn faults(survey: &Survey<'_>) -> Finding {
+    coverage::faults(&survey.coverage)
+}
+
+fn operations(survey: &Survey<'_>) -> Finding {
+    survey.coverage.service.finding()
+}
+
+fn failover(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::failover(survey.evidence)
+}
+
+fn triggers(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::triggers(survey.evidence)
+}
+
+fn episodes(survey: &Survey<'_>) -> Finding {
+    survey.coverage.episodes()
+}
+
+fn activity(survey: &Survey<'_>) -> Option<Finding> {
+    survey.coverage.activity()
+}
+
+fn closing(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::closing(survey.evidence)
 }

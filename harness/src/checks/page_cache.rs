@@ -4,6 +4,7 @@
 use crate::evidence::NodeDeath;
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::check::Check;
 use crate::finding::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
@@ -58,7 +59,7 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
     });
     let losses: Vec<CacheLoss> = involved.map(|(loss, _)| loss).collect();
     Ok((!losses.is_empty())
-        .then(|| Finding::new("failed_fsyncs", Validity::Invalid, &FailedFsyncs { losses })))
+        .then(|| Check::FailedFsyncs.finding(Validity::Invalid, &FailedFsyncs { losses })))
 }
 
 /// Returns a finding if one of `crashes` closely followed a power loss that destroyed data on a
@@ -88,7 +89,7 @@ pub(super) fn crash_finding(
     let losses = cache_losses(faults).into_iter().map(|(loss, _)| loss);
     let losses: Vec<CacheLoss> = losses.filter(is_involved).collect();
     (!losses.is_empty())
-        .then(|| Finding::new("failed_fsyncs", Validity::Valid, &FailedFsyncs { losses }))
+        .then(|| Check::FailedFsyncs.finding(Validity::Valid, &FailedFsyncs { losses }))
 }
 
 /// An acknowledged write that a later read does not reflect.

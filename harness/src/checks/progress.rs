@@ -5,9 +5,9 @@ use super::excuse::Symptom;
 use super::page_cache;
 use super::survey::Survey;
 use crate::evidence::{Evidence, NodeDeath, RunRecord};
+use crate::finding::check::Check;
 use crate::finding::facts::{Crashes, NodeCrash, Overload, ProbeCutShort, StalledGroups};
 use crate::time::clock::nanos;
-use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::Halt;
@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(super) fn recovery(survey: &Survey<'_>) -> Finding {
     let mut finding = survey.recovery.finding(overload(survey.evidence));
     if survey.evidence.record.is_probe_cut_short && finding.validity == Validity::Invalid {
-        finding = Finding::new(RECOVERY, Validity::Unknown, &ProbeCutShort {});
+        finding = Check::Recovery.finding(Validity::Unknown, &ProbeCutShort {});
     }
     finding
 }
@@ -55,8 +55,7 @@ pub(super) fn groups(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     } else {
         Validity::Invalid
     };
-    let mut finding = Finding::new(
-        "groups",
+    let mut finding = Check::Groups.finding(
         validity,
         &StalledGroups {
             groups: groups.clone(),
@@ -97,7 +96,7 @@ pub(super) fn deaths(survey: &Survey<'_>) -> Option<Finding> {
         anomaly
     };
     let nodes = deaths.iter().map(|crash| crash.death.node).collect();
-    let mut finding = Finding::new("unplanned_deaths", Validity::Invalid, &Crashes { nodes });
+    let mut finding = Check::UnplannedDeaths.finding(Validity::Invalid, &Crashes { nodes });
     finding.anomalies = deaths.iter().map(anomaly).collect();
     Some(finding)
 }

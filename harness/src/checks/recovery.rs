@@ -13,12 +13,12 @@ mod diagnosis;
 mod tracker;
 
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{
     MemberDoubt, NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary,
     Unhealed,
 };
 use crate::time::clock::millis;
-use crate::verdict::RECOVERY;
 use diagnosis::Diagnosis;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::Node;
@@ -203,7 +203,7 @@ impl Recovery {
             overload,
         };
         let validity = overload.map_or(validity, |_| Validity::Unknown);
-        let mut finding = Finding::new(RECOVERY, validity, &facts);
+        let mut finding = Check::Recovery.finding(validity, &facts);
         finding.anomalies = anomalies;
         let per_node = |time: fn(&NodeRecovery) -> Option<Duration>| {
             let times = self.nodes.iter().map(|node| json!(time(node).map(millis)));

@@ -4,6 +4,7 @@
 //! expectation is a property of the target, so it affects progress.
 
 use super::survey::Survey;
+use crate::finding::check::Check;
 use crate::finding::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
@@ -43,7 +44,7 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
         completed,
         outcome,
     };
-    let mut finding = Finding::new("scenario", validity, &facts);
+    let mut finding = Check::Scenario.finding(validity, &facts);
     finding.anomalies = anomalies("step_missed", &missed);
     finding.statistics.insert("steps".into(), planned.into());
     finding.statistics.insert("done".into(), completed.into());
@@ -83,7 +84,7 @@ pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Find
         first: failed.first().cloned(),
         overload,
     };
-    let mut finding = Finding::new("expectations", validity, &facts);
+    let mut finding = Check::Expectations.finding(validity, &facts);
     finding.anomalies = anomalies("expectation_failed", &failed);
     finding.statistics = [("expected".into(), expected.into())].into();
     (expected > 0).then_some(finding)

@@ -7,6 +7,7 @@ use super::recovery::{Recovery, RecoveryObserver};
 use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
+use crate::finding::check::Check;
 use crate::finding::facts::{FinalReads, Outcomes};
 use crate::maelstrom::Measurements;
 use crate::plan::Capabilities;
@@ -79,7 +80,7 @@ pub(super) fn final_reads(survey: &Survey<'_>) -> Option<Finding> {
         0 => Validity::Unknown,
         _ => Validity::Valid,
     };
-    let mut finding = Finding::new("final_reads", validity, &facts);
+    let mut finding = Check::FinalReads.finding(validity, &facts);
     finding.statistics.extend([
         ("answered".into(), facts.answered.into()),
         ("unanswered".into(), facts.unanswered.into()),

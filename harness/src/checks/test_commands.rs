@@ -1,22 +1,22 @@
 //! The checks of a run that has no history, because the target's own test commands drive it.
 
 use super::survey::Survey;
+use crate::finding::check::Check;
 use crate::finding::facts::{
     CommandCounts, CommandCoverage, CommandOutcome, NodeEvent, NodeEventKind, WithoutHistory,
 };
-use crate::verdict::{NO_HISTORY, RECOVERY, TEST_COMMANDS};
 use ordeal_checker::finding::{Finding, Validity};
 use std::collections::BTreeMap;
 
 /// Returns the finding that stands for the workload's checks.
 pub(super) fn no_history(_: &Survey<'_>) -> Finding {
-    Finding::new(NO_HISTORY, Validity::Valid, &WithoutHistory::NotChecked)
+    Check::NoHistory.finding(Validity::Valid, &WithoutHistory::NotChecked)
 }
 
 /// Returns a valid finding if every group worked after the last heal. Otherwise `groups` fails.
 pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
     let has_recovered = survey.evidence.record.stalled_groups.is_empty();
-    has_recovered.then(|| Finding::new(RECOVERY, Validity::Valid, &WithoutHistory::NodesUp))
+    has_recovered.then(|| Check::Recovery.finding(Validity::Valid, &WithoutHistory::NodesUp))
 }
 
 /// Counts the commands. The result is unknown if no driver succeeded after the first fault began,
@@ -76,5 +76,5 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
         has_driven,
         unfinished,
     };
-    Finding::new(TEST_COMMANDS, validity, &facts)
+    Check::TestCommands.finding(validity, &facts)
 }

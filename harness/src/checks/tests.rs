@@ -182,7 +182,7 @@ fn outline(verdict: &Verdict) -> Vec<String> {
     let mut outline = Vec::new();
     for (axis, result) in verdict.all_axes() {
         let rows = CHECKS.iter();
-        let rows = rows.filter(|row| format!("{:?}", row.0).eq_ignore_ascii_case(axis));
+        let rows = rows.filter(|row| row.0 == axis);
         let names = Vec::from_iter(rows.map(|row| row.1));
         for finding in &result.findings {
             let name = names.iter().find(|name| finding.check == **name);

@@ -1,6 +1,7 @@
 //! Adds the operations, nodes and active faults to the anomalies of a run.
 
 use crate::failure::Failure;
+use crate::finding::details;
 use ordeal_checker::finding::{Finding, Operation};
 use ordeal_checker::history::Event;
 use ordeal_nemesis::internal::{FaultEffect, FaultReport};
@@ -90,7 +91,7 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
         let operations = anomaly.operations.iter();
         let intervals =
             operations.map(|one| (one.invoked.0, one.completed.unwrap_or(one.invoked).0));
-        let instant = anomaly.details["time"].as_u64().map(|time| (time, time));
+        let instant = details::time(anomaly).map(|time| (time.0, time.0));
         let intervals: Vec<(u64, u64)> = intervals.chain(instant).collect();
         let is_active = |fault: &&FaultReport| {
             fault.window_ns.is_some_and(|(start, end)| {

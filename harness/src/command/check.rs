@@ -14,6 +14,7 @@ use crate::args::{CheckArgs, Limit};
 use crate::checks::attach_operations;
 use crate::config::guarantees::Guarantees;
 use crate::failure::Failure;
+use crate::finding::details;
 use crate::output::console::{exit_after_printing, print};
 use crate::plan::{Plan, components};
 use crate::verdict::{Exit, Verdict};
@@ -184,7 +185,7 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     }
     let mut result = check_file(&path, &args.options())?;
     // Some Maelstrom runs have the results of their last polls only in the text history.
-    if result.finding.details["polls_without_result"].as_u64() > Some(0)
+    if details::lacks_poll_results(&result.finding)
         && let Some(text) = text_history(argument, &path)
         && let Ok(complete) = check_file(&text, &args.options())
         && (complete.model, complete.events) == (result.model, result.events)

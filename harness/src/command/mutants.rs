@@ -17,6 +17,7 @@ use crate::campaign::{self, ChildOptions, ChildRun, JobResult, Journal, Parallel
 use crate::config::names;
 use crate::config::span::Span;
 use crate::failure::Failure;
+use crate::finding::axis::Axis;
 use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::plan::{self, Draft};
 use crate::target::{DefectNotes, Raft, Target as _, Targets};
@@ -43,7 +44,7 @@ struct MutantOutcome {
     /// The exit code of the run.
     exit: u8,
     /// The check categories that were invalid.
-    by: Vec<String>,
+    by: Vec<Axis>,
     /// The actual length of the main phase, which stops at the first violation.
     took_ms: u64,
     /// The summary of the first invalid check, or the reason why the run is undecided.
@@ -324,8 +325,10 @@ impl MutantRunner<'_> {
 }
 
 /// Returns the category and summary of each invalid check, other than coverage.
-fn found_by(verdict: &Verdict) -> impl Iterator<Item = (String, String)> {
-    let checks = verdict.all_axes().filter(|(axis, _)| *axis != "coverage");
+fn found_by(verdict: &Verdict) -> impl Iterator<Item = (Axis, String)> {
+    let checks = verdict
+        .all_axes()
+        .filter(|(axis, _)| *axis != Axis::Coverage);
     let invalid = checks.filter(|(_, result)| result.validity == Validity::Invalid);
-    invalid.map(|(axis, result)| (axis.to_owned(), result.summary.clone()))
+    invalid.map(|(axis, result)| (axis, result.summary.clone()))
 }

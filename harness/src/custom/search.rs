@@ -6,8 +6,9 @@ use super::facts::{NoResult, Worded};
 use super::kinds::OperationKinds;
 use super::model::{Input, Op, ProgramModel, Tables};
 use super::{CustomError, render};
+use crate::finding::check::Check;
 use ordeal_checker::budget::Budget;
-use ordeal_checker::finding::{Anomaly, Details, Finding, Validity};
+use ordeal_checker::finding::{Anomaly, Details, Validity};
 use ordeal_checker::history::{Event, EventKind, History, HistoryBuilder};
 use ordeal_checker::history::{Outcome, Process, Processes, Reason, Time};
 use ordeal_checker::internal::report_with_cycles;
@@ -219,7 +220,11 @@ impl Search {
             let is_confirmed = || self.check(model, &rank, budget).validity() == Validity::Valid;
             (!is_doubtful || is_confirmed()).then_some(result)
         })?;
-        let unknown = |why| Finding::new("linearizability", Validity::Unknown, &why).into();
+        let unknown = |why| {
+            Check::Linearizability
+                .finding(Validity::Unknown, &why)
+                .into()
+        };
         Ok(match result {
             _ if self.tables.outputs.is_empty() => unknown(NoResult::NoSuccess),
             None => unknown(NoResult::CoarseClock),
@@ -277,8 +282,10 @@ impl Search {
     }
 
     fn locate_details(&self, details: &mut Value) {
-        if let Some(id) = details["event"].as_u64() {
-            details["event"] = self.call(id).index.into();
+        if let Some(event) = details.get_mut("event")
+            && let Some(id) = event.as_u64()
+        {
+            *event = self.call(id).index.into();
         }
         match details {
             Value::Array(all) => all.iter_mut().for_each(|one| self.locate_details(one)),

@@ -39,7 +39,7 @@ use ordeal_nemesis::internal::FaultReport;
 use serde::{Deserialize, Serialize};
 
 /// A planned fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FaultRef {
     /// The fault's id in the plan and in `faults.jsonl`.
     pub(crate) id: u32,

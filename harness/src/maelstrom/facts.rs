@@ -3,13 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The name of the check that enough operations succeeded.
-pub(crate) const AVAILABILITY: &str = "availability";
-/// The name of the coverage finding that counts messages.
-pub(crate) const MESSAGES: &str = "messages";
-/// The name of the coverage finding with the time until all reads have a value.
-pub(crate) const STABILITY: &str = "stability";
-
 /// The file in a node's directory that holds its [`MessageCounts`].
 pub(crate) const MESSAGES_FILE: &str = "messages.json";
 

@@ -1,11 +1,9 @@
 //! Measures a Maelstrom test: its availability, its messages, and the time until values are stable.
 
-use super::facts::{
-    AVAILABILITY, Availability, MESSAGES, MessageCounts, Messages, STABILITY, Stability,
-    Unavailable,
-};
+use super::facts::{Availability, MessageCounts, Messages, Stability, Unavailable};
 use super::settings::Settings;
 use super::translation::message_type;
+use crate::finding::check::Check;
 use crate::time::latencies::Latencies;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
@@ -116,10 +114,10 @@ impl<'a> Measurements<'a> {
         let share = facts.ok as f64 / facts.invoked as f64;
         let is_low = facts.required.is_some_and(|required| share < required);
         if !is_low && facts.never_ok.is_empty() {
-            let valid = Finding::new(AVAILABILITY, Validity::Valid, &facts);
+            let valid = Check::Availability.finding(Validity::Valid, &facts);
             return facts.required.and(Some(valid));
         }
-        let mut finding = Finding::new(AVAILABILITY, Validity::Invalid, &facts);
+        let mut finding = Check::Availability.finding(Validity::Invalid, &facts);
         let failed = self.types.values().filter(|one| is_low || is_never_ok(one));
         finding.anomalies = failed.filter_map(|one| one.first_failure.clone()).collect();
         Some(finding)
@@ -140,7 +138,7 @@ impl<'a> Measurements<'a> {
             operations: self.operations,
             per_operation: server_messages / self.operations.max(1) as f64,
         };
-        Some(Finding::new(MESSAGES, Validity::Valid, &facts))
+        Some(Check::Messages.finding(Validity::Valid, &facts))
     }
 
     /// Returns the coverage finding on the elements that became stable, unless there are none.
@@ -158,7 +156,7 @@ impl<'a> Measurements<'a> {
             p99_ms: ms(99)?,
             max_ms: ms(100)?,
         };
-        Some(Finding::new(STABILITY, Validity::Valid, &facts))
+        Some(Check::Stability.finding(Validity::Valid, &facts))
     }
 }
 

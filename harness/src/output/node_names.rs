@@ -2,16 +2,30 @@
 //!
 //! A run and its files always have the nodes `n1`, `n2` and so on. If the nodes know each other by
 //! other names, text is translated just before it is shown. A node's own output is unchanged.
+//! The translation works on words, because the files store finished sentences. No verdict depends
+//! on it.
 
 use ordeal_nemesis::Node;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The keys whose values name nodes in a verdict and in the evidence.
-const NAMING_KEYS: [&str; 5] = ["node", "nodes", "message", "summary", "text"];
-/// The keys whose values come from a node.
-const QUOTING_KEYS: [&str; 3] = ["output", "error", "value"];
+/// The strings of a JSON value that are below a `selected` key and below no `skipped` one.
+struct Selection {
+    selected: &'static [&'static str],
+    skipped: &'static [&'static str],
+}
+
+/// The strings that come from a node.
+const QUOTED: Selection = Selection {
+    selected: &["output", "error", "value"],
+    skipped: &[],
+};
+/// The strings that name nodes in a verdict and in the evidence.
+const NAMING: Selection = Selection {
+    selected: &["node", "nodes", "message", "summary", "text"],
+    skipped: QUOTED.selected,
+};
 
 /// The names of all nodes. The default keeps the stored ones.
 #[derive(Clone, Debug, Default)]
@@ -23,19 +37,26 @@ pub(crate) struct NodeNames {
 
 impl NodeNames {
     /// Gives `names` to n1, n2 and so on.
-    pub(crate) fn new(mut names: Vec<String>) -> Self {
-        if (1..)
-            .zip(&names)
-            .all(|(number, it)| Node(number).to_string() == *it)
-        {
-            names.clear();
+    pub(crate) fn new(names: Vec<String>) -> Self {
+        let mut numbered = (1..).zip(&names);
+        if numbered.all(|(number, name)| Node(number).to_string() == *name) {
+            return NodeNames::default();
         }
-        let quoted = Vec::new();
-        NodeNames { names, quoted }
+        NodeNames {
+            names,
+            quoted: Vec::new(),
+        }
     }
 
+    /// Returns the name under which `node` is shown.
     pub(crate) fn of(&self, node: Node) -> String {
-        self.rename(&node.to_string())
+        self.own_name(node)
+            .map_or_else(|| node.to_string(), str::to_owned)
+    }
+
+    fn own_name(&self, Node(number): Node) -> Option<&str> {
+        let index = usize::from(number).checked_sub(1)?;
+        self.names.get(index).map(String::as_str)
     }
 
     /// Says how to find a node in the run directory, if its name there is another.
@@ -75,9 +96,10 @@ impl NodeNames {
                 None => first.len_utf8(),
             };
             let (word, after) = rest.split_at(length);
-            let node = word.starts_with('n').then(|| word.parse().ok()).flatten();
-            let name = node.and_then(|Node(number)| self.names.get(usize::from(number) - 1));
-            out += name.map_or(word, String::as_str);
+            out += match word.parse() {
+                Ok(node) if word.starts_with('n') => self.own_name(node).unwrap_or(word),
+                _ => word,
+            };
             rest = after;
         }
         out
@@ -89,11 +111,8 @@ impl NodeNames {
             return stored.clone();
         }
         let mut json = serde_json::to_value(stored).expect("stored values are JSON");
-        visit(&mut json, (&QUOTING_KEYS, &[]), false, &mut |it| {
-            self.quote(it);
-        });
-        let keys = (&NAMING_KEYS[..], &QUOTING_KEYS[..]);
-        visit(&mut json, keys, false, &mut |it| *it = self.rename(it));
+        QUOTED.visit(&mut json, false, &mut |output| self.quote(output));
+        NAMING.visit(&mut json, false, &mut |text| *text = self.rename(text));
         serde_json::from_value(json).unwrap_or_else(|_| stored.clone())
     }
 }
@@ -104,29 +123,26 @@ fn string_length(text: &str) -> Option<usize> {
     strings.next()?.ok().map(|_| strings.byte_offset())
 }
 
-/// Calls `action` for each string in `json` that is below a `selected` key and no `skipped` one.
-fn visit(
-    json: &mut Value,
-    keys @ (selected, skipped): (&[&str], &[&str]),
-    is_selected: bool,
-    action: &mut dyn FnMut(&mut String),
-) {
-    match json {
-        Value::String(text) if is_selected => action(text),
-        Value::Array(items) => items
-            .iter_mut()
-            .for_each(|it| visit(it, keys, is_selected, action)),
-        Value::Object(fields) => {
-            for (key, value) in fields.iter_mut().filter(|it| !skipped.contains(&&**it.0)) {
-                visit(
-                    value,
-                    keys,
-                    is_selected || selected.contains(&&**key),
-                    action,
-                );
+impl Selection {
+    /// Calls `action` for each selected string in `json`, which may itself be below a selected key.
+    fn visit(&self, json: &mut Value, is_selected: bool, action: &mut dyn FnMut(&mut String)) {
+        match json {
+            Value::String(text) if is_selected => action(text),
+            Value::Array(items) => {
+                for item in items {
+                    self.visit(item, is_selected, action);
+                }
             }
+            Value::Object(fields) => {
+                for (key, value) in fields {
+                    let key = key.as_str();
+                    if !self.skipped.contains(&key) {
+                        self.visit(value, is_selected || self.selected.contains(&key), action);
+                    }
+                }
+            }
+            _ => {}
         }
-        _ => {}
     }
 }
 

@@ -1,19 +1,19 @@
 //! Explains one example of each group of anomalies: its statement, its cause and its sequence.
 
 use super::RunView;
+use super::anomaly_text::AnomalyText;
 use super::lead::{Claim, Narrator};
 use super::linearizable_prefix::LinearizablePrefix;
 use super::response::Voice;
 use super::story::{Entry, Source, cause_sentence, sequence};
-use super::summary::AnomalyText;
-use super::term::title;
+use super::term::{Statement, title};
 use crate::checks::diagnosis::Subject;
 use crate::evidence::fault_view::FaultView;
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::details;
 use crate::finding::facts::{Group, Link};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
-use ordeal_checker::history::Time;
 use ordeal_checker::internal::Cycle;
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
@@ -59,117 +59,173 @@ pub(super) fn explain<'a>(run: &RunView<'a>) -> Vec<ExplainedAnomaly<'a>> {
 
 impl<'a> ExplainedAnomaly<'a> {
     fn of(run: &RunView<'a>, group: &Group) -> Option<Self> {
+        let mut explained = Self::as_checked(run, group)?;
+        let statement = match explained.claim(run, group) {
+            Some(claim) => explained.adopt(claim),
+            None => explained.keep_checker_statement(run),
+        };
+        explained.describe(run, group, statement);
+        Some(explained)
+    }
+
+    /// Returns the example of `group` as its check reported it, with its operations looked up.
+    fn as_checked(run: &RunView<'a>, group: &Group) -> Option<Self> {
         let (axis, finding, anomaly) = run.verdict.example(group)?;
         let history: &'a [Operation] = &run.clients.operations;
-        // The names of a custom workload's operations and anomalies imply nothing.
-        let prefix = run
-            .has_built_in_operations
-            .then(|| LinearizablePrefix::of(anomaly, history))
-            .flatten();
-        let blocked = prefix.as_ref().and_then(LinearizablePrefix::impossible);
-        let find = |index: &u64| history.iter().find(|one| one.invocation.index == *index);
-        let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
-        let has_repair = !anomaly.details["repair"].is_null();
-        let repair = witnesses.first().copied().filter(|_| has_repair);
-        // The operation that explains the anomaly comes first.
-        let key_operation = repair.or(blocked);
-        witnesses.sort_by_key(|witness| Some(*witness) != key_operation);
-        let write = group
-            .write
-            .as_ref()
-            .filter(|_| !group.is_consequence)
-            .and_then(find);
+        let find = |index: &u64| {
+            history
+                .iter()
+                .find(|operation| operation.invocation.index == *index)
+        };
+        // The write of a consequence belongs to the group that it follows from.
+        let write = if group.is_consequence {
+            None
+        } else {
+            group.write.as_ref().and_then(find)
+        };
         let mut subject = Subject::of(anomaly);
         if let Some(write) = write {
             subject.add_keys_of(&write.invocation);
         }
-        let narrator = Narrator {
-            anomaly,
-            witnesses: &witnesses,
-            subject: &subject,
-            voice: Voice::of(run.verdict),
-        };
-        let claim = if run.has_built_in_operations {
-            narrator.claim(&own_kind(group), write, history)
+        let observer = if details::lists_observer_first(anomaly) {
+            anomaly.events.first().and_then(find)
         } else {
-            narrator.custom_claim()
+            None
         };
-        let observer = claim.as_ref().map(|claim| claim.observer);
-        let contradicted = claim.as_ref().and_then(|claim| claim.contradicted);
-        witnesses.extend(contradicted);
-        witnesses.sort_by_key(|one| (one.invoked(), one.invocation.index));
-        witnesses.dedup();
-        let steps = told_steps(&witnesses, observer.zip(contradicted));
-        if write.is_some() && contradicted.is_some() {
-            // The other final reads only repeat what the first one shows.
-            witnesses.retain(|witness| !witness.is_final() || steps.contains(witness));
-        }
-        // Older verdicts list the operations in no particular order.
-        let is_ordered = !anomaly.details.fields().is_null();
-        let first = anomaly.events.first().filter(|_| is_ordered).and_then(find);
-        let mut explained = ExplainedAnomaly {
+        // The names of a custom workload's operations and anomalies imply nothing.
+        let prefix = if run.has_built_in_operations {
+            LinearizablePrefix::of(anomaly, history)
+        } else {
+            None
+        };
+        Some(ExplainedAnomaly {
             validity: finding.validity,
             anomaly,
-            text: checker_text(run, axis, anomaly, first),
-            witnesses,
-            steps,
-            observer: observer.or(first),
+            text: AnomalyText::verbatim(axis, anomaly),
+            witnesses: anomaly.events.iter().filter_map(find).collect(),
+            steps: Vec::new(),
+            observer,
             write,
             subject,
-            prefix: prefix.filter(|_| observer == blocked),
+            prefix,
             cycle: Cycle::of(anomaly),
             cause: None,
-        };
-        explained.describe(run, group, claim);
-        Some(explained)
+        })
     }
 
-    /// Replaces the checker's sentence by the report's own `claim`, if there is one, and adds the
-    /// size of `group`, its cause and its sequence.
-    fn describe(&mut self, run: &RunView<'a>, group: &Group, claim: Option<Claim<'a>>) {
-        if let Some(claim) = claim {
-            // The checker may cite other operations than `claim`, so its text is attributed.
-            let message = format!("Checker: {}", self.anomaly.details);
-            self.text.details = message.lines().map(str::to_owned).collect();
-            (self.text.sentence, self.text.is_complete) = (claim.sentence, true);
+    /// Returns the operation that cannot follow the longest linearizable prefix.
+    fn blocked(&self) -> Option<&'a Operation> {
+        self.prefix.as_ref()?.impossible()
+    }
+
+    /// Returns the report's own statement of the anomaly, if its operations support one.
+    fn claim(&self, run: &RunView<'a>, group: &Group) -> Option<Claim<'a>> {
+        // The narrator expects the operation at fault first, where a blamed one already is.
+        let mut witnesses = self.witnesses.clone();
+        if details::blamed_count(self.anomaly) == 0
+            && let Some(blocked) = self.blocked()
+            && let Some(position) = witnesses.iter().position(|witness| *witness == blocked)
+        {
+            witnesses.remove(position);
+            witnesses.insert(0, blocked);
         }
-        let mut faults = FaultView::joined(run.faults).into_iter();
-        let fault = faults.find(|fault| group.cause.is_some_and(|cause| cause.fault == fault.id));
-        let is_likely = group
+        let narrator = Narrator {
+            anomaly: self.anomaly,
+            witnesses: &witnesses,
+            subject: &self.subject,
+            voice: Voice::of(run.verdict),
+        };
+        if run.has_built_in_operations {
+            narrator.claim(&own_kind(group), self.write, &run.clients.operations)
+        } else {
+            narrator.custom_claim()
+        }
+    }
+
+    /// Centers the explanation on the operations of `claim`, and returns its statement.
+    fn adopt(&mut self, claim: Claim<'a>) -> Statement {
+        self.observer = Some(claim.observer);
+        if self.blocked() != self.observer {
+            self.prefix = None;
+        }
+        self.witnesses.extend(claim.contradicted);
+        self.order_witnesses();
+        if let Some(contradicted) = claim.contradicted {
+            let conflicting = [claim.observer, contradicted];
+            self.steps = self.witnesses.clone();
+            self.steps.retain(|step| conflicting.contains(step));
+            if self.write.is_some() {
+                // The other final reads only repeat what the first one shows.
+                self.witnesses
+                    .retain(|witness| !witness.is_final() || conflicting.contains(witness));
+            }
+        }
+        // The checker may cite other operations than `claim`, so its text is attributed.
+        let message = format!("Checker: {}", self.anomaly.details);
+        self.text.details = message.lines().map(str::to_owned).collect();
+        self.text.is_complete = true;
+        claim.statement
+    }
+
+    /// Explains the anomaly without a claim, and returns the check's own statement.
+    fn keep_checker_statement(&mut self, run: &RunView<'a>) -> Statement {
+        // The prefix would single out an operation that the statement may not be about.
+        if self.blocked().is_some() {
+            self.prefix = None;
+        }
+        self.order_witnesses();
+        let is_transaction = self
+            .observer
+            .is_some_and(|observer| observer.invocation.f == "txn");
+        if run.has_built_in_operations && is_transaction {
+            Statement::of_stored_transaction(self.anomaly)
+        } else {
+            Statement::titled(self.text.axis, self.anomaly)
+        }
+    }
+
+    /// Sorts the witnesses by their invocation, and takes the last ones as the steps.
+    fn order_witnesses(&mut self) {
+        self.witnesses
+            .sort_by_key(|witness| (witness.invoked(), witness.invocation.index));
+        self.witnesses.dedup();
+        let first_step = self.witnesses.len().saturating_sub(STEPS_MAX);
+        self.steps = self.witnesses[first_step..].to_vec();
+    }
+
+    /// Writes the text: the size of `group`, its cause, its `example` and its sequence.
+    fn describe(&mut self, run: &RunView<'a>, group: &Group, mut example: Statement) {
+        let fault = group.cause.and_then(|cause| {
+            let mut faults = FaultView::joined(run.faults).into_iter();
+            faults.find(|fault| fault.id == cause.fault)
+        });
+        if group
             .cause
-            .is_some_and(|cause| cause.link > Link::Elsewhere);
-        self.cause = fault.clone().filter(|_| is_likely);
+            .is_some_and(|cause| cause.link > Link::Elsewhere)
+        {
+            self.cause = fault.clone();
+        }
         let kind = group.anomaly_kind();
         let name = title(self.text.axis, &kind);
         self.text.sequence = sequence(run, self.moments(&name, &kind), fault.as_ref(), self.write);
         // Nothing is known about the circumstances of an anomaly without a time.
-        let has_cause = group.time.is_some() && self.validity == Validity::Invalid;
-        let cause = has_cause.then(|| cause_sentence(run, group.cause.zip(fault.as_ref())));
-        let cause = cause.map_or(String::new(), |cause| format!(" {cause}"));
-        let heading = match group.count {
-            count if group.is_consequence => {
-                format!("{} of a {kind}", counted(count, "consequence"))
-            }
-            1 => name.clone(),
-            count if kind.is_loss() => format!("{} lost", counted(count, "write")),
-            count => format!("{name}, {} times", grouped(count)),
-        };
-        // A run can have the same kind of anomaly in several workloads.
-        let workload = group
-            .workload
-            .as_ref()
-            .filter(|workload| **workload != run.verdict.workload);
-        let place = workload.map_or(String::new(), |workload| format!(" in {workload}"));
-        let text = &mut self.text;
-        let example = text.sentence.trim_end_matches('.');
-        text.count = group.count;
-        text.brief = format!("{heading}{place}.{cause}");
-        text.sentence = if group.count == 1 && !group.is_consequence {
-            format!("{example}.{cause}")
+        let cause = if group.time.is_some() && self.validity == Validity::Invalid {
+            format!(" {}", cause_sentence(run, group.cause.zip(fault.as_ref())))
         } else {
-            let unnamed = example.strip_prefix(&format!("{name}: "));
-            format!("{} The first: {}.", text.brief, unnamed.unwrap_or(example))
+            String::new()
         };
+        self.text.count = group.count;
+        self.text.brief = format!("{}.{cause}", heading(run.verdict, group, &name));
+        // Some checks end their messages with a period, and some do not.
+        example.body = example.body.trim_end_matches('.').to_owned();
+        if group.count == 1 && !group.is_consequence {
+            self.text.sentence = format!("{example}.{cause}");
+        } else {
+            if example.title == Some(name) {
+                example.title = None;
+            }
+            self.text.sentence = format!("{} The first: {example}.", self.text.brief);
+        }
     }
 
     /// Returns the moments of the anomaly itself, which has the title `name` and is of `kind`.
@@ -177,33 +233,41 @@ impl<'a> ExplainedAnomaly<'a> {
         let completions = self.steps.iter().map(|step| Entry::of(step, &self.subject));
         let mut moments = Vec::from_iter(completions);
         // A write is duplicated while it is pending, so its invocation starts the story.
-        let duplicated = self.write.filter(|_| *kind == AnomalyKind::DuplicatedWrite);
-        moments.extend(duplicated.map(|write| Entry::of_invocation(write, &self.subject)));
-        let details = &self.anomaly.details;
-        let time = details["time"]
-            .as_u64()
-            .or(details["last_failure"]["time"].as_u64());
-        if let Some(time) = time.filter(|_| moments.is_empty()) {
+        if *kind == AnomalyKind::DuplicatedWrite
+            && let Some(write) = self.write
+        {
+            moments.push(Entry::of_invocation(write, &self.subject));
+        }
+        let time = details::time(self.anomaly).or(details::last_failure_time(self.anomaly));
+        if moments.is_empty()
+            && let Some(time) = time
+        {
             let nodes = self.anomaly.nodes.join(" ");
-            let place = if nodes.is_empty() { "" } else { " on " };
-            let text = format!("{name}{place}{nodes}");
-            moments.push(Entry::new(Time(time), Source::Anomaly, text));
+            let text = if nodes.is_empty() {
+                name.to_owned()
+            } else {
+                format!("{name} on {nodes}")
+            };
+            moments.push(Entry::new(time, Source::Anomaly, text));
         }
         moments
     }
 }
 
-/// Returns the `witnesses` that a sequence tells: the `conflicting` pair, or else the last ones.
-fn told_steps<'a>(
-    witnesses: &[&'a Operation],
-    conflicting: Option<(&Operation, &Operation)>,
-) -> Vec<&'a Operation> {
-    let mut steps = witnesses.to_vec();
-    if let Some((observer, contradicted)) = conflicting {
-        steps.retain(|step| *step == observer || *step == contradicted);
+/// Names and counts the anomalies of `group`, whose title is `name`: `3 writes lost in set`.
+fn heading(verdict: &Verdict, group: &Group, name: &str) -> String {
+    let kind = group.anomaly_kind();
+    let anomalies = match group.count {
+        count if group.is_consequence => format!("{} of a {kind}", counted(count, "consequence")),
+        1 => name.to_owned(),
+        count if kind.is_loss() => format!("{} lost", counted(count, "write")),
+        count => format!("{name}, {} times", grouped(count)),
+    };
+    // A run can have the same kind of anomaly in several workloads.
+    match &group.workload {
+        Some(workload) if *workload != verdict.workload => format!("{anomalies} in {workload}"),
+        _ => anomalies,
     }
-    steps.drain(..steps.len().saturating_sub(STEPS_MAX));
-    steps
 }
 
 /// Returns what the example of `group` shows by itself.
@@ -212,21 +276,5 @@ fn own_kind(group: &Group) -> AnomalyKind {
         AnomalyKind::named(&group.kind)
     } else {
         group.anomaly_kind()
-    }
-}
-
-/// Returns the check's own description of `anomaly`, whose first operation is `observer`.
-fn checker_text(
-    run: &RunView<'_>,
-    axis: &'static str,
-    anomaly: &Anomaly,
-    observer: Option<&Operation>,
-) -> AnomalyText {
-    // The messages about transactions start with a title of their own.
-    let is_transaction = observer.is_some_and(|observer| observer.invocation.f == "txn");
-    if run.has_built_in_operations && is_transaction {
-        AnomalyText::verbatim(axis, anomaly)
-    } else {
-        AnomalyText::titled(axis, anomaly)
     }
 }

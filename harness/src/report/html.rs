@@ -12,9 +12,10 @@ use super::table::{facts_section, faults_section, nodes_section, steps_section};
 use super::timeline::timeline_section;
 use super::{Report, RunView};
 use crate::evidence::fault_view::FaultView;
+use crate::finding::check::Check;
 use crate::finding::facts::CrashPointCoverage;
 use crate::output::printable;
-use crate::verdict::{CRASH_POINTS, Exit, Verdict};
+use crate::verdict::{Exit, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::render::grouped;
@@ -147,7 +148,7 @@ fn badge(validity: Validity) -> Markup {
 /// Renders the crash points that the nodes passed, if the run watched them.
 fn crash_points_section(run: &RunView<'_>) -> Markup {
     let mut findings = run.verdict.coverage.findings.iter();
-    let finding = findings.find(|finding| finding.check == CRASH_POINTS);
+    let finding = findings.find(|finding| Check::CrashPoints.produced(finding));
     let Some(seen) = finding.and_then(|it| it.details.get::<CrashPointCoverage>()) else {
         return html! {};
     };
@@ -170,7 +171,7 @@ fn checks_section(verdict: &Verdict) -> Markup {
     let rows = verdict.all_axes().flat_map(|(name, axis)| {
         axis.findings
             .iter()
-            .map(move |finding| check_row(name, finding))
+            .map(move |finding| check_row(name.name(), finding))
     });
     html! {
         section #checks {

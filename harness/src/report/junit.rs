@@ -4,10 +4,11 @@
 //! and the two can be distinguished. Each known finding is a skipped case, and so is an axis that
 //! only known findings fail.
 
+use super::anomaly_text::AnomalyText;
 use super::figure::seconds;
 use super::sentence::anomalies;
-use super::summary::AnomalyText;
 use super::{Report, text};
+use crate::finding::axis::Axis;
 use crate::output::printable;
 use crate::verdict::{AxisVerdict, Exit, Verdict, WithKnown};
 use ordeal_checker::verdict::Validity;
@@ -96,7 +97,7 @@ impl From<Exit> for CaseResult {
 
 /// Returns the result of the case for the `axis` with this `name`. A run that exits with 0 has no
 /// failure and no error.
-fn axis_result(verdict: &Verdict, name: &str, axis: &AxisVerdict) -> CaseResult {
+fn axis_result(verdict: &Verdict, name: Axis, axis: &AxisVerdict) -> CaseResult {
     let own = Vec::from_iter(verdict.findings.iter().filter(|one| one.axis == name));
     let has_only_known = !own.is_empty() && own.iter().all(|finding| finding.known.is_some());
     match (axis.validity, verdict.with_known) {
@@ -104,7 +105,7 @@ fn axis_result(verdict: &Verdict, name: &str, axis: &AxisVerdict) -> CaseResult 
         (_, Some(WithKnown::Passed)) => CaseResult::Skipped,
         (_, Some(WithKnown::Undecided)) => {
             let mut checks = axis.findings.iter();
-            if name == "coverage" || checks.any(|check| check.validity == Validity::Unknown) {
+            if name == Axis::Coverage || checks.any(|check| check.validity == Validity::Unknown) {
                 CaseResult::Error
             } else {
                 CaseResult::Skipped
@@ -124,7 +125,7 @@ pub(super) fn document(totals: &str, suite: &str, body: &str) -> String {
 }
 
 /// Lists every anomaly of `axis`, followed by the command that repeats the run.
-fn details(report: &Report<'_>, axis: &str) -> String {
+fn details(report: &Report<'_>, axis: Axis) -> String {
     let explained = &report.summary.anomalies;
     let is_example = |anomaly| {
         report

@@ -5,11 +5,12 @@
 use super::figure::at;
 use super::operation::write_text;
 use super::response::{Voice, key, node, response, time};
-use super::term::term;
+use super::term::{Statement, term};
 use super::transaction::steps;
 use super::value::brief;
 use crate::checks::diagnosis::{Proof, Subject, prove, written};
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::details;
 use ordeal_checker::finding::Anomaly;
 use ordeal_workloads::pairing::Operation;
 use serde::Deserialize;
@@ -17,7 +18,7 @@ use serde_json::Value;
 
 /// A one-sentence statement of an anomaly, and the operations that it mentions.
 pub(super) struct Claim<'a> {
-    pub(super) sentence: String,
+    pub(super) statement: Statement,
     /// The operation whose result shows the anomaly.
     pub(super) observer: &'a Operation,
     /// The operation that `observer` contradicts, if there is a single one.
@@ -32,11 +33,28 @@ impl<'a> Claim<'a> {
         contradicted: Option<&'a Operation>,
     ) -> Self {
         Claim {
-            sentence: format!("{}: {text}.", term(kind)),
+            statement: Statement {
+                title: Some(term(kind)),
+                body: format!("{text}."),
+            },
             observer,
             contradicted,
         }
     }
+}
+
+/// The details of an anomaly whose transactions form a cycle.
+#[derive(Deserialize)]
+struct DependencyCycle {
+    edges: Vec<Edge>,
+}
+
+#[derive(PartialEq, Deserialize)]
+enum Dependency {
+    #[serde(rename = "rw")]
+    ReadWrite,
+    #[serde(other)]
+    Other,
 }
 
 /// An edge of a dependency cycle. `from` and `to` are positions in the anomaly's operations.
@@ -44,7 +62,7 @@ impl<'a> Claim<'a> {
 struct Edge {
     from: usize,
     to: usize,
-    dependency: String,
+    dependency: Dependency,
     #[serde(default)]
     key: Value,
     /// For an anti-dependency, the value that `to` wrote and `from` missed.
@@ -100,8 +118,7 @@ impl<'a> Narrator<'_, 'a> {
                 return self.missing_write(kind);
             }
             (AnomalyKind::Undecided, _) => return None,
-            // Older verdicts list the operations of the other kinds in no particular order.
-            _ if self.anomaly.details.fields().is_null() => return None,
+            _ if !details::lists_observer_first(self.anomaly) => return None,
             // The checker names the key and the values, and the other transactions involved.
             _ if is_transaction => return None,
             (AnomalyKind::DeniedRelease, _) => ", although that client held the lock",
@@ -115,7 +132,7 @@ impl<'a> Narrator<'_, 'a> {
     /// of its checker keep their own messages.
     pub(super) fn custom_claim(&self) -> Option<Claim<'a>> {
         let is_searched = AnomalyKind::named(&self.anomaly.kind) == AnomalyKind::NotLinearizable
-            && self.anomaly.details["blocked"].is_array();
+            && details::is_from_search(self.anomaly);
         let observer = self.witnesses.first().filter(|_| is_searched)?;
         Some(self.unexplained(observer))
     }
@@ -203,8 +220,10 @@ impl<'a> Narrator<'_, 'a> {
     /// States that a transaction missed a write that was acknowledged before it began, if the
     /// cycle has such an edge.
     fn stale_transaction(&self) -> Option<Claim<'a>> {
-        let edges = Vec::<Edge>::deserialize(&self.anomaly.details["edges"]).ok()?;
-        let edge = edges.into_iter().find(|edge| edge.dependency == "rw")?;
+        let DependencyCycle { edges } = self.anomaly.details.get()?;
+        let edge = edges
+            .into_iter()
+            .find(|edge| edge.dependency == Dependency::ReadWrite)?;
         let (reader, writer) = (
             *self.witnesses.get(edge.from)?,
             *self.witnesses.get(edge.to)?,
@@ -325,7 +344,7 @@ mod tests {
             let witnesses: Vec<&Operation> = history.iter().rev().collect();
             let [known, unknown] = [Voice::Responder, Voice::Addressee].map(|voice| {
                 let claim = claim(kind, &witnesses, &history, voice);
-                claim.unwrap().sentence
+                claim.unwrap().statement.to_string()
             });
             format!("{kind}: {script}\n  => {known}\n  => {unknown}")
         });

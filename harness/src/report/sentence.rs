@@ -2,8 +2,10 @@
 
 use super::figure::listed;
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::maelstrom::AVAILABILITY;
-use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, TEST_COMMANDS, Verdict};
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
+use crate::finding::facts::CommandCoverage;
+use crate::verdict::{AxisVerdict, Exit, NotExercised, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
@@ -25,15 +27,15 @@ pub(super) fn title(exit: Exit) -> &'static str {
 
 /// Returns the phrase that follows the [`title`] of a run.
 pub(super) fn headline(verdict: &Verdict) -> String {
-    let has_failed = |check: &str| failed(&verdict.progress).any(|found| found.check == check);
-    let mut coverage = verdict.coverage.findings.iter();
-    let commands = coverage.find(|it| it.check == TEST_COMMANDS);
+    let has_failed = |check: Check| failed(&verdict.progress).any(|found| check.produced(found));
+    let commands = verdict.coverage.finding(Check::TestCommands);
+    let command_facts = commands.and_then(|finding| finding.details.get::<CommandCoverage>());
     let reason = match verdict.status() {
         Exit::Known => "all findings are known",
         Exit::Undecided if verdict.with_known.is_some() => {
             return format!("all findings are known, but {}", undecided_reason(verdict));
         }
-        Exit::Valid if commands.is_some_and(|it| it.details["assertions"] == 0) => {
+        Exit::Valid if command_facts.is_some_and(|facts| facts.assertions == 0) => {
             "no test command failed, but no assertion was seen and no history was checked"
         }
         Exit::Valid if commands.is_some() => {
@@ -45,12 +47,12 @@ pub(super) fn headline(verdict: &Verdict) -> String {
                 .unwrap_or_else(|| internal_violation(verdict).to_owned());
         }
         // A node that has crashed cannot recover.
-        Exit::NoProgress if has_failed("unplanned_deaths") => "a node exited unexpectedly",
-        Exit::NoProgress if has_failed(RECOVERY) || has_failed("groups") => {
+        Exit::NoProgress if has_failed(Check::UnplannedDeaths) => "a node exited unexpectedly",
+        Exit::NoProgress if has_failed(Check::Recovery) || has_failed(Check::Groups) => {
             "the cluster did not recover after healing"
         }
-        Exit::NoProgress if has_failed("expectations") => "a scenario expectation failed",
-        Exit::NoProgress if has_failed(AVAILABILITY) => "too few operations succeeded",
+        Exit::NoProgress if has_failed(Check::Expectations) => "a scenario expectation failed",
+        Exit::NoProgress if has_failed(Check::Availability) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",
         _ => return format!("{NO_VIOLATIONS}, but {}", undecided_reason(verdict)),
     };
@@ -93,7 +95,9 @@ fn failed(axis: &AxisVerdict) -> impl Iterator<Item = &Finding> {
 
 /// Returns the property that `finding` checked. Older verdicts identify only linearizability.
 fn property(finding: &Finding) -> Option<&str> {
-    let check = Some(finding.check.as_str()).filter(|check| *check == "linearizability");
+    let check = Check::Linearizability
+        .produced(finding)
+        .then_some(finding.check.as_str());
     finding.property.as_deref().or(check)
 }
 
@@ -118,7 +122,7 @@ fn violations(consistency: &AxisVerdict, durability: Option<&AxisVerdict>) -> Op
 fn undecided_reason(verdict: &Verdict) -> &'static str {
     // The recovery check is skipped, and so has no anomalies, only if a fault is still active.
     let is_skipped = |finding: &Finding| {
-        finding.check == RECOVERY
+        Check::Recovery.produced(finding)
             && finding.validity == Validity::Unknown
             && finding.anomalies.is_empty()
     };
@@ -133,8 +137,8 @@ fn undecided_reason(verdict: &Verdict) -> &'static str {
     }
 }
 
-/// An anomaly with the name of its axis and the result of its finding.
-pub(super) type RankedAnomaly<'a> = (&'static str, Validity, &'a Anomaly);
+/// An anomaly with its axis and the result of its finding.
+pub(super) type RankedAnomaly<'a> = (Axis, Validity, &'a Anomaly);
 
 /// Returns the anomalies of `verdict`; see [`rank`].
 pub(super) fn anomalies(verdict: &Verdict) -> Vec<RankedAnomaly<'_>> {
@@ -147,7 +151,7 @@ pub(super) fn anomalies(verdict: &Verdict) -> Vec<RankedAnomaly<'_>> {
 /// repetitions, so that a hundred stale reads do not hide one lost write. The anomalies of valid
 /// findings, such as a single fault without effect, are omitted.
 pub(super) fn rank<'a>(
-    axes: impl IntoIterator<Item = (&'static str, &'a AxisVerdict)>,
+    axes: impl IntoIterator<Item = (Axis, &'a AxisVerdict)>,
 ) -> Vec<RankedAnomaly<'a>> {
     let (mut ranked, mut kinds) = (Vec::new(), BTreeSet::new());
     for (name, axis) in axes {
@@ -218,10 +222,10 @@ mod tests {
             |verdict| verdict.consistency.validity = Unknown,
             |verdict| verdict.coverage.validity = Invalid,
             |verdict| verdict.interrupted = Some(String::new()),
-            |verdict| verdict.progress = axis(RECOVERY, Unknown),
+            |verdict| verdict.progress = axis(Check::Recovery.name(), Unknown),
             |verdict| verdict.progress = axis("expectations", Invalid),
             |verdict| verdict.progress = axis("unplanned_deaths", Invalid),
-            |verdict| verdict.progress = axis(RECOVERY, Invalid),
+            |verdict| verdict.progress = axis(Check::Recovery.name(), Invalid),
             |verdict| verdict.trace = Some(axis("trace", Invalid)),
             |verdict| verdict.durability.validity = Invalid,
             |verdict| verdict.consistency = Sample::violated().verdict.consistency,

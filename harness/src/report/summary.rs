@@ -5,15 +5,15 @@
 
 mod coverage;
 
-use super::figure::at;
+use super::anomaly_text::AnomalyText;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
-use super::story::Entry;
-use super::term::title;
-use crate::finding::anomaly_kind::AnomalyKind;
-use crate::finding::facts::{Cause, EpisodeRef};
-use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, Verdict};
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
+use crate::finding::details;
+use crate::finding::facts::{Cause, EpisodeRef, Outages};
+use crate::verdict::{AxisVerdict, Exit, Verdict};
 use coverage::{coverage_line, crash_points_note};
-use ordeal_checker::finding::{Anomaly, Counts, Finding};
+use ordeal_checker::finding::{Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
 
@@ -58,55 +58,6 @@ pub(super) struct StatusLine {
     pub(super) text: String,
 }
 
-/// The description of one anomaly.
-#[derive(Clone)]
-pub(super) struct AnomalyText {
-    pub(super) axis: &'static str,
-    /// A statement of the anomaly that stands alone.
-    pub(super) sentence: String,
-    /// A shorter statement, without the example.
-    pub(super) brief: String,
-    /// The number of anomalies that this one stands for.
-    pub(super) count: usize,
-    /// The moments that led to it.
-    pub(super) sequence: Vec<Entry>,
-    /// Further explanation, one paragraph per element.
-    pub(super) details: Vec<String>,
-    /// True if `sentence` restates the checker's message, so that short formats can omit `details`.
-    pub(super) is_complete: bool,
-}
-
-impl AnomalyText {
-    /// Uses the first line of the anomaly's message as the sentence, and the others as details.
-    pub(super) fn verbatim(axis: &'static str, anomaly: &Anomaly) -> Self {
-        let message = anomaly.details.to_string();
-        let mut lines = message.lines().map(str::to_owned);
-        AnomalyText {
-            axis,
-            sentence: lines.next().unwrap_or_default(),
-            brief: String::new(),
-            count: 1,
-            sequence: Vec::new(),
-            details: lines.collect(),
-            is_complete: false,
-        }
-    }
-
-    /// Describes `anomaly` by the name of its kind, followed by its message.
-    pub(super) fn titled(axis: &'static str, anomaly: &Anomaly) -> Self {
-        let text = AnomalyText::verbatim(axis, anomaly);
-        let title = title(axis, &AnomalyKind::named(&anomaly.kind));
-        let sentence = format!("{title}: {}", text.sentence);
-        AnomalyText { sentence, ..text }
-    }
-
-    /// Returns the lines of the sequence.
-    pub(super) fn steps(&self) -> impl Iterator<Item = String> {
-        let steps = self.sequence.iter();
-        steps.map(|it| format!("{}  {}", at(it.time), it.text))
-    }
-}
-
 /// Returns the word that tables use for `validity`.
 pub(super) fn status(validity: Validity) -> &'static str {
     match validity {
@@ -124,12 +75,15 @@ impl Summary {
         notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         let mut lines = Vec::new();
-        let has_history = consistency.findings.iter().any(|it| it.check != NO_HISTORY);
+        let has_history = consistency
+            .findings
+            .iter()
+            .any(|it| !Check::NoHistory.produced(it));
         if !has_history {
-            lines.push(axis_line("consistency", consistency));
+            lines.push(axis_line(Axis::Consistency, consistency));
         }
         lines.push(durability_line(durability, consistency));
-        lines.push(axis_line("progress", &verdict.progress));
+        lines.push(axis_line(Axis::Progress, &verdict.progress));
         lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
         let optional = verdict.all_axes().skip(verdict.axes().len());
         lines.extend(optional.map(|(name, axis)| axis_line(name, axis)));
@@ -150,14 +104,15 @@ impl Summary {
     /// checked against, and `subject` is the heading that states which of the two it is.
     pub(crate) fn of_history(
         exit: Exit,
-        (subject, name): (&'static str, &str),
+        subject: &'static str,
+        name: &str,
         consistency: &AxisVerdict,
         durability: Option<&AxisVerdict>,
     ) -> Self {
-        let axes = [("consistency", consistency)].into_iter();
-        let ranked = rank(axes.chain(durability.map(|axis| ("durability", axis))));
+        let axes = [(Axis::Consistency, consistency)].into_iter();
+        let ranked = rank(axes.chain(durability.map(|axis| (Axis::Durability, axis))));
         let listed = ranked.iter().take(HISTORY_ANOMALIES_MAX);
-        let texts = listed.map(|(axis, _, anomaly)| AnomalyText::verbatim(axis, anomaly));
+        let texts = listed.map(|(axis, _, anomaly)| AnomalyText::verbatim(*axis, anomaly));
         Summary {
             exit,
             exit_code: None,
@@ -237,23 +192,13 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let is_doubtful = verdict.sync_ignored && causes.any(has_lost);
     let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
                    this with `ordeal replay --disk ext4`";
-    let is_tolerated = |it: &&Finding| it.check == "outages" && it.validity == Validity::Valid;
-    let outages = verdict
-        .progress
-        .findings
-        .iter()
-        .find(is_tolerated)
-        .map(|it| {
-            let count = &it.details["count"];
-            format!("ended {count} of the episodes, but the target does not promise availability")
-        });
     let notes = [
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
         ("episode", verdict.episode.as_ref().map(episode)),
         ("early stop", verdict.interrupted.clone()),
         ("hint", hint.map(|hint| hint.details.to_string())),
         ("documented", documented.filter(|_| has_failed)),
-        ("outages", outages),
+        ("outages", tolerated_outages(verdict)),
         ("converged", verdict.convergence.map(|it| it.to_string())),
         ("disks", is_doubtful.then(|| warning.to_owned())),
     ];
@@ -261,9 +206,18 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     notes.into_iter().filter_map(present).collect()
 }
 
+/// Describes the outages of a target that promises no availability, if it had any.
+fn tolerated_outages(verdict: &Verdict) -> Option<String> {
+    let finding = verdict.progress.finding(Check::Outages)?;
+    let Outages { count, .. } = finding.details.get()?;
+    let note =
+        format!("ended {count} of the episodes, but the target does not promise availability");
+    (finding.validity == Validity::Valid).then_some(note)
+}
+
 /// Returns true for a finding that only suggests the cause of another violation.
 fn is_hint(finding: &Finding) -> bool {
-    finding.check == "failed_fsyncs"
+    Check::FailedFsyncs.produced(finding)
 }
 
 /// Builds one row per consistency check. `name` labels the findings that name no workload.
@@ -282,7 +236,7 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
         // needs its summary, which may also state an assumption.
         let needs_summary = finding.validity != Validity::Valid
             || finding.workload.is_none()
-            || finding.details["type"] == "too_few_requests";
+            || details::has_too_few_requests(finding);
         let stored = || finding.statistics.get("operations")?.as_u64();
         Row {
             name: finding.workload.as_deref().unwrap_or(name).to_owned(),
@@ -307,7 +261,7 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
     let checks = consistency
         .findings
         .iter()
-        .filter(|found| !is_hint(found) && found.check != NO_HISTORY);
+        .filter(|found| !is_hint(found) && !Check::NoHistory.produced(found));
     checks.map(row).collect()
 }
 
@@ -341,11 +295,11 @@ fn element_counts(counts: &Counts) -> Option<String> {
     parts.reduce(|all, part| format!("{all}, {part}"))
 }
 
-fn axis_line(label: &'static str, axis: &AxisVerdict) -> StatusLine {
+fn axis_line(axis: Axis, result: &AxisVerdict) -> StatusLine {
     StatusLine {
-        label,
-        validity: axis.validity,
-        text: axis.summary.clone(),
+        label: axis.name(),
+        validity: result.validity,
+        text: result.summary.clone(),
     }
 }
 
@@ -356,7 +310,7 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
     let Some((lost, acknowledged)) =
         totals.reduce(|sum, next| (sum.0.saturating_add(next.0), sum.1.saturating_add(next.1)))
     else {
-        return axis_line("durability", axis);
+        return axis_line(Axis::Durability, axis);
     };
     let writes = counted(acknowledged, "acknowledged write");
     let mut parts = vec![format!(
@@ -364,14 +318,14 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
         grouped(lost)
     )];
     // Only the last value of a register is left for the final reads to check.
-    let is_register = |finding: &Finding| finding.check == "linearizability";
+    let is_register = |finding: &Finding| Check::Linearizability.produced(finding);
     let mut findings = consistency.findings.iter();
     if lost == 0 && findings.any(|one| is_register(one) && one.validity == Validity::Invalid) {
         parts.push("these cannot show a write that was lost and then overwritten".to_owned());
     }
     for finding in &axis.findings {
         let is_explained = match (finding.validity, counts(finding)) {
-            _ if finding.details["type"] == "permitted" => false,
+            _ if details::is_permitted(finding) => false,
             (Validity::Valid, counts) => counts.is_some() || finding.workload.is_some(),
             (Validity::Invalid, Some((lost, _))) => lost > 0,
             _ => false,
@@ -384,6 +338,6 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
     }
     StatusLine {
         text: parts.join("; "),
-        ..axis_line("durability", axis)
+        ..axis_line(Axis::Durability, axis)
     }
 }

@@ -6,9 +6,10 @@ mod stories;
 use super::sample::{Sample, assert_well_formed, completion, consistency, invocation, valid};
 use super::{html, junit, markdown, text};
 use crate::evidence::fault_view::FaultView;
+use crate::finding::check::Check;
 use crate::finding::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
 use crate::tests::stored_verdict;
-use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
+use crate::verdict::{AxisVerdict, NotExercised};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::{EventKind, Time};
 use ordeal_checker::verdict::Validity;
@@ -59,7 +60,7 @@ fn mixed() -> Sample {
 /// Returns a run in which a node did not recover, and which exercised too little.
 fn stuck() -> Sample {
     let mut sample = Sample::small();
-    let mut recovery = valid(RECOVERY, "1 of 3 nodes did not recover");
+    let mut recovery = valid(Check::Recovery.name(), "1 of 3 nodes did not recover");
     recovery.validity = Validity::Invalid;
     recovery.anomalies = vec![Anomaly::new(
         "no_recovery",
@@ -144,7 +145,7 @@ fn shortened_verdict_still_names_the_undecided_checks() {
         let finding = Finding::new(check, Validity::Unknown, &"many words ".repeat(200));
         AxisVerdict::of(vec![finding])
     };
-    sample.verdict.progress = undecided(RECOVERY);
+    sample.verdict.progress = undecided(Check::Recovery.name());
     let text_with_one = sample.render(text);
     sample.verdict.coverage = undecided("operations");
     for (text, row) in [

@@ -82,6 +82,7 @@ impl InjectionContext {
             self.lines.record(FaultLine::Fault(event));
         };
         let injector = &FaultDriver {
+            can_cause: crate::checks::can_cause,
             model: &plan.model(),
             declared: Some(&*self.nodes),
             stop_timeout: self.times.stop,
@@ -121,13 +122,12 @@ impl InjectionContext {
             fault_states,
             start: Instant::now(),
         };
-        PacedRun {
-            records: match &plan.faults {
-                Faults::Scenario(scenario) => runner.play(&scenario.script, || ended.cancel()),
-                _ => super::episodes::run(&runner, || ended.cancel()),
-            },
-            unstarted: Vec::new(),
-        }
+        let records = match &plan.faults {
+            Faults::Scenario(scenario) => runner.play(&scenario.script, || ended.cancel()),
+            _ => super::episodes::run(&runner, || ended.cancel()),
+        };
+        let unstarted = Vec::new();
+        PacedRun { records, unstarted }
     }
 }
 

@@ -10,12 +10,12 @@ use super::{
 use crate::{
     backend::{FaultBackends, Observer},
     fault::{
-        ClusterModel,
+        ClusterModel, FaultAction, FaultSpec,
         injection::{FaultDriver, FaultPhase, FaultReport, FaultUpdate, Timeouts},
     },
     injector::Pacing,
     node::{Edge, Node},
-    process::UnexpectedExit,
+    process::{UnexpectedExit, internal::Ending},
     proof::Confirmation,
     sync::Stop,
     topology::Topology,
@@ -137,6 +137,7 @@ impl Injector<'_> {
             spares: self.spares,
             backends: self.levers,
             declared: None,
+            can_cause,
             observer: self.observer,
             clock: self.clock,
             sink: &|update| event(update).into_iter().for_each(self.sink),
@@ -150,9 +151,31 @@ impl Injector<'_> {
 }
 
 impl FaultRecord {
-    /// Returns true if this fault explains `exit`. See [`FaultReport::explains`].
+    /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
+    /// own. For a memory limit that is not tight, its output must also mention memory exhaustion.
+    /// The time of the exit is not considered.
     pub fn explains(&self, exit: &UnexpectedExit) -> bool {
-        FaultReport::from(self.clone()).explains(exit)
+        let report = FaultReport::from(self.clone());
+        self.met_by.contains(&(exit.node, exit.pid)) && can_cause(&report.planned.fault, exit)
+    }
+}
+
+/// The largest headroom, in MiB, at which nearly any new allocation fails. It covers the limits of
+/// random schedules.
+const TIGHT_HEADROOM_MB: u32 = 1;
+
+/// Returns true if a fault of this kind can cause this kind of exit. This is the rule as it was
+/// released. Current code passes its own to the [`FaultDriver`].
+fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
+    match &fault.action {
+        _ if !fault.may_stop_nodes() => false,
+        FaultAction::Custom(_) => true,
+        // Programs report a failed allocation in any words, and some do not check for one.
+        FaultAction::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
+            exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
+        }
+        FaultAction::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
+        _ => exit.is_self_terminated(),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     mark::Mark,
     network::{Network, Switch, SwitchOptions},
     probe::{N1, ProbeBudget, ProbeError, ProbeResult, command, probe_failure, with_retry},
-    process::{Lifecycle, Prepare, Processes, State},
+    process::{Lifecycle, Prepare, Processes, State, internal::Ending},
     sandbox::Sandbox,
     schedule::FaultPlan,
     unprivileged::create_relay,
@@ -149,8 +149,8 @@ fn attempt(
     let during = run_sync();
     let hits = disks.heal(id)?;
     let (during, after) = (during?, run_sync()?);
-    match (hits, during.exit_code(), after.exit_code()) {
-        (1.., Some(1), Some(0)) => {
+    match (hits, Ending::of(&during), Ending::of(&after)) {
+        (1.., Ending::Code(1), Ending::Code(0)) => {
             Ok("`sync` failed with EIO until healed, as expected".to_owned())
         }
         _ => probe_failure(format!(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{crash_message, stack_trace};
+use super::{crash_message, ending::Ending, stack_trace};
 use crate::node::Node;
 
 /// An unexpected exit of a node's process, reported as a finding about the target.
@@ -64,29 +64,7 @@ impl UnexpectedExit {
     /// Returns true if the process terminated itself: it exited, or raised one of the signals that
     /// programs use to abort. Other signals come from outside or indicate a bug.
     pub fn is_self_terminated(&self) -> bool {
-        const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
-        self.signal()
-            .is_none_or(|signal| ABORT_SIGNALS.contains(&signal))
-    }
-
-    /// Returns true if the process died of SIGSEGV.
-    pub(crate) fn is_segmentation_fault(&self) -> bool {
-        self.signal() == Some(libc::SIGSEGV)
-    }
-
-    /// Returns the signal that terminated the process, if any. Shell wrappers report the signal of
-    /// their child as exit code 128 + signal.
-    fn signal(&self) -> Option<i32> {
-        if let Some(signal) = self.status.strip_prefix("signal: ") {
-            return Some(leading_number(signal).unwrap_or_default());
-        }
-        let code = self.exit_code()?;
-        (129..=128 + 64).contains(&code).then_some(code - 128)
-    }
-
-    /// Returns the exit code, or `None` if a signal terminated the process.
-    pub(crate) fn exit_code(&self) -> Option<i32> {
-        leading_number(self.status.strip_prefix("exit status: ")?)
+        Ending::of(self).is_self_terminated()
     }
 
     /// Returns true if the crash message or the log tail reports a failed memory allocation.
@@ -95,10 +73,6 @@ impl UnexpectedExit {
         let mut lines = self.panic.as_deref().into_iter().chain(lines);
         lines.any(crash_message::is_out_of_memory)
     }
-}
-
-fn leading_number(text: &str) -> Option<i32> {
-    text.split([' ', ',']).next()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 use super::Course;
 use super::witnesses::{Witness, Witnesses};
 use crate::checks::diagnosis::Diagnosis;
+use crate::finding::details;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 use std::collections::BTreeSet;
@@ -142,9 +143,9 @@ impl<'a> Scene<'a> {
     }
 
     fn without_operations(anomaly: &'a Anomaly, course: &Course<'_>) -> Option<Self> {
-        let (details, nodes) = (&anomaly.details, anomaly.nodes.iter().map(String::as_str));
-        let stuck = details["last_failure"]["time"].as_u64();
-        let time = Time(details["time"].as_u64().or(stuck)?);
+        let nodes = anomaly.nodes.iter().map(String::as_str);
+        let stuck = details::last_failure_time(anomaly);
+        let time = details::time(anomaly).or(stuck)?;
         // A node that does not recover has been stuck since the last fault.
         let ends = course.faults.iter().filter_map(|fault| fault.window(time));
         let ends = ends.filter(|(start, _)| *start <= time && stuck.is_some());

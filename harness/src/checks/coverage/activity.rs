@@ -5,6 +5,7 @@
 
 use crate::custom::OperationKinds;
 use crate::evidence::{Evidence, Observation};
+use crate::finding::check::Check;
 use crate::finding::facts::ClusterActivity;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
@@ -110,7 +111,7 @@ impl<'a> Activity<'a> {
             reads_at_old_leader: self.reads_at_old_leader,
             traced: traced.collect(),
         };
-        let mut finding = Finding::new("activity", Validity::Valid, &facts);
+        let mut finding = Check::Activity.finding(Validity::Valid, &facts);
         finding.statistics = finding.details.get().expect("the facts are a JSON object");
         Some(finding)
     }

@@ -1,8 +1,8 @@
 //! Lists the crash points that a run saw and tested.
 
 use crate::evidence::RunRecord;
+use crate::finding::check::Check;
 use crate::finding::facts::{CrashPointCoverage, TestedPoint};
-use crate::verdict::CRASH_POINTS;
 use ordeal_checker::finding::{Finding, Validity};
 
 /// Returns the finding, if the run watched crash points. It is always valid, because no run can
@@ -19,5 +19,5 @@ pub(in crate::checks) fn finding(record: &RunRecord) -> Option<Finding> {
     let facts = CrashPointCoverage {
         points: points.collect(),
     };
-    (!facts.points.is_empty()).then(|| Finding::new(CRASH_POINTS, Validity::Valid, &facts))
+    (!facts.points.is_empty()).then(|| Check::CrashPoints.finding(Validity::Valid, &facts))
 }

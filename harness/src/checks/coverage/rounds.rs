@@ -7,9 +7,9 @@ use super::service::ServiceCoverage;
 use super::tally::{SAMPLE, Tally};
 use super::timing::is_unstarted;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeCount, EpisodeCoverage};
 use crate::time::clock::nanos;
-use crate::verdict::EPISODES;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::internal::{FaultKind, FaultReport, Halt, Traffic};
 use ordeal_workloads::Kind;
@@ -140,7 +140,7 @@ impl<'a> ServiceCoverage<'a> {
             None if !facts.ended_in_outage => Validity::Valid,
             _ => Validity::Unknown,
         };
-        Finding::new(EPISODES, validity, &facts)
+        Check::Episodes.finding(validity, &facts)
     }
 }
 

@@ -6,6 +6,7 @@ use super::rule::{Round, Series, lacking};
 use super::tally::{Periods, SAMPLE, Tally};
 use crate::config::span::Intervals;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{Period, Service, ServiceOutcome, Shortfall};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Kind;
@@ -90,7 +91,7 @@ impl<'a> ServiceCoverage<'a> {
                 .map(|_| counts(&around).iter().map(|it| it.ok).sum()),
             outcome,
         };
-        let mut finding = Finding::new("operations", validity, &facts);
+        let mut finding = Check::Operations.finding(validity, &facts);
         let statistics = &mut finding.statistics;
         statistics.insert("ok".into(), json!(self.ok));
         statistics.insert("ok_during_faults".into(), json!(self.ok_during_faults));

@@ -2,6 +2,7 @@
 
 use super::activity::leaderships;
 use crate::evidence::Evidence;
+use crate::finding::check::Check;
 use crate::finding::facts::{FailoverRemedy, NoFailover, ShortTime};
 use crate::time::clock::{millis, nanos};
 use ordeal_checker::finding::{Finding, Validity};
@@ -81,5 +82,5 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         longest_ms,
         remedy,
     };
-    Some(Finding::new("failover", Validity::Unknown, &facts))
+    Some(Check::Failover.finding(Validity::Unknown, &facts))
 }

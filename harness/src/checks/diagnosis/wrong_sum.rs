@@ -7,10 +7,25 @@ use serde::de::IgnoredAny;
 
 /// Returns the kind of the wrong sum `anomaly`, unless both or neither would account for it.
 pub(super) fn kind(anomaly: &Anomaly) -> Option<AnomalyKind> {
-    match Suspects::deserialize(&anomaly.details["suspects"]) {
-        Ok(suspects) => suspects.kind(),
-        Err(_) => is_counter_too_low(anomaly).then_some(AnomalyKind::LostWrite),
+    match anomaly.details.get::<WithSuspects>() {
+        Some(facts) => facts.suspects.kind(),
+        None => is_counter_too_low(anomaly).then_some(AnomalyKind::LostWrite),
     }
+}
+
+#[derive(Deserialize)]
+struct WithSuspects {
+    suspects: Suspects,
+}
+
+#[derive(Deserialize)]
+struct WithRead {
+    read: WrongRead,
+}
+
+#[derive(Deserialize)]
+struct WrongRead {
+    sums: Vec<WrongSum>,
 }
 
 /// The writes in the details of a wrong sum that would account for it.
@@ -48,8 +63,12 @@ enum SumName {
 /// Returns true if `anomaly` is about a counter that is below the sum of its acknowledged
 /// additions. Addends are positive, so no duplicate explains that.
 fn is_counter_too_low(anomaly: &Anomaly) -> bool {
-    let sum = WrongSum::deserialize(&anomaly.details["read"]["sums"][0]);
-    sum.is_ok_and(|sum| matches!(sum.name, SumName::Counter(_)) && sum.observed < sum.expected_min)
+    let Some(WithRead { read }) = anomaly.details.get() else {
+        return false;
+    };
+    read.sums.first().is_some_and(|sum| {
+        matches!(sum.name, SumName::Counter(_)) && sum.observed < sum.expected_min
+    })
 }
 
 impl Suspects {

@@ -105,12 +105,17 @@ impl CheckedFile {
         let consistency = AxisVerdict::of(self.findings_on(Axis::Consistency));
         let durability = self.findings_on(Axis::Durability);
         let durability = (!durability.is_empty()).then(|| AxisVerdict::of(durability));
-        let subject = match &self.workload {
+        let (subject, name) = match &self.workload {
             Some(workload) => ("workload", workload.as_str()),
             None => ("model", self.checked_as.as_str()),
         };
-        let mut summary =
-            Summary::of_history(self.exit(), subject, &consistency, durability.as_ref());
+        let mut summary = Summary::of_history(
+            self.exit(),
+            subject,
+            name,
+            &consistency,
+            durability.as_ref(),
+        );
         summary.exit_code = is_only_file.then(|| self.exit().code());
         let notes = self
             .torn_line

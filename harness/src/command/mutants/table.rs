@@ -2,6 +2,7 @@
 
 use super::{Mutant, MutantOutcome};
 use crate::args::MutantsArgs;
+use crate::finding::axis::Axis;
 use std::fmt::Write as _;
 
 /// The formatted results, and whether they meet `--at-least` without a false alarm.
@@ -24,7 +25,7 @@ pub(super) fn line(outcome: &MutantOutcome) -> String {
         2 => format!("{name:<28} seed {seed:<4} undecided: {summary}"),
         _ => format!(
             "{name:<28} seed {seed:<4} {} after {seconds} s: {summary}",
-            by.join(", ")
+            Vec::from_iter(by.iter().map(|axis| axis.name())).join(", ")
         ),
     }
 }
@@ -145,12 +146,17 @@ pub(super) fn placed(page: &str, table: &str) -> Result<String, String> {
 
 /// Lists the checks that detected a defect, each with its number of runs.
 fn detectors(hits: &[&&MutantOutcome]) -> String {
-    let names = ["consistency", "durability", "progress", "trace"];
-    let counted = names.into_iter().filter_map(|name| {
-        let count = hits.iter().filter(|run| run.by.iter().any(|by| by == name));
+    let axes = [
+        Axis::Consistency,
+        Axis::Durability,
+        Axis::Progress,
+        Axis::Trace,
+    ];
+    let counted = axes.into_iter().filter_map(|axis| {
+        let count = hits.iter().filter(|run| run.by.contains(&axis));
         match count.count() {
             0 => None,
-            count => Some(format!("{name} {count}")),
+            count => Some(format!("{axis} {count}")),
         }
     });
     counted.collect::<Vec<_>>().join(", ")
@@ -177,14 +183,14 @@ mod tests {
         args: MutantsArgs,
     }
 
-    fn outcome(defect: Option<&str>, exit: u8, by: &[&str], took_ms: u64) -> MutantOutcome {
+    fn outcome(defect: Option<&str>, exit: u8, by: &[Axis], took_ms: u64) -> MutantOutcome {
         MutantOutcome {
             defect: defect.map(str::to_owned),
             seed: 1,
             black_box: false,
             time_ms: 30_000,
             exit,
-            by: by.iter().map(|&by| by.to_owned()).collect(),
+            by: by.to_vec(),
             took_ms,
             summary: String::new(),
         }
@@ -210,8 +216,8 @@ mod tests {
     fn defect_found_by_several_runs_counts_once() {
         let outcomes = [
             outcome(None, 0, &[], 30_000),
-            outcome(Some("a"), 1, &["consistency", "trace"], 7_150),
-            outcome(Some("a"), 3, &["progress"], 30_000),
+            outcome(Some("a"), 1, &[Axis::Consistency, Axis::Trace], 7_150),
+            outcome(Some("a"), 3, &[Axis::Progress], 30_000),
             outcome(Some("b"), 2, &[], 30_000),
         ];
         let table = table_of(&outcomes, &[]);
@@ -230,20 +236,20 @@ mod tests {
 
     #[test]
     fn false_alarm_in_a_control_run_fails() {
-        let outcomes = [outcome(None, 1, &["trace"], 5)];
+        let outcomes = [outcome(None, 1, &[Axis::Trace], 5)];
         assert!(!table_of(&outcomes, &[]).is_enough);
     }
 
     fn black_box(defect: &str, exit: u8) -> MutantOutcome {
         MutantOutcome {
             black_box: true,
-            ..outcome(Some(defect), exit, &["consistency"], 9_000)
+            ..outcome(Some(defect), exit, &[Axis::Consistency], 9_000)
         }
     }
 
     #[test]
     fn black_box_figure_comes_first_and_decides() {
-        let traced = outcome(Some("b"), 1, &["trace"], 2_000);
+        let traced = outcome(Some("b"), 1, &[Axis::Trace], 2_000);
         let outcomes = [black_box("a", 1), black_box("b", 0), traced];
         let flags = ["--trace=both", "--until-found", "--at-least=51"];
         let table = table_of(&outcomes, &flags);
@@ -263,7 +269,7 @@ mod tests {
         assert_eq!(left(black_box("a", 1)), []);
         assert_eq!(left(black_box("a", 0)), [(true, 2), (false, 1), (false, 2)]);
         assert_eq!(
-            left(outcome(Some("a"), 1, &["trace"], 5)),
+            left(outcome(Some("a"), 1, &[Axis::Trace], 5)),
             [(true, 1), (true, 2)]
         );
     }

@@ -8,6 +8,7 @@ use crate::args::ShrinkArgs;
 use crate::campaign::{RunPool, Shrink, Suspect, promising_plans};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
+use crate::finding::axis::Axis;
 use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::output::printable;
 use crate::plan::Plan;
@@ -92,10 +93,10 @@ fn suspects(subject: &Subject) -> Vec<Suspect> {
     suspects.collect()
 }
 
-fn sought_axis(subject: &Subject) -> &str {
+fn sought_axis(subject: &Subject) -> Axis {
     let mut findings = subject.verdict.findings.iter();
     let sought = findings.find(|finding| finding.signature.symptom() == subject.sought);
-    sought.map_or("coverage", |finding| &finding.axis)
+    sought.map_or(Axis::Coverage, |finding| finding.axis)
 }
 
 /// Returns the ids of the faults that started by `at_ns`, in order.
@@ -109,10 +110,10 @@ fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
 
 /// Returns true if `--stop-on-violation` would stop at the violation in the category `axis`. A
 /// trace violation precedes anything that clients see, and progress is checked only at the end.
-fn can_stop(verdict: &Verdict, axis: &str) -> bool {
-    let mut axes = verdict.all_axes();
-    let is_traced = axes.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
-    axis == "trace" || axis != "progress" && !is_traced
+fn can_stop(verdict: &Verdict, axis: Axis) -> bool {
+    let trace = verdict.trace.as_ref();
+    let is_traced = trace.is_some_and(|trace| trace.validity == Validity::Invalid);
+    axis == Axis::Trace || axis != Axis::Progress && !is_traced
 }
 
 /// Removes the numbered runs in `directory`, except for `example` and for those without a verdict,
@@ -173,7 +174,7 @@ mod tests {
         let text = include_str!("../../../tests/runs/earlier/verdict.json");
         let stops = |text: &str| {
             let verdict = serde_json::from_str(text).unwrap();
-            ["consistency", "progress", "trace"].map(|axis| can_stop(&verdict, axis))
+            [Axis::Consistency, Axis::Progress, Axis::Trace].map(|axis| can_stop(&verdict, axis))
         };
         assert_eq!(stops(text), [true, false, true]);
         let traced = text.replace("\"valid\"", "\"invalid\"");

@@ -1,7 +1,7 @@
 //! The facts of the checks on evidence from inside the nodes: logs, SDK assertions and digests.
 
 use super::events::NodeEvent;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The result of the `assertions` check.
@@ -25,7 +25,7 @@ pub(crate) struct AssertionSummary {
 }
 
 /// The result of the `events` check.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReachedEvents {
     /// The number of occurrences of each log event and of each assertion that is meant to be
     /// reached. An SDK reports an assertion once per process.
@@ -33,7 +33,7 @@ pub(crate) struct ReachedEvents {
 }
 
 /// The result of the `test_commands` check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CommandCoverage {
     /// The counts of each command of the run's template, by name.
     pub(crate) commands: BTreeMap<String, CommandCounts>,
@@ -46,7 +46,7 @@ pub(crate) struct CommandCoverage {
 }
 
 /// The number of times that a test command ended in each way.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CommandCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,

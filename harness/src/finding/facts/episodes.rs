@@ -56,7 +56,7 @@ impl EpisodeCoverage {
 }
 
 /// The result of the `outages` check, which is reported only if there was one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outages {
     pub(crate) count: usize,
     pub(crate) first: EpisodeOutage,
@@ -65,7 +65,7 @@ pub(crate) struct Outages {
 }
 
 /// A time in which no write was answered, although enough nodes were running and connected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EpisodeOutage {
     pub(crate) theme: String,
     pub(crate) time: Time,

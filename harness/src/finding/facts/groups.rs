@@ -1,6 +1,7 @@
 //! Anomalies that share a kind and a cause, and the outcomes of a run's operations.
 
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
 use ordeal_checker::history::{EventKind, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::collections::BTreeMap;
 /// The anomalies of one axis and workload that have the same symptom and the same likely cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Group {
-    pub(crate) axis: String,
+    pub(crate) axis: Axis,
     /// The name under which the check stored the earliest member.
     pub(crate) kind: String,
     /// What went wrong. Older versions did not store it, so use [`Group::anomaly_kind`].

@@ -66,7 +66,7 @@ fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], only_differing: bo
 fn results(verdict: &Verdict) -> ComparedValues {
     let axes = verdict.all_axes().map(|(name, axis)| {
         (
-            name.to_owned(),
+            name.to_string(),
             format!("{}: {}", axis.validity, axis.summary),
         )
     });

@@ -1,45 +1,54 @@
 //! The status lines for coverage findings.
 
 use super::StatusLine;
-use crate::finding::facts::ShortTime;
-use crate::maelstrom::{MESSAGES, STABILITY};
-use crate::verdict::EPISODES;
-use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS, TEST_COMMANDS};
+use crate::finding::axis::Axis;
+use crate::finding::check::Check;
+use crate::finding::details;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::render::{counted, grouped};
 use serde::Deserialize;
 use std::cmp::Reverse;
 
-/// Returns the line for a coverage finding. The faults and the episodes are always shown,
-/// and other findings only if they are not valid.
+/// The checks that have a line even if they are valid, with its label.
+const ALWAYS_SHOWN: [(Check, &str); 8] = [
+    (Check::Faults, "faults"),
+    (Check::Events, "events"),
+    (Check::TestCommands, "commands"),
+    (Check::Closing, "closing"),
+    (Check::Messages, "messages"),
+    (Check::Stability, "stability"),
+    (Check::Episodes, "episodes"),
+    (Check::Rate, "rate"),
+];
+
+/// Returns the line for a coverage finding, if it needs one.
 pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
-    let label = match (finding.check.as_str(), finding.validity) {
-        ("faults", _) => "faults",
-        (EVENTS, _) => "events",
-        (TEST_COMMANDS, _) => "commands",
-        (CLOSING, _) => CLOSING,
-        (MESSAGES, _) => MESSAGES,
-        (STABILITY, _) => STABILITY,
-        (EPISODES, _) => EPISODES,
-        // Earlier releases stored this finding.
-        ("rate", _) => "rate",
-        (_, Validity::Valid) => return None,
-        _ => "coverage",
+    let own_label = ALWAYS_SHOWN
+        .iter()
+        .find(|(check, _)| check.produced(finding));
+    let label = match own_label {
+        Some((_, label)) => *label,
+        None if finding.validity == Validity::Valid => return None,
+        None => Axis::Coverage.name(),
+    };
+    let text = if Check::Faults.produced(finding) {
+        faults_text(finding)
+    } else {
+        finding.details.to_string()
     };
     Some(StatusLine {
         label,
         validity: finding.validity,
-        text: match label {
-            "faults" => faults_text(finding),
-            _ => finding.details.to_string(),
-        },
+        text,
     })
 }
 
 /// Returns the labeled counts of crash points, if `finding` has them. They have no result, because
 /// no run can know how many points it should have tested.
 pub(super) fn crash_points_note(finding: &Finding) -> Option<(&'static str, String)> {
-    (finding.check == CRASH_POINTS).then(|| ("points", finding.details.to_string()))
+    Check::CrashPoints
+        .produced(finding)
+        .then(|| ("points", finding.details.to_string()))
 }
 
 /// The statistics of one fault class in the `faults` finding.
@@ -59,8 +68,14 @@ fn faults_text(finding: &Finding) -> String {
         ))
     };
     let mut classes = Vec::from_iter(finding.statistics.iter().filter_map(parse));
-    let confirmed: u64 = classes.iter().map(|it| u64::from(it.1.confirmed)).sum();
-    let planned: u64 = classes.iter().map(|it| u64::from(it.1.planned)).sum();
+    let confirmed: u64 = classes
+        .iter()
+        .map(|(_, counts)| u64::from(counts.confirmed))
+        .sum();
+    let planned: u64 = classes
+        .iter()
+        .map(|(_, counts)| u64::from(counts.planned))
+        .sum();
     let total = format!("{} of {} confirmed", grouped(confirmed), grouped(planned));
     if finding.validity != Validity::Valid {
         return format!("{total}: {}", finding.details);
@@ -78,8 +93,8 @@ fn faults_text(finding: &Finding) -> String {
         _ => format!("{} {class}", grouped(counts.confirmed)),
     });
     let text = format!("{total}: {}", each.collect::<Vec<_>>().join(", "));
-    match ShortTime::deserialize(&finding.details["short_time"]) {
-        Ok(short_time) => format!("{text}; {short_time}"),
-        Err(_) => text,
+    match details::short_time(finding) {
+        Some(short_time) => format!("{text}; {short_time}"),
+        None => text,
     }
 }

@@ -1,6 +1,7 @@
 //! Gives the checks of every workload of a mix something to examine, which no episode guarantees.
 
 use super::Runner;
+use crate::finding::details;
 use crate::store::HistoryFile;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
@@ -52,7 +53,7 @@ fn inconclusive(mix: &dyn Workload, history: &[Event]) -> Vec<WorkloadName> {
         .filter(|check| check.axis() == Axis::Consistency)
         .filter_map(|check| check.run(history, &DEFAULT_BUDGET).ok());
     let lacking = results.map(|result| result.finding).filter(|finding| {
-        finding.validity == Validity::Unknown || finding.details["type"] == "too_few_requests"
+        finding.validity == Validity::Unknown || details::has_too_few_requests(finding)
     });
     Vec::from_iter(lacking.filter_map(|finding| finding.workload?.parse().ok()))
 }

@@ -56,7 +56,8 @@ impl Runner<'_> {
                 self.record.phases.first_write = self.setting.clock.now();
                 return Ok(());
             };
-            let name = self.plan.node_names().rename(&format!("n{}", node + 1));
+            let number = u16::try_from(node + 1).expect("nodes have 16-bit numbers");
+            let name = self.plan.node_names().of(Node(number));
             last = format!("{write} failed on {name}: {}", error.0);
             sleep(RETRY_DELAY).await;
         }

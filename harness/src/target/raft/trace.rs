@@ -1,6 +1,7 @@
 //! Audits the traces of the bundled nodes for violations of Raft invariants, including those that
 //! no client observed.
 
+use crate::finding::check::Check;
 use crate::finding::facts::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
 use crate::target::{self, Auditor, NodeSpec};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -120,7 +121,7 @@ impl Auditor for TraceAuditor {
             ),
         ];
         let statistics = statistics.map(|(name, count)| (name.to_owned(), count.into()));
-        let mut finding = Finding::new("trace", validity, &facts);
+        let mut finding = Check::Trace.finding(validity, &facts);
         finding.statistics = statistics.into();
         // If records are missing, they could explain any violation after them.
         if validity == Validity::Invalid {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use super::FaultUpdate;
 use crate::{
     backend::{DeclaredFaults, FaultBackends, Observer},
-    fault::ClusterModel,
+    fault::{ClusterModel, FaultSpec},
+    process::UnexpectedExit,
     sync::Stop,
 };
 
@@ -47,6 +48,9 @@ pub struct FaultDriver<'a> {
     pub backends: &'a FaultBackends,
     /// The backend for custom faults and upgrades, if the target declares any.
     pub declared: Option<&'a dyn DeclaredFaults>,
+    /// The caller's rule for whether a fault can make a correct process exit in this way. The heal
+    /// restarts such a process, and leaves any other down.
+    pub can_cause: fn(&FaultSpec, &UnexpectedExit) -> bool,
     pub observer: &'a dyn Observer,
     pub clock: &'a (dyn Fn() -> u64 + Sync),
     pub sink: &'a (dyn Fn(FaultUpdate) + Sync),

@@ -1,0 +1,36 @@
+//! The categories into which a verdict groups its findings.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A category of findings. `docs/verdicts.md` defines each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Axis {
+    Consistency,
+    Durability,
+    Progress,
+    Coverage,
+    Assertions,
+    Trace,
+}
+
+impl Axis {
+    /// Returns the name in reports and in stored files.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Axis::Consistency => "consistency",
+            Axis::Durability => "durability",
+            Axis::Progress => "progress",
+            Axis::Coverage => "coverage",
+            Axis::Assertions => "assertions",
+            Axis::Trace => "trace",
+        }
+    }
+}
+
+impl fmt::Display for Axis {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}

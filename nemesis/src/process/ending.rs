@@ -1,0 +1,77 @@
+//! The way in which a process ended.
+//!
+//! The released [`UnexpectedExit`], and the run directories that store it, have the exit status
+//! only as text. This is the one reader of that format.
+
+use super::UnexpectedExit;
+
+/// The signals that programs raise to abort.
+const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
+
+/// The exit status of a process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// It exited with this code.
+    Code(i32),
+    /// This signal terminated it. The number is 0 if it is not known.
+    Signal(i32),
+    /// The backend reported neither.
+    Unknown,
+}
+
+impl Ending {
+    /// Returns the status that `exit` stores.
+    pub fn of(exit: &UnexpectedExit) -> Self {
+        Self::from_stored(&exit.status)
+    }
+
+    fn from_stored(status: &str) -> Self {
+        match status.split_once(": ") {
+            Some(("signal", rest)) => Self::Signal(leading_number(rest).unwrap_or_default()),
+            Some(("exit status", rest)) => leading_number(rest).map_or(Self::Unknown, Self::Code),
+            _ => Self::Unknown,
+        }
+    }
+
+    /// Returns true if the process died of SIGSEGV.
+    pub fn is_segmentation_fault(self) -> bool {
+        self.signal() == Some(libc::SIGSEGV)
+    }
+
+    /// Returns true if the process exited or aborted.
+    pub(super) fn is_self_terminated(self) -> bool {
+        self.signal()
+            .is_none_or(|signal| ABORT_SIGNALS.contains(&signal))
+    }
+
+    /// Returns the signal that terminated the process, if any. Shell wrappers report the signal of
+    /// their child as exit code 128 + signal.
+    fn signal(self) -> Option<i32> {
+        match self {
+            Self::Signal(signal) => Some(signal),
+            Self::Code(code @ 129..=192) => Some(code - 128),
+            Self::Code(_) | Self::Unknown => None,
+        }
+    }
+}
+
+fn leading_number(text: &str) -> Option<i32> {
+    text.split([' ', ',']).next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{os::unix::process::ExitStatusExt, process::ExitStatus};
+
+    use super::*;
+
+    #[test]
+    fn standard_library_still_writes_the_stored_format() {
+        for (raw, expected) in [(3 << 8, Ending::Code(3)), (9, Ending::Signal(9))] {
+            for remark in ["", ", during the final shutdown"] {
+                let stored = format!("{}{remark}", ExitStatus::from_raw(raw));
+                assert_eq!(Ending::from_stored(&stored), expected);
+            }
+        }
+    }
+}
