@@ -176,8 +176,12 @@ impl AxisVerdict {
     /// if a workload has no consistency or no durability check.
     pub(crate) fn of(findings: Vec<Finding>) -> Self {
         let worst = findings.iter().map(|finding| finding.validity).max();
-        let worst_findings = findings.iter().filter(|one| Some(one.validity) == worst);
-        let summaries: Vec<String> = worst_findings.map(|one| one.details.to_string()).collect();
+        let worst_findings = findings
+            .iter()
+            .filter(|finding| Some(finding.validity) == worst);
+        let summaries: Vec<String> = worst_findings
+            .map(|finding| finding.details.to_string())
+            .collect();
         AxisVerdict {
             validity: worst.unwrap_or(Validity::Unknown),
             summary: match worst {
@@ -233,7 +237,7 @@ impl Verdict {
             durability: names.apply(&self.durability),
             coverage: names.apply(&self.coverage),
             assertions: names.apply(&self.assertions),
-            interrupted: self.interrupted.as_ref().map(|it| names.rename(it)),
+            interrupted: self.interrupted.as_ref().map(|reason| names.rename(reason)),
             ..self.clone()
         }
     }
@@ -352,11 +356,17 @@ mod tests {
 
     /// Returns a verdict whose four axes have these results.
     fn verdict(axes: [Validity; 4], signal: Option<u8>) -> Verdict {
-        let (mut it, axis) = (stored_verdict(), |result| Finding::new("", result, &""));
-        [it.consistency, it.durability, it.progress, it.coverage] =
-            axes.map(|result| AxisVerdict::of(vec![axis(result)]));
-        (it.trace, it.signal) = (None, signal);
-        it
+        let mut verdict = stored_verdict();
+        let axis = |result| Finding::new("", result, &"");
+        [
+            verdict.consistency,
+            verdict.durability,
+            verdict.progress,
+            verdict.coverage,
+        ] = axes.map(|result| AxisVerdict::of(vec![axis(result)]));
+        verdict.trace = None;
+        verdict.signal = signal;
+        verdict
     }
 
     #[test]
@@ -395,7 +405,11 @@ mod tests {
     #[test]
     fn axis_summary_joins_the_worst_findings() {
         let findings = [(Valid, "fine"), (Invalid, "bad"), (Invalid, "worse")];
-        let axis = AxisVerdict::of(findings.map(|it| Finding::new("", it.0, &it.1)).into());
+        let axis = AxisVerdict::of(
+            findings
+                .map(|(validity, text)| Finding::new("", validity, &text))
+                .into(),
+        );
         assert_eq!((axis.validity, &*axis.summary), (Invalid, "bad; worse"));
         assert_eq!(AxisVerdict::of(Vec::new()).validity, Unknown);
     }

@@ -36,8 +36,8 @@
 //! | `unprivileged` | the backends that need no namespaces |
 //! | [`doctor`] | probes of which faults this machine supports |
 //!
-//! The crate knows nothing about client protocols, operations or verdicts, and uses no async
-//! runtime.
+//! The crate knows nothing about client protocols, operations or verdicts. Its API is blocking;
+//! only the relay uses an async runtime, which it owns.
 
 mod aim;
 pub mod allocator;

@@ -147,7 +147,7 @@ pub(crate) fn problems(verdict: &Verdict) -> Vec<Signature> {
         return Vec::from_iter(ground.map(|(ground, _)| ground.signature(Exit::Undecided)));
     }
     let findings = verdict.findings.iter();
-    findings.map(|one| one.signature.clone()).collect()
+    findings.map(|finding| finding.signature.clone()).collect()
 }
 
 impl CaseOutcome {
@@ -221,7 +221,8 @@ impl CaseOutcome {
     /// Chooses between two outcomes of the same run. It prefers one with a verdict, then the more
     /// severe, then the shorter, so the order in which journals are merged does not matter.
     pub(crate) fn or<'a>(&'a self, other: &'a CaseOutcome) -> &'a CaseOutcome {
-        let (one, two) = (self.ended(), other.ended());
+        let one = self.ended();
+        let two = other.ended();
         let is_other = match (self.has_verdict(), other.has_verdict()) {
             (false, _) => true,
             (true, false) => false,

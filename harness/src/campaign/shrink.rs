@@ -117,7 +117,7 @@ impl Shrink {
 
     /// Disables [`Reduction::Stop`].
     pub(crate) fn without_stop(&mut self) {
-        self.open.retain(|one| *one != Reduction::Stop);
+        self.open.retain(|reduction| *reduction != Reduction::Stop);
     }
 
     /// Returns the smallest plan so far.
@@ -198,7 +198,8 @@ impl Shrink {
         let count = parts(self.best());
         let next = match (one, is_held) {
             (Reduction::Only(_), true) => {
-                self.open.retain(|one| !matches!(one, Reduction::Only(_)));
+                self.open
+                    .retain(|reduction| !matches!(reduction, Reduction::Only(_)));
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
@@ -296,7 +297,8 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
 /// last heal.
 fn closer(faults: &mut [ScheduledFault]) -> u64 {
     // The end of the faults so far, before and after moving them.
-    let (mut end, mut moved_end) = (0, BEFORE_MS.saturating_sub(BETWEEN_MS));
+    let mut end = 0;
+    let mut moved_end = BEFORE_MS.saturating_sub(BETWEEN_MS);
     let mut earlier = 0;
     for fault in faults {
         if fault.at_ms >= end {
@@ -327,7 +329,8 @@ mod tests {
     /// Shrinks `plan` with the oracle `shows`. Returns the result and the number of candidates
     /// tried.
     fn shrunk(plan: Plan, before: &[u32], shows: impl Fn(&Plan) -> bool) -> (Plan, usize) {
-        let (mut shrink, mut tried) = (Shrink::of(plan, before), 0);
+        let mut shrink = Shrink::of(plan, before);
+        let mut tried = 0;
         while let Some((_, plan)) = shrink.next(&Targets::default()) {
             tried += 1;
             shrink.record_result(shows(&plan).then(Tally::default));

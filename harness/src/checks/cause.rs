@@ -61,7 +61,8 @@ pub(crate) fn groups(
             Some((_, began)) => began.max(scene.from),
             None => scene.time,
         });
-        let (axis, finding) = (diagnosis.axis, diagnosis.finding);
+        let axis = diagnosis.axis;
+        let finding = diagnosis.finding;
         let group = Group {
             axis,
             kind: diagnosis.anomaly.kind.clone(),
@@ -86,7 +87,8 @@ pub(crate) fn groups(
         let (first_order, first) = groups.entry(key).or_insert_with(|| (order, group.clone()));
         if order < *first_order {
             let count = first.count;
-            (*first_order, *first) = (order, Group { count, ..group });
+            *first_order = order;
+            *first = Group { count, ..group };
         }
         first.count += 1;
     }

@@ -34,11 +34,13 @@ pub(crate) fn identify_findings(
     known: &[KnownEntry],
     search: LogSearch<'_>,
 ) {
-    let (mut findings, mut new_groups) = (Vec::<DistinctFinding>::new(), Vec::new());
+    let mut findings = Vec::<DistinctFinding>::new();
+    let mut new_groups = Vec::new();
     let occurrences = occurrences(verdict, evidence);
     let entries = covering_entries(&occurrences, known, search);
     for (occurrence, entry) in occurrences.into_iter().zip(entries) {
-        let (signature, time) = (occurrence.signature, occurrence.time);
+        let signature = occurrence.signature;
+        let time = occurrence.time;
         if entry.is_none() {
             new_groups.extend(occurrence.group);
         }
@@ -57,7 +59,10 @@ pub(crate) fn identify_findings(
         }
     }
     findings.sort_by_key(|finding| finding.known.is_some());
-    let known_count = findings.iter().filter(|one| one.known.is_some()).count();
+    let known_count = findings
+        .iter()
+        .filter(|finding| finding.known.is_some())
+        .count();
     if known_count > 0 {
         let mut numbered = Vec::from_iter(verdict.groups.drain(..).enumerate());
         numbered.sort_by_key(|(index, _)| !new_groups.contains(index));
@@ -75,15 +80,18 @@ fn covering_entries<'a>(
     known: &'a [KnownEntry],
     search: LogSearch<'_>,
 ) -> Vec<Option<&'a KnownEntry>> {
-    let direct = Vec::from_iter(occurrences.iter().map(|one| {
+    let direct = Vec::from_iter(occurrences.iter().map(|occurrence| {
         let mut entries = known.iter();
-        entries.find(|entry| entry.covers(&one.signature, one.time, search))
+        entries.find(|entry| entry.covers(&occurrence.signature, occurrence.time, search))
     }));
     let met = BTreeSet::from_iter(direct.iter().flatten().copied());
-    let with_side_effects = occurrences.iter().zip(direct).map(|(one, entry)| {
+    let with_side_effects = occurrences.iter().zip(direct).map(|(occurrence, entry)| {
         let mut met = met.iter().copied();
-        entry
-            .or_else(|| met.find(|met| met.covers_as_side_effect(&one.signature, one.time, search)))
+        entry.or_else(|| {
+            met.find(|met| {
+                met.covers_as_side_effect(&occurrence.signature, occurrence.time, search)
+            })
+        })
     });
     with_side_effects.collect()
 }
@@ -96,7 +104,10 @@ fn remainder(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let axes = [&verdict.consistency, &verdict.durability, &verdict.progress];
     let mut checks = axes.into_iter().flat_map(|axis| &axis.findings);
     let has_finding = |check: &Finding| {
-        let mut workloads = verdict.findings.iter().map(|one| &one.signature.workload);
+        let mut workloads = verdict
+            .findings
+            .iter()
+            .map(|finding| &finding.signature.workload);
         check.workload.is_some() && workloads.any(|workload| *workload == check.workload)
     };
     let is_decided = verdict.coverage.validity == Validity::Valid
@@ -213,7 +224,8 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
 }
 
 fn cause_class(group: &Group, evidence: &Evidence) -> Option<String> {
-    let (id, mut faults) = (group.cause?.fault, evidence.record.faults.iter());
+    let id = group.cause?.fault;
+    let mut faults = evidence.record.faults.iter();
     let fault = faults.find(|fault| fault.planned.id == id)?;
     Some(fault.planned.fault.class().to_string())
 }
@@ -222,7 +234,8 @@ fn cause_class(group: &Group, evidence: &Evidence) -> Option<String> {
 /// crashed and stayed down, that of a cluster which cannot do without such nodes, or an outage in
 /// an episode in which a node crashed.
 fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
-    let (record, crashes) = (&evidence.record, unplanned_deaths(evidence));
+    let record = &evidence.record;
+    let crashes = unplanned_deaths(evidence);
     match AnomalyKind::named(&anomaly.kind) {
         AnomalyKind::NoRecovery => {
             let has_stayed_down = |node: &Node| {

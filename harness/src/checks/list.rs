@@ -74,7 +74,8 @@ pub(super) const CHECKS: &[Row] = &[
 /// # Errors
 /// If the history cannot be read.
 pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, Failure> {
-    let (input, mut found) = (survey.input, Vec::new());
+    let input = survey.input;
+    let mut found = Vec::new();
     for (row_axis, _, applies, rule) in CHECKS {
         if *row_axis != axis || !applies(survey) {
             continue;
@@ -84,7 +85,8 @@ pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, 
             Maybe(rule) => found.extend(rule(survey)),
             Workload(axis) => found.extend(input.results.findings(axis).cloned()),
             Fsyncs(axis) => {
-                let (own, faults) = (input.results.findings(axis), &input.evidence.record.faults);
+                let own = input.results.findings(axis);
+                let faults = &input.evidence.record.faults;
                 found.extend(page_cache::finding(axis, own, faults, input.history)?);
             }
         }
@@ -152,7 +154,8 @@ fn needs_every_step(survey: &Survey<'_>) -> bool {
 
 /// Returns true if a schedule ran to its end on a cluster that can be seen to replace its leader.
 fn must_fail_over(survey: &Survey<'_>) -> bool {
-    let (plan, record) = (&survey.evidence.plan, &survey.evidence.record);
+    let plan = &survey.evidence.plan;
+    let record = &survey.evidence.record;
     plan.faults.policy().requires_failover
         && record.interrupted.is_none()
         && plan.has_visible_failover()

@@ -91,18 +91,23 @@ impl Commands {
     /// and one per binary file. A file is identified by its inode and change time, which an archive
     /// cannot set.
     fn entries(&self) -> Vec<String> {
-        let (mut text, mut entries) = (self.clone(), Vec::new());
-        let programs = text.system.iter_mut().flat_map(|it| &mut it.programs);
+        let mut text = self.clone();
+        let mut entries = Vec::new();
+        let programs = text
+            .system
+            .iter_mut()
+            .flat_map(|system| &mut system.programs);
         let mut linked = self
             .custom
             .iter()
-            .flat_map(|it| it.programs.clone())
+            .flat_map(|system| system.programs.clone())
             .collect::<Vec<_>>();
         let linked = linked.iter_mut().map(|(name, path)| (&*name, path));
         for (name, path) in programs.chain(linked) {
             // Each run has its own copy, so the path is not part of the text.
             let file = std::mem::take(path).metadata().ok();
-            let identity = file.map(|it| (it.dev(), it.ino(), it.ctime(), it.ctime_nsec()));
+            let identity =
+                file.map(|file| (file.dev(), file.ino(), file.ctime(), file.ctime_nsec()));
             entries.push(format!("file {name:?} {identity:?}\n"));
         }
         // A check executes only the workload, which is therefore approved by itself.
@@ -110,8 +115,8 @@ impl Commands {
         let parts = [text, workload].into_iter();
         entries.extend(
             parts
-                .filter(|it| *it != Commands::default())
-                .map(|it| it.to_toml()),
+                .filter(|part| *part != Commands::default())
+                .map(|part| part.to_toml()),
         );
         entries
     }
@@ -121,7 +126,9 @@ impl Commands {
     }
 
     fn add_to(&self, record: &Approvals) -> io::Result<()> {
-        self.entries().iter().try_for_each(|one| record.add(one))
+        self.entries()
+            .iter()
+            .try_for_each(|entry| record.add(entry))
     }
 
     /// Lists the embedded files and then the settings, which so stay on the screen.
@@ -288,8 +295,10 @@ mod tests {
     #[test]
     fn only_an_explicit_approval_is_recorded() {
         let state = tempfile::tempdir().unwrap();
-        let (record, commands) = (record_in(state.path()), commands(PLAN));
-        let answered = |answer| confirm(&commands, &record, || answer).map_err(|it| it.exit);
+        let record = record_in(state.path());
+        let commands = commands(PLAN);
+        let answered =
+            |answer| confirm(&commands, &record, || answer).map_err(|failure| failure.exit);
         assert_eq!(answered(None), Ok(false));
         assert_eq!(answered(Some(false)), Err(Exit::Usage));
         assert_eq!(answered(Some(true)), Ok(true));
@@ -309,7 +318,8 @@ mod tests {
             fs::write(&path, b"\xff").unwrap();
             commands(&format!("{PLAN}programs.tool = '{}'", path.display()))
         };
-        let (original, binary) = (commands(PLAN), with_binary("one"));
+        let original = commands(PLAN);
+        let binary = with_binary("one");
         original.add_to(&record).unwrap();
         binary.add_to(&record).unwrap();
         assert!(binary.is_in(&record) && commands(&format!("seed = 9\n{PLAN}")).is_in(&record));

@@ -70,7 +70,7 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
         match commands.heal(&undo) {
             Ok(_) => {
                 // A read-only log must not keep the cluster from being healed.
-                let log = log.as_ref().ok().filter(|_| is_certain);
+                let log = if is_certain { log.as_ref().ok() } else { None };
                 drop(log.map(|log| log.remove(&undo)));
                 exit = exit_after_printing(print(&format!("healed {undo}\n")), exit);
             }
@@ -109,7 +109,10 @@ fn await_commands(run: &Path, plan: &Plan) -> bool {
 
 /// Returns the address of each node. A node that is down may have no name, and gets a substitute.
 fn addresses(plan: &Plan) -> Vec<Ipv4Addr> {
-    let nodes = plan.external().into_iter().flat_map(|it| &it.nodes);
+    let nodes = plan
+        .external()
+        .into_iter()
+        .flat_map(|external| &external.nodes);
     let mut addresses = Vec::new();
     for (number, node) in (1_u32..).zip(nodes) {
         addresses.push(node.resolve().unwrap_or_else(|error| {
@@ -134,7 +137,7 @@ fn commands(
     plan.cluster
         .system
         .iter_mut()
-        .for_each(|it| it.version.clear());
+        .for_each(|system| system.version.clear());
     let parts = plan.resolve_target(targets);
     let begun = parts
         .programs

@@ -112,7 +112,8 @@ fn run_reporting(
 ) -> Exit {
     let clock = RunClock::start();
     attempt(args, targets, provider, clock, make).unwrap_or_else(|failure| {
-        let (meaning, exit) = (failure.meaning, failure.report());
+        let meaning = failure.meaning;
+        let exit = failure.report();
         if let Some(reason) = meaning {
             print_error_line(format_args!("ordeal: no verdict: {reason}"));
         } else if exit == Exit::Harness {
@@ -132,11 +133,8 @@ fn attempt(
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
     let (mut plan, is_generated, origin) = make(args, targets)?;
-    if let Some(system) = plan
-        .cluster
-        .system
-        .as_mut()
-        .filter(|_| args.target_file.is_some())
+    if args.target_file.is_some()
+        && let Some(system) = &mut plan.cluster.system
     {
         system.source.clone_from(&args.target_file);
     }
@@ -163,7 +161,8 @@ fn attempt(
         &args.results,
         clock,
         targets,
-        (provider, || ()),
+        provider,
+        || (),
     )?;
     if is_approved {
         approval::approve_stored(setting.directory.path());
@@ -173,7 +172,8 @@ fn attempt(
         .custom
         .iter()
         .try_for_each(custom::try_programs)?;
-    (setting.rerun, setting.is_verbose) = (rerun(args, &plan.plan), args.verbose);
+    setting.rerun = rerun(args, &plan.plan);
+    setting.is_verbose = args.verbose;
     let recovery_bound = plan.plan.phases.recovery_bound;
     setting.limit = (args.campaign.limit).map(|total| Limit::new(total, recovery_bound));
     setting.known = known;
@@ -189,13 +189,13 @@ fn attempt(
     let mut evidence = runtime.block_on(run_plan(plan, &setting, args.keep_data))?;
     let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
     drop(deadline);
-    conclude(&setting, &evidence, (&verdict, stored), args.keep_data)
+    conclude(&setting, &evidence, &verdict, stored, args.keep_data)
 }
 
 /// Returns the lines that a run prints before it starts.
 fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
     let known = (!setting.known.is_empty()).then(|| {
-        let kinds = BTreeSet::from_iter(setting.known.iter().map(|one| one.kind.to_string()));
+        let kinds = BTreeSet::from_iter(setting.known.iter().map(|entry| entry.kind.to_string()));
         Vec::from_iter(kinds).join(", ")
     });
     let lines = [
@@ -218,7 +218,8 @@ fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
 fn conclude(
     setting: &RunSetting,
     evidence: &Evidence,
-    (verdict, stored): (&Verdict, Result<(), StoreError>),
+    verdict: &Verdict,
+    stored: Result<(), StoreError>,
     keep_data: bool,
 ) -> Result<Exit, Failure> {
     note_unexpected_exit(&evidence.plan, verdict);
@@ -251,7 +252,8 @@ fn note_unexpected_exit(plan: &Plan, verdict: &Verdict) {
 
 fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool, Origin), PlanError> {
     let file = args.plan.as_deref().map(plan::read).transpose()?;
-    let (flags, file) = (args.draft()?, file.unwrap_or_default());
+    let flags = args.draft()?;
+    let file = file.unwrap_or_default();
     let origin = Origin::of(&flags, &file);
     let built = plan::over(flags, file, targets, fresh_seed)?;
     if let ((plan, false), Some(path)) = (&built, &args.plan)
@@ -278,7 +280,8 @@ fn make_scripted_plan(
         .plan
         .as_deref()
         .expect("clap requires the scenario argument");
-    let (flags, file) = (args.draft()?, plan::scenario(name)?);
+    let flags = args.draft()?;
+    let file = plan::scenario(name)?;
     let origin = if plan::is_built_in(name) {
         Origin::User
     } else {
@@ -306,7 +309,8 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
 /// Creates a runtime that handles signals. The first stops the run gracefully, and the second exits
 /// immediately.
 fn runtime_with_signals(interrupt: &Interrupt) -> io::Result<Runtime> {
-    let (runtime, interrupt) = (Runtime::new()?, interrupt.clone());
+    let runtime = Runtime::new()?;
+    let interrupt = interrupt.clone();
     let inside = runtime.enter();
     on_signals(move |signal| {
         let number = signal as u8;
@@ -368,7 +372,8 @@ fn store_and_check(
         "checking {}…",
         counted(evidence.history.len(), "event")
     ));
-    let (name, workload) = (setting.directory.name(), &*setting.workload);
+    let name = setting.directory.name();
+    let workload = &*setting.workload;
     let left = |limit: Limit| limit.total.0.saturating_sub(setting.clock.elapsed());
     let budget = Budget {
         // The other half is for the checks that need no search.
@@ -382,7 +387,8 @@ fn store_and_check(
     // A signal that arrives during checking must also stop a series of runs.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {
-        (evidence.record.signal, verdict.signal) = (signal, signal);
+        evidence.record.signal = signal;
+        verdict.signal = signal;
         stored = store(evidence);
     }
     Ok((verdict, stored))

@@ -31,7 +31,8 @@ pub(super) fn set_up(
     results: &Path,
     clock: RunClock,
     targets: &Targets,
-    (provider, cleanup): (Option<&Arc<dyn Provider>>, impl FnOnce()),
+    provider: Option<&Arc<dyn Provider>>,
+    cleanup: impl FnOnce(),
 ) -> Result<(ResolvedPlan, RunSetting), Failure> {
     if let Some(system) = &mut plan.cluster.system {
         // The sandbox has no network.
@@ -45,7 +46,8 @@ pub(super) fn set_up(
         );
         return Err(Failure::usage(reason));
     }
-    let (mut processes, mut backends) = (None, BackendChoices::default());
+    let mut processes = None;
+    let mut backends = BackendChoices::default();
     let site: Box<dyn Site> = if let Some(provider) = provider {
         let site = ProvidedSite(provider.clone());
         parts = site.replace_programs(parts);
@@ -148,7 +150,7 @@ fn set_up_namespaces(
             .possible_faults()
             .faults
             .iter()
-            .any(|it| it.fault.needs_switch());
+            .any(|planned| planned.fault.needs_switch());
         let preference = if needs_switch {
             BackendPreference::Switch
         } else {

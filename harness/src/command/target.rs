@@ -208,7 +208,8 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         results,
         RunClock::start(),
         targets,
-        (None, remove),
+        None,
+        remove,
     )?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut failures = 0;

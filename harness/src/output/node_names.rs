@@ -75,7 +75,9 @@ impl NodeNames {
     pub(crate) fn quote(&mut self, output: &str) {
         let is_name = output.parse::<Node>().is_ok();
         if !is_name && self.rename(output) != output {
-            let index = self.quoted.partition_point(|it| it.len() > output.len());
+            let index = self
+                .quoted
+                .partition_point(|known| known.len() > output.len());
             self.quoted.insert(index, output.to_owned());
         }
     }
@@ -86,9 +88,10 @@ impl NodeNames {
             return text.to_owned();
         }
         let is_in_word = |c: char| c.is_alphanumeric() || "/_-".contains(c);
-        let (mut out, mut rest) = (String::new(), text);
+        let mut out = String::new();
+        let mut rest = text;
         while let Some(first) = rest.chars().next() {
-            let quoted = self.quoted.iter().find(|it| rest.starts_with(*it));
+            let quoted = self.quoted.iter().find(|output| rest.starts_with(*output));
             let length = match quoted {
                 Some(quoted) => quoted.len(),
                 None if first == '"' => string_length(rest).unwrap_or(1),

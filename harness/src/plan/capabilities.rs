@@ -54,20 +54,25 @@ impl Plan {
     /// Derives the capabilities. They are not cached, because callers may change a plan's fields.
     pub(crate) fn capabilities(&self) -> Capabilities {
         let system = self.cluster.system.as_ref();
-        let (is_described, is_external) = (system.is_some(), self.external().is_some());
+        let is_described = system.is_some();
+        let is_external = self.external().is_some();
         let is_maelstrom = self.clients.maelstrom.is_some();
         let has_bundled_api = !is_described && self.cluster.target == Raft.name();
-        let lacks_cas =
-            |it: &Description| it.client.unsupported.contains(&UnsupportedOperation::Cas);
+        let lacks_cas = |system: &Description| {
+            system
+                .client
+                .unsupported
+                .contains(&UnsupportedOperation::Cas)
+        };
         let is_other_mode =
             |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
-        let has_history = !system.is_some_and(|it| it.test_commands);
+        let has_history = !system.is_some_and(|system| system.test_commands);
         Capabilities {
             has_history,
             has_built_in_operations: self.clients.custom.is_none(),
             has_named_workload: has_history && !is_maelstrom,
             has_cas: !system.is_some_and(lacks_cas),
-            has_deletes: system.is_some_and(|it| it.client.deletes),
+            has_deletes: system.is_some_and(|system| system.client.deletes),
             needs_steady_rate: is_maelstrom,
             // Each read moves a Maelstrom node to a newer state of a service.
             can_repeat_reads: !is_maelstrom,
@@ -106,8 +111,13 @@ impl Plan {
 
     /// Returns the nodes that run in a root file system of their own, with their roles.
     pub(crate) fn containers(&self) -> Vec<(Node, Role)> {
-        let (topology, mut containers) = (self.topology(), Vec::new());
-        for role in self.declared_roles().iter().filter(|it| it.image.is_some()) {
+        let topology = self.topology();
+        let mut containers = Vec::new();
+        for role in self
+            .declared_roles()
+            .iter()
+            .filter(|role| role.image.is_some())
+        {
             let nodes = Node::first(self.processes());
             let nodes = nodes.filter(|node| topology.role_of(*node).name == role.name);
             containers.extend(nodes.map(|node| (node, role.clone())));
@@ -132,7 +142,7 @@ impl Plan {
             .clients
             .maelstrom
             .as_ref()
-            .map(|test| nodes.map(|it| test.id(it)).collect());
+            .map(|test| nodes.map(|node| test.id(node)).collect());
         NodeNames::new(ids.unwrap_or_default())
     }
 
@@ -149,7 +159,7 @@ impl Plan {
         self.cluster
             .system
             .as_ref()
-            .is_some_and(|it| it.is_idle(group))
+            .is_some_and(|system| system.is_idle(group))
     }
 
     /// Starts the measurements of availability, messages and stability, if the plan has them.
@@ -167,7 +177,7 @@ mod tests {
     fn differences(plan: &Plan) -> String {
         let stored: Plan = toml::from_str(&plan.to_toml()).unwrap();
         let [bundled, own] = [&self::plan("fault = []").unwrap(), &stored].map(Plan::capabilities);
-        let [bundled, own] = [bundled, own].map(|it| format!("{it:#?}"));
+        let [bundled, own] = [bundled, own].map(|capabilities| format!("{capabilities:#?}"));
         let changed = own.lines().filter(|line| !bundled.contains(line));
         let changed = changed.map(|line| match line.trim().split_once(": ").unwrap() {
             (name, "true,") => name.to_owned(),

@@ -87,14 +87,14 @@ impl Plan {
         let faults = all
             .faults
             .iter()
-            .filter(|it| self.backends.disk.lacks(&it.fault));
+            .filter(|planned| self.backends.disk.lacks(&planned.fault));
         let faults = faults.map(|planned| format!("fault {} ({})", planned.id, planned.fault));
         let faults = faults.take(if self.faults.policy().lists_each_fault {
             usize::MAX
         } else {
             1
         });
-        faults.reduce(|all, one| format!("{all}, {one}"))
+        faults.reduce(|all, next| format!("{all}, {next}"))
     }
 
     /// Returns the plan if its disk backend can inject all of its faults.
@@ -118,7 +118,8 @@ impl Plan {
     ) -> Result<(Self, Option<String>), PlanError> {
         self.backends.disk = disk;
         let omitted = self.unsupported_disk_faults();
-        self.faults.retain_scheduled(|it| !disk.lacks(&it.fault));
+        self.faults
+            .retain_scheduled(|planned| !disk.lacks(&planned.fault));
         self.retain_rounds(|_, round| !round.faults().any(|fault| disk.lacks(&fault)))?;
         Ok((self.check_disk()?, omitted))
     }
@@ -140,7 +141,7 @@ mod tests {
             omitted.is_some()
                 && !faults
                     .iter()
-                    .any(|it| generated.backends.disk.lacks(&it.fault))
+                    .any(|planned| generated.backends.disk.lacks(&planned.fault))
         );
         let listed = "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'damage n1: wipe' }, \
                       { id = 2, at_ms = 9000, for_ms = 9, fault = 'kill n2' }]";

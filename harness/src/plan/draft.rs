@@ -297,7 +297,8 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
         .take_if(|name| crate::config::names::is_path(name))
     {
         let system = Description::read(&directory.join(target)).map_err(PlanError::Target)?;
-        (draft.target, draft.system) = (Some(system.name.clone()), Some(system));
+        draft.target = Some(system.name.clone());
+        draft.system = Some(system);
     }
     Ok(draft)
 }

@@ -46,7 +46,7 @@ impl Draft {
         let is_mixed = self
             .nemesis
             .as_deref()
-            .is_none_or(|it| it == Nemesis::Mixed.name());
+            .is_none_or(|name| name == Nemesis::Mixed.name());
         let is_timed = self.fault_duration.is_some() || self.fault_interval.is_some();
         is_mixed && !is_timed && !self.lists_faults()
     }
@@ -64,8 +64,8 @@ impl Draft {
 
     /// Returns true if the plan will consist of episodes.
     fn has_episodes(&self, model: &ClusterModel) -> bool {
-        let own = self.theme.iter().flatten().map(|it| it.name.as_str());
-        let themes = Vec::from_iter(own.chain(THEMES.iter().map(|it| it.0)));
+        let own = self.theme.iter().flatten().map(|theme| theme.name.as_str());
+        let themes = Vec::from_iter(own.chain(THEMES.iter().map(|(name, _)| *name)));
         let mut names = self
             .nemesis
             .iter()
@@ -73,8 +73,10 @@ impl Draft {
             .map(str::trim);
         let is_theme = |name| themes.contains(&name) && !declared_names(model).contains(&name);
         // Without fault commands, an external cluster gets only its own faults by default.
-        let mut external = self.system.iter().flat_map(|it| &it.external);
-        self.episode.as_ref().is_some_and(|it| !it.is_empty())
+        let mut external = self.system.iter().flat_map(|system| &system.external);
+        self.episode
+            .as_ref()
+            .is_some_and(|episodes| !episodes.is_empty())
             || self.has_default_faults() && external.all(External::has_commands)
             || !self.lists_faults() && names.any(is_theme)
     }
@@ -178,8 +180,10 @@ impl Plan {
     }
 
     fn promised_availability(&self, target: &dyn Target) -> Option<Demand> {
-        let promised = target.demand(&self.cluster.node_flags);
-        promised.filter(|_| self.cluster.node_binary.is_none() && self.capabilities().has_history)
+        if self.cluster.node_binary.is_some() || !self.capabilities().has_history {
+            return None;
+        }
+        target.demand(&self.cluster.node_flags)
     }
 
     /// Returns the reason why the target or the requested backends rule out `fault` in `group`.
@@ -194,7 +198,7 @@ impl Plan {
             if !model.admin.contains(&kind) || group != model.topology.admin_group() {
                 return Some(format!("the admin command `{kind}` is not declared"));
             }
-            let is_one_by_one = |it: &Description| !it.admin.changes_members_at_once();
+            let is_one_by_one = |system: &Description| !system.admin.changes_members_at_once();
             if fault.changes_members_at_once()
                 && self.cluster.system.as_ref().is_some_and(is_one_by_one)
             {
@@ -323,7 +327,7 @@ fn first_crash() -> Episode {
         required: true,
         rounds: vec![Round {
             steps: steps
-                .map(|it| it.parse().expect("the steps are valid"))
+                .map(|line| line.parse().expect("the steps are valid"))
                 .into(),
         }],
         ..Episode::default()
@@ -344,7 +348,10 @@ mod tests {
                 .keys()
                 .episodes;
             assert_eq!(episodes.omitted_themes, BTreeMap::new(), "{text}");
-            assert!(THEMES.iter().map(|it| it.0).eq(episodes.names()), "{text}");
+            assert!(
+                THEMES.iter().map(|(name, _)| *name).eq(episodes.names()),
+                "{text}"
+            );
         }
     }
 
@@ -355,7 +362,7 @@ mod tests {
         let limited = plan(&format!("network = 'iptables'; {own}")).unwrap();
         assert!(limited.faults.omitted_themes()["a"].contains("--network switch"));
         let faults = limited.possible_faults().into_owned().faults;
-        assert!(!faults.iter().any(|it| it.fault.needs_switch()));
+        assert!(!faults.iter().any(|planned| planned.fault.needs_switch()));
         let error = plan(&format!("network = 'iptables'; nemesis = 'a'; {own}")).unwrap_err();
         assert!(error.to_string().contains("--network switch"), "{error}");
     }

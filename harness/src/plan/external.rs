@@ -77,7 +77,8 @@ impl Plan {
     /// Describes which of the run's faults end by themselves if this process is killed.
     pub(crate) fn describe_expiry(&self) -> Option<String> {
         let external = self.external()?;
-        let (mut expiring, mut lasting) = (Vec::new(), Vec::new());
+        let mut expiring = Vec::new();
+        let mut lasting = Vec::new();
         for class in self.external_classes() {
             let expires = external.expires(class);
             if expires { &mut expiring } else { &mut lasting }.push(class.to_string());
@@ -89,7 +90,7 @@ impl Plan {
         let parts = [(expiring, after), (lasting, "never".to_owned())].into_iter();
         let parts = parts.filter(|(classes, _)| !classes.is_empty());
         let parts = parts.map(|(classes, when)| format!("{}: {when}", classes.join(", ")));
-        parts.reduce(|one, other| format!("{one}; {other}"))
+        parts.reduce(|all, other| format!("{all}; {other}"))
     }
 
     /// Returns the reason why `fault` is impossible because the cluster is external, if it is.
@@ -144,7 +145,8 @@ impl Plan {
         }
         for planned in &self.possible_faults().faults {
             if let Some(reason) = self.external_obstacle(&planned.fault) {
-                let (id, fault) = (planned.id, &planned.fault);
+                let id = planned.id;
+                let fault = &planned.fault;
                 let message = format!("cannot inject fault {id} ({fault}): {reason}");
                 return Err(PlanError::Invalid(message));
             }
@@ -156,7 +158,7 @@ impl Plan {
     /// connections may stay silent for that long afterward, which cannot be measured from here.
     pub(super) fn allow_for_tcp_backoff(&mut self, most: Span) {
         let faults = self.faults.scheduled().iter();
-        let partitions = faults.filter(|it| it.fault.class() == FaultKind::Partition);
+        let partitions = faults.filter(|planned| planned.fault.class() == FaultKind::Partition);
         let mut longest_ms = partitions.map(|planned| planned.for_ms).max().unwrap_or(0);
         if self.faults.policy().outlasts_elections {
             longest_ms = longest_ms.max(millis(self.election_timeout()));

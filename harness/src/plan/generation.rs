@@ -36,7 +36,8 @@ pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
 
 impl Generation<'_> {
     fn combined(&self, time_ms: u64) -> Result<FaultPlan, PlanError> {
-        let (plan, model) = (self.plan, &self.model);
+        let plan = self.plan;
+        let model = &self.model;
         let spec = self.spec(plan.cluster.nodes, time_ms);
         let ranges = (spec.duration_ms, spec.interval_ms);
         let named = named_bursts(
@@ -72,9 +73,14 @@ impl Generation<'_> {
     fn cut_off(&self, group: &str) -> Option<Burst> {
         use Nemesis::{Halves, Isolate, Mixed, Partition};
         let mut members = self.plan.injection.nemesis.members().iter();
-        let is_included = members.any(|it| matches!(it, Mixed | Partition | Halves | Isolate));
+        let is_included =
+            members.any(|member| matches!(member, Mixed | Partition | Halves | Isolate));
         let is_supported = !self.without(group).contains(&FaultClass::Partition);
-        Burst::cut_off(&self.model, group).filter(|_| is_included && is_supported)
+        if is_included && is_supported {
+            Burst::cut_off(&self.model, group)
+        } else {
+            None
+        }
     }
 
     /// Returns the schedule of each group that is large enough for the nemesis. The seed selects
@@ -85,7 +91,8 @@ impl Generation<'_> {
             (0..).zip(self.plan.active_groups(&self.model)).collect();
         let turn = self.plan.seed.wrapping_sub(1) % groups.len() as u64;
         groups.rotate_left(usize::try_from(turn).expect("the remainder is less than a length"));
-        let (mut schedules, mut error) = (Vec::new(), None);
+        let mut schedules = Vec::new();
+        let mut error = None;
         for (index, group) in groups {
             let spec = PlanSpec {
                 without: self.without(group),
@@ -98,26 +105,30 @@ impl Generation<'_> {
                 Err(problem) => error = error.or(Some(problem)),
             }
         }
-        error
-            .filter(|_| schedules.is_empty())
-            .map_or(Ok(schedules), Err)
+        match error {
+            Some(error) if schedules.is_empty() => Err(error),
+            _ => Ok(schedules),
+        }
     }
 
     /// Moves `schedule` to `group`, without the faults that the target does not support there. A
     /// nemesis that the user named keeps those that no group supports, so that they are reported.
     fn supported(&self, schedule: &FaultPlan, group: &str) -> FaultPlan {
-        let (plan, model) = (self.plan, &self.model);
+        let plan = self.plan;
+        let model = &self.model;
         let is_admin = group == model.topology.admin_group();
         let excluded = plan.unsupported_in(group);
         let is_flexible =
             plan.capabilities().declares_admin_commands && plan.injection.nemesis.is_combined();
-        let faults = schedule.faults.iter().filter_map(|one| {
-            let fault = within(&one.fault, &model.topology, group)?;
+        let faults = schedule.faults.iter().filter_map(|planned| {
+            let fault = within(&planned.fault, &model.topology, group)?;
             let is_supported = match fault.admin_kind() {
                 Some(kind) => is_admin && (!is_flexible || model.admin.contains(&kind)),
-                None => !excluded.iter().any(|it| fault.class() == (*it).into()),
+                None => !excluded
+                    .iter()
+                    .any(|class| fault.class() == (*class).into()),
             };
-            is_supported.then(|| one.with(fault))
+            is_supported.then(|| planned.with(fault))
         });
         let faults = faults.collect();
         FaultPlan { faults }
@@ -134,7 +145,8 @@ impl Generation<'_> {
     }
 
     fn spec(&self, nodes: u16, time_ms: u64) -> PlanSpec {
-        let (plan, timing) = (self.plan, self.plan.injection.timing);
+        let plan = self.plan;
+        let timing = self.plan.injection.timing;
         let default = PlanSpec::new(
             plan.injection.nemesis.members()[0],
             nodes,
@@ -164,7 +176,8 @@ impl Generation<'_> {
 
 /// Checks that `schedule` has a fault class of every member of a list of nemeses.
 fn check_members(plan: &Plan, schedule: &FaultPlan) -> Result<(), PlanError> {
-    let (members, planned) = (plan.injection.nemesis.members(), schedule.classes());
+    let members = plan.injection.nemesis.members();
+    let planned = schedule.classes();
     let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
     match members.iter().find(is_absent) {
         Some(member) if members.len() > 1 => Err(PlanError::NemesisList {
@@ -185,7 +198,8 @@ impl Plan {
 
     /// Returns the fault classes that a role of `group` is not designed to tolerate.
     pub(crate) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
-        let (topology, roles) = (self.topology(), self.declared_roles().into_iter());
+        let topology = self.topology();
+        let roles = self.declared_roles().into_iter();
         let roles = roles.filter(|role| topology.group(Some(&role.name)) == group);
         roles
             .flat_map(|role| role.unsupported_faults.into_keys())
@@ -212,12 +226,12 @@ mod tests {
     /// Returns the names of the fault classes and partition shapes in `plan`.
     fn varieties(plan: &Plan) -> BTreeSet<String> {
         let faults = plan.possible_faults();
-        let actions = faults.faults.iter().map(|it| &it.fault.action);
+        let actions = faults.faults.iter().map(|planned| &planned.fault.action);
         let shapes = actions.filter_map(|action| match action {
             FaultAction::Partition(shape) => Some(shape.name().to_owned()),
             _ => None,
         });
-        let classes = plan.classes().into_keys().map(|it| it.to_string());
+        let classes = plan.classes().into_keys().map(|class| class.to_string());
         classes.chain(shapes).collect()
     }
 
@@ -225,16 +239,14 @@ mod tests {
     fn supported(plan: &Plan) -> BTreeSet<String> {
         let model = plan.model();
         let target = plan.resolve_target(&Targets::default()).target;
-        let (groups, commands) = (
-            model.topology.groups(),
-            target.orders(&plan.cluster.node_flags),
-        );
+        let groups = model.topology.groups();
+        let commands = target.orders(&plan.cluster.node_flags);
         let has_members = commands.contains(&AdminCommandKind::Membership);
         let is_excluded = |class: FaultClass| {
             target.without().contains_key(&class)
                 || groups
                     .iter()
-                    .all(|it| plan.unsupported_in(it).contains(&class))
+                    .all(|group| plan.unsupported_in(group).contains(&class))
         };
         let classes = FaultKind::ALL.into_iter().filter(|kind| match kind {
             _ if kind.released().is_some_and(is_excluded) => false,
@@ -245,7 +257,7 @@ mod tests {
             FaultKind::Upgrade => !model.upgrades.is_empty(),
             _ => true,
         });
-        let size = groups.iter().map(|it| model.topology.size(it)).max();
+        let size = groups.iter().map(|group| model.topology.size(group)).max();
         let shapes = [
             ("isolate", 2),
             ("halves", 3),
@@ -253,10 +265,10 @@ mod tests {
             ("bridge", 3),
             ("ring", 4),
         ];
-        let shapes = shapes.into_iter().filter(|it| size >= Some(it.1));
+        let shapes = shapes.into_iter().filter(|(_, nodes)| size >= Some(*nodes));
         classes
-            .map(|it| it.to_string())
-            .chain(shapes.map(|it| it.0.into()))
+            .map(|class| class.to_string())
+            .chain(shapes.map(|(name, _)| name.into()))
             .collect()
     }
 
@@ -266,11 +278,12 @@ mod tests {
         let mut gaps = Vec::new();
         for target in Targets::default().names().chain(["./examples/raft"]) {
             let plans = (0..seeds).map(|seed| plan(target, seed, "mixed"));
-            let plans = Vec::from_iter(plans.map(|it| (supported(&it), varieties(&it))));
+            let plans = Vec::from_iter(plans.map(|plan| (supported(&plan), varieties(&plan))));
             // A shape that needs the largest size counts too, so every three seeds must reach it.
-            let all = BTreeSet::from_iter(plans.iter().flat_map(|it| &it.0));
+            let all = BTreeSet::from_iter(plans.iter().flat_map(|(supported, _)| supported));
             for (first, three) in plans.windows(3).enumerate() {
-                let is_missing = |name: &&&String| !three.iter().any(|it| it.1.contains(**name));
+                let is_missing =
+                    |name: &&&String| !three.iter().any(|(_, planned)| planned.contains(**name));
                 let missing = all.iter().filter(is_missing);
                 gaps.extend(missing.map(|name| format!("{target} from seed {first}: {name}")));
             }
@@ -291,7 +304,8 @@ mod tests {
         for target in Targets::default().names().chain(["./tests/layered"]) {
             for (seed, nemesis) in (1..5).zip(["swarm", "mixed", "flip-flop"].iter().cycle()) {
                 let plan = plan(target, seed, nemesis);
-                let (text, case) = (plan.to_toml(), format!("{target}, {nemesis}, seed {seed}"));
+                let text = plan.to_toml();
+                let case = format!("{target}, {nemesis}, seed {seed}");
                 assert_eq!(
                     plan.faults.episodes().is_empty(),
                     *nemesis != "mixed",

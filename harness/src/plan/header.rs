@@ -124,7 +124,8 @@ impl Plan {
 
     /// Lists the nodes of each role, if there are several roles: `db n1–n3, etcd n4`.
     pub(crate) fn describe_roles(&self) -> Option<String> {
-        let (roles, mut last) = (self.topology().roles, 0);
+        let roles = self.topology().roles;
+        let mut last = 0;
         let each = roles.iter().map(|role| {
             let first = last + 1;
             last = first + role.count - 1;

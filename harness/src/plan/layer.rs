@@ -30,7 +30,8 @@ pub(crate) fn over(
     let Some(file_faults) = FileFaults::of(&file) else {
         if flags.nemesis.is_some() {
             // `--nemesis` does not conflict with an empty schedule, and replaces it.
-            (file.fault, file.episode) = (None, None);
+            file.fault = None;
+            file.episode = None;
         }
         let draft = flags.or(file);
         let needs_faults = !draft.lists_faults();
@@ -110,7 +111,9 @@ impl FileFaults {
                 file.fault_interval,
             ),
         ] {
-            if let Some(range) = requested.filter(|_| requested != stored) {
+            if let Some(range) = requested
+                && requested != stored
+            {
                 return Err(self.conflict(format!("{flag} {range}"), self.reason.clone()));
             }
         }
@@ -148,8 +151,10 @@ impl FileFaults {
         };
         let rest = rest.or(file);
         rest.clone().validate(targets, || 0).ok()?;
-        let (mut with_nodes, mut with_time) = (rest.clone(), rest);
-        (with_nodes.nodes, with_time.time) = (flags.nodes, flags.time);
+        let mut with_nodes = rest.clone();
+        let mut with_time = rest;
+        with_nodes.nodes = flags.nodes;
+        with_time.time = flags.time;
         let conflict = |flag: String, with: Draft| {
             let reason = with.validate(targets, || 0).err()?;
             Some(self.conflict(flag, reason.to_string()))
@@ -178,22 +183,27 @@ impl Draft {
         }
         // The mix or the programs in `other` belong to the workload that `other` names.
         if self.workload.is_some() {
-            (other.mix, other.custom) = (None, None);
+            other.mix = None;
+            other.custom = None;
         }
         // A stored plan recorded its guarantees for one system and workload.
         let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();
         let is_outdated = is_changed && other.format.is_some();
-        let has_outdated_guarantees = other.guarantees.take_if(|_| is_outdated).is_some();
+        let has_outdated_guarantees = is_outdated && other.guarantees.is_some();
+        if is_outdated {
+            other.guarantees = None;
+        }
         // Each option is a setting of its own, unless it belongs to another target.
         let is_same_target = self.target.is_none() || self.target == other.target;
-        if let Some(options) = self.options.as_mut().filter(|_| is_same_target) {
+        if is_same_target && let Some(options) = &mut self.options {
             for (name, value) in other.options.take().into_iter().flatten() {
                 options.entry(name).or_insert(value);
             }
         }
         // An explicit `concurrency` also discards the additional workers of `other`.
         if self.concurrency.is_some() {
-            (other.long_timeout_clients, other.readers) = (None, None);
+            other.long_timeout_clients = None;
+            other.readers = None;
         }
         // The merge below goes through JSON, which would lose the line numbers of steps and the
         // spellings of keys, so those are carried over separately.

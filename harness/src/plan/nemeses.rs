@@ -71,7 +71,7 @@ impl Nemeses {
         known.extend(
             themes
                 .iter()
-                .filter(|name| THEMES.iter().all(|it| it.0 != **name)),
+                .filter(|name| THEMES.iter().all(|(built_in, _)| built_in != *name)),
         );
         for name in text
             .split(',')
@@ -89,8 +89,9 @@ impl Nemeses {
             list: text.to_owned(),
             problem,
         };
-        let (is_list, mut members, mut declared) =
-            (text.contains(','), Vec::new(), BTreeSet::new());
+        let is_list = text.contains(',');
+        let mut members = Vec::new();
+        let mut declared = BTreeSet::new();
         for name in text.split(',').map(str::trim) {
             if is_list && name.is_empty() {
                 return Err(invalid(ListProblem::EmptyName));
@@ -114,6 +115,41 @@ impl Nemeses {
     }
 }
 
+/// What is known before validation about the faults that a target declares.
+enum Declarations {
+    Described(Box<Description>),
+    /// The target has no description, and so declares none.
+    Absent,
+    Unreadable,
+}
+
+impl Declarations {
+    fn of_target(name: &str) -> Self {
+        let described = |system| Self::Described(Box::new(system));
+        if names::is_path(name) {
+            Description::read(name.as_ref()).map_or(Self::Unreadable, described)
+        } else {
+            built_in(name).map_or(Self::Absent, described)
+        }
+    }
+
+    fn of_plan(file: Draft) -> Self {
+        match file.system {
+            Some(system) if system.check_roles(None).is_ok() => Self::Described(Box::new(system)),
+            Some(_) => Self::Unreadable,
+            None => Self::of_target(&file.target.unwrap_or_default()),
+        }
+    }
+
+    /// Returns the model of a cluster of the default size.
+    fn model(&self) -> ClusterModel {
+        let Self::Described(system) = self else {
+            return ClusterModel::new(Topology::uniform(5));
+        };
+        system.model(u16::try_from(system.default_nodes()).unwrap_or(5))
+    }
+}
+
 impl Draft {
     /// Expands the prefixes in the `--nemesis` flag. The target, or else the one in `plan`,
     /// may declare further names. If one of these cannot be read, validation will say so.
@@ -122,37 +158,21 @@ impl Draft {
         let Some(list) = self.nemesis.as_mut().filter(|list| !has_file(list)) else {
             return Ok(());
         };
-        let named = |name: &str| {
-            if names::is_path(name) {
-                Description::read(name.as_ref()).map(Some).ok()
-            } else {
-                Some(built_in(name))
-            }
+        // A pipe can be read only once.
+        let file = || read(plan.filter(|path| path.is_file())?).ok();
+        let target = match (&self.target, plan) {
+            (Some(name), _) => Declarations::of_target(name),
+            (None, Some(_)) => file().map_or(Declarations::Unreadable, Declarations::of_plan),
+            (None, None) => Declarations::Absent,
         };
-        let system = match (&self.target, plan) {
-            (Some(name), _) => named(name),
-            // A pipe can be read only once.
-            (None, Some(plan)) => Some(plan)
-                .filter(|it| it.is_file())
-                .and_then(|it| read(it).ok())
-                .and_then(|file| match file.system {
-                    Some(system) => Some(Some(system))
-                        .filter(|it| it.iter().all(|it| it.check_roles(None).is_ok())),
-                    None => named(&file.target.unwrap_or_default()),
-                }),
-            (None, None) => Some(None),
-        };
-        let nodes = |system: &Description| u16::try_from(system.default_nodes()).unwrap_or(5);
-        let described = system.as_ref().and_then(Option::as_ref);
-        let model = described.map(|system| system.model(nodes(system)));
-        let model = model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(5)));
+        let model = target.model();
+        let is_readable = !matches!(target, Declarations::Unreadable);
         let known = Nemeses::names(&model);
-        let file = || plan.filter(|it| it.is_file()).and_then(|it| read(it).ok());
         let has_themes = || file().is_some_and(|file| file.theme.is_some());
         match names::expand_nemeses(list, &known) {
             Ok(expanded) => *list = expanded,
             // A plan file may define themes.
-            Err(unknown) if system.is_some() && !has_themes() => return Err(unknown),
+            Err(unknown) if is_readable && !has_themes() => return Err(unknown),
             Err(_) => {}
         }
         Ok(())
@@ -164,7 +184,7 @@ impl fmt::Display for Nemeses {
         let members = self
             .members
             .iter()
-            .filter(|it| **it != Nemesis::None || self.declared.is_empty());
+            .filter(|member| **member != Nemesis::None || self.declared.is_empty());
         let mut names: Vec<&str> = members.map(|member| member.name()).collect();
         names.extend(self.declared.iter().map(String::as_str));
         f.write_str(&names.join(","))

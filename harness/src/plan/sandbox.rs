@@ -29,7 +29,8 @@ impl Plan {
     /// Returns the reason why a setting or the target needs namespaces, if one does.
     fn need_for_namespaces(&self) -> Option<String> {
         use DiskBackendPreference::{Auto, Seccomp};
-        let (roles, target) = (self.declared_roles(), &self.cluster.target);
+        let roles = self.declared_roles();
+        let target = &self.cluster.target;
         if self.backends.network != BackendPreference::Auto {
             Some(format!(
                 "--network {} needs namespaces",
@@ -95,7 +96,7 @@ mod tests {
             assert!(!classes.contains(&PowerLoss));
             let kept = [Kill, Pause, Partition, Packet, Clock, Disk];
             assert!(
-                !text.is_empty() || kept.iter().all(|it| classes.contains(it)),
+                !text.is_empty() || kept.iter().all(|class| classes.contains(class)),
                 "{classes:?}"
             );
         }
@@ -103,7 +104,9 @@ mod tests {
 
     #[test]
     fn requests_that_need_namespaces_are_refused() {
-        let fault = |it| format!("fault = [{{ id = 1, at_ms = 1, for_ms = 9, fault = '{it}' }}]");
+        let fault = |notation| {
+            format!("fault = [{{ id = 1, at_ms = 1, for_ms = 9, fault = '{notation}' }}]")
+        };
         let system = "[system]; name = 'kv'; workloads = ['register']; port = 1; \
                       command = ['kv']; client = { command = ['c'] }";
         let refused = [
@@ -117,7 +120,7 @@ mod tests {
             format!("{system}; own_host = true"),
         ];
         let message = |text| plan(&format!("sandbox = 'unprivileged'; {text}")).unwrap_err();
-        insta::assert_snapshot!(refused.map(|it| message(it).to_string()).join("\n"));
+        insta::assert_snapshot!(refused.map(|text| message(text).to_string()).join("\n"));
         for text in [
             system,
             "disk = 'seccomp'",

@@ -148,11 +148,16 @@ fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
         !(plan.injection.nemesis.is_combined() && plan.backends.disk.lacks(&planned.fault))
     });
     // A requested class of which no fault is possible stays, so that it is reported.
-    let is_possible = |it: &ScheduledFault| plan.site_obstacle(&it.fault).is_none();
-    let classes = BTreeSet::from_iter(faults.iter().filter(|it| is_possible(it)).map(class_of));
-    faults.retain(|it| {
-        is_possible(it)
-            || !(plan.injection.nemesis.is_combined() || classes.contains(&class_of(it)))
+    let is_possible = |planned: &ScheduledFault| plan.site_obstacle(&planned.fault).is_none();
+    let classes = BTreeSet::from_iter(
+        faults
+            .iter()
+            .filter(|planned| is_possible(planned))
+            .map(class_of),
+    );
+    faults.retain(|planned| {
+        is_possible(planned)
+            || !(plan.injection.nemesis.is_combined() || classes.contains(&class_of(planned)))
     });
     validate(plan, FaultPlan { faults })
 }

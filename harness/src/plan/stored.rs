@@ -82,8 +82,8 @@ impl Plan {
         if let Err(error) = plan.checks.guarantees.check() {
             return invalid(error);
         }
-        let workload =
-            Some(plan.clients.workload.as_str()).filter(|_| plan.capabilities().has_named_workload);
+        let is_named = plan.capabilities().has_named_workload;
+        let workload = is_named.then_some(plan.clients.workload.as_str());
         if let Err(error) = check_custom(workload, plan.clients.custom.as_ref()) {
             return invalid(error);
         }
@@ -129,7 +129,8 @@ mod tests {
             let backends: BackendChoices = toml::from_str("network_used = 'iptables'").unwrap();
             let resolved = ResolvedPlan { plan, backends };
             let text = resolved.to_toml();
-            let (plan, backends) = (read(&text).unwrap(), toml::from_str(&text).unwrap());
+            let plan = read(&text).unwrap();
+            let backends = toml::from_str(&text).unwrap();
             assert_eq!((&plan, &backends), (&resolved.plan, &resolved.backends));
             assert_eq!(ResolvedPlan { plan, backends }.to_toml(), text);
         }

@@ -30,6 +30,13 @@ impl FaultTiming {
     }
 }
 
+/// A draft's `await_elections` and `await_recovery`.
+#[derive(Clone, Copy)]
+pub(super) struct WaitKeys {
+    pub(super) elections: Option<bool>,
+    pub(super) recovery: Option<bool>,
+}
+
 impl Draft {
     /// Returns the timing as written, in which waiting is off by default.
     pub(super) fn timing(&self) -> FaultTiming {
@@ -43,11 +50,11 @@ impl Draft {
 }
 
 impl Plan {
-    /// Makes a generated schedule follow `target`, unless the user chose otherwise. `written` holds
-    /// the draft's `await_elections` and `await_recovery`.
-    pub(super) fn follow_target(&mut self, target: &dyn Target, written: [Option<bool>; 2]) {
+    /// Makes a generated schedule follow `target`, unless the user chose otherwise.
+    pub(super) fn follow_target(&mut self, target: &dyn Target, written: WaitKeys) {
         let default = !self.faults.scheduled().is_empty();
-        let [elections, recovery] = written.map(|key| key.unwrap_or(default));
+        let elections = written.elections.unwrap_or(default);
+        let recovery = written.recovery.unwrap_or(default);
         let elects = self.has_visible_failover() && target.tells_leader();
         let timing = &mut self.injection.timing;
         timing.await_elections = elections && elects && timing.fault_duration.is_none();
@@ -69,10 +76,8 @@ impl Plan {
     /// belong to the build, which each shard may have made in a directory of its own.
     pub(crate) fn identity(&self) -> String {
         let mut plan = self.clone();
-        (
-            plan.injection.timing.await_elections,
-            plan.injection.timing.await_recovery,
-        ) = (false, false);
+        plan.injection.timing.await_elections = false;
+        plan.injection.timing.await_recovery = false;
         plan.cluster.node_binary = None;
         if let Some(system) = &mut plan.cluster.system {
             system.embedded_files.clear();
@@ -181,7 +186,11 @@ mod tests {
             let plan = plan(&format!("nemesis = '{nemesis}'; {timing}")).unwrap();
             let faults = plan.faults.scheduled();
             assert!(faults.len() >= 6, "{faults:?}");
-            assert!(faults.iter().all(|one| (6000..=8000).contains(&one.for_ms)));
+            assert!(
+                faults
+                    .iter()
+                    .all(|fault| (6000..=8000).contains(&fault.for_ms))
+            );
             let mut gaps = faults.windows(2).map(|two| two[1].at_ms - two[0].heal_ms());
             assert!(gaps.all(|gap| gap == 10_000), "{faults:?}");
         }

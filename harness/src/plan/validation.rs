@@ -17,7 +17,8 @@ use super::settings::{
     PhaseSettings,
 };
 use super::size::size;
-use super::worker::default_rate;
+use super::timing::WaitKeys;
+use super::worker::WorkerCounts;
 use super::{ClosingSteps, FORMAT, Plan, recipe};
 use crate::config::names;
 use crate::config::span::Span;
@@ -61,8 +62,12 @@ impl Draft {
         draft.target = Some(target.name().to_owned());
         let has_random_flags = draft.node_flags.is_none();
         let is_generated = !draft.lists_faults();
-        let waits = [draft.await_elections, draft.await_recovery];
-        let (closing, has_bound) = (draft.closing_keys(), draft.recovery_bound.is_some());
+        let waits = WaitKeys {
+            elections: draft.await_elections,
+            recovery: draft.await_recovery,
+        };
+        let closing = draft.closing_keys();
+        let has_bound = draft.recovery_bound.is_some();
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
         if is_generated {
             plan.follow_target(&*target, waits);
@@ -143,7 +148,6 @@ impl Draft {
         let (workload, load) = self.select_workload(target, policy)?;
         let (op_timeout, full_read_timeout) = self.timeouts()?;
         let workers = self.workers(workload, &*load, topology, policy)?;
-        let [concurrency, long_timeout_clients, readers] = workers;
         Ok(ClientSettings {
             workload,
             mix: self.mix.clone(),
@@ -151,9 +155,9 @@ impl Draft {
             maelstrom: self.maelstrom.clone(),
             key_lifetimes,
             rate: within("rate", self.rate(workers), RATE)?,
-            concurrency,
-            long_timeout_clients,
-            readers,
+            concurrency: workers.standard,
+            long_timeout_clients: workers.long_timeout,
+            readers: workers.readers,
             op_timeout,
             full_read_timeout,
         })
@@ -250,17 +254,15 @@ impl Draft {
         model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(nodes)))
     }
 
-    fn rate(&self, workers: [u32; 3]) -> u32 {
+    fn rate(&self, workers: WorkerCounts) -> u32 {
         let declared = self.system.as_ref().and_then(|system| system.rate);
         let rate = self.rate.or(declared.map(|rate| rate.get().into()));
-        rate.unwrap_or(default_rate(workers))
+        rate.unwrap_or(workers.default_rate())
     }
 
     fn node_count(&self, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
-        let (options, system) = (
-            self.options.clone().unwrap_or_default(),
-            self.system.as_ref(),
-        );
+        let options = self.options.clone().unwrap_or_default();
+        let system = self.system.as_ref();
         let min = system.map_or(1, |system| system.min_nodes(&options));
         let listed = system
             .map(Description::external_nodes)
@@ -274,11 +276,13 @@ impl Draft {
         }
         // Flags or a binary of the user's own may be meant for the fixed default.
         let is_free = self.node_flags.is_none() && self.node_binary.is_none();
-        let sizes = target
-            .sizes()
-            .filter(|_| is_free && self.has_default_faults());
-        let varied =
-            sizes.map(|sizes| size(&(min.max(*sizes.start())..=min.max(*sizes.end())), seed));
+        let varied = match target.sizes() {
+            Some(sizes) if is_free && self.has_default_faults() => {
+                let allowed = min.max(*sizes.start())..=min.max(*sizes.end());
+                Some(size(&allowed, seed))
+            }
+            _ => None,
+        };
         let fixed = min.max(system.map_or(5, Description::default_nodes));
         let default = listed.or(varied).unwrap_or(fixed);
         let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;

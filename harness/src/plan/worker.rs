@@ -148,7 +148,7 @@ impl Worker {
 
     /// Returns the mean time between two requests of this worker.
     pub(crate) fn mean_gap(&self, plan: &Plan) -> Duration {
-        let part = f64::from(self.role.share()) / f64::from(plan.shares());
+        let part = f64::from(self.role.share()) / f64::from(plan.worker_counts().shares());
         Duration::from_secs_f64(1.0 / (part * f64::from(plan.clients.rate)))
     }
 
@@ -171,16 +171,26 @@ impl Worker {
     }
 }
 
-/// Returns the sum of the relative request rates of the given numbers of workers.
-fn shares([standard, long_timeout, readers]: [u32; 3]) -> u32 {
-    let of = |role: Role, count| role.share() * count;
-    of(Role::Standard, standard) + of(Role::LongTimeout, long_timeout) + of(Role::Reader, readers)
+/// The number of workers of each kind.
+#[derive(Clone, Copy)]
+pub(super) struct WorkerCounts {
+    pub(super) standard: u32,
+    pub(super) long_timeout: u32,
+    pub(super) readers: u32,
 }
 
-/// Returns the default total rate, in operations per second, for the given numbers of standard
-/// workers, long-timeout workers and readers.
-pub(super) fn default_rate(workers: [u32; 3]) -> u32 {
-    (DEFAULT_RATE * shares(workers)).div_ceil(Role::Standard.share())
+impl WorkerCounts {
+    /// Returns the sum of the relative request rates of the workers.
+    fn shares(self) -> u32 {
+        Role::Standard.share() * self.standard
+            + Role::LongTimeout.share() * self.long_timeout
+            + Role::Reader.share() * self.readers
+    }
+
+    /// Returns the default total rate, in operations per second.
+    pub(super) fn default_rate(self) -> u32 {
+        (DEFAULT_RATE * self.shares()).div_ceil(Role::Standard.share())
+    }
 }
 
 impl Plan {
@@ -198,12 +208,7 @@ impl Plan {
 
     /// Returns true unless the user or the target set a rate, which bursts must then respect.
     fn has_default_rate(&self) -> bool {
-        self.clients.rate
-            == default_rate([
-                self.clients.concurrency,
-                self.clients.long_timeout_clients,
-                self.clients.readers,
-            ])
+        self.clients.rate == self.worker_counts().default_rate()
     }
 
     /// Returns true if the faults set the pace. A rate that the user chose takes precedence.
@@ -213,13 +218,12 @@ impl Plan {
         self.faults.policy().sets_pace && (is_declared || self.has_default_rate())
     }
 
-    /// Returns the sum of the relative request rates of all workers.
-    fn shares(&self) -> u32 {
-        shares([
-            self.clients.concurrency,
-            self.clients.long_timeout_clients,
-            self.clients.readers,
-        ])
+    fn worker_counts(&self) -> WorkerCounts {
+        WorkerCounts {
+            standard: self.clients.concurrency,
+            long_timeout: self.clients.long_timeout_clients,
+            readers: self.clients.readers,
+        }
     }
 
     /// Returns true if the worker with index `worker` has a short timeout.
@@ -228,7 +232,8 @@ impl Plan {
             self.clients.concurrency - self.special_role_counts().1..self.clients.concurrency;
         let first_reader = self.clients.concurrency + self.clients.long_timeout_clients;
         let readers = first_reader..first_reader + self.short_timeout_readers();
-        u32::try_from(worker).is_ok_and(|it| short_timeout.contains(&it) || readers.contains(&it))
+        u32::try_from(worker)
+            .is_ok_and(|index| short_timeout.contains(&index) || readers.contains(&index))
     }
 
     fn short_timeout_readers(&self) -> u32 {
@@ -255,10 +260,8 @@ impl Plan {
     /// Returns all workers. Standard workers, long-timeout workers and readers are each assigned to
     /// nodes round-robin.
     pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
-        let (nodes, timeout) = (
-            usize::from(self.topology().serving_count()),
-            self.clients.op_timeout.0,
-        );
+        let nodes = usize::from(self.topology().serving_count());
+        let timeout = self.clients.op_timeout.0;
         let capabilities = self.capabilities();
         // Only built-in operations can be rewritten.
         let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
@@ -316,7 +319,7 @@ impl Draft {
         load: &dyn Workload,
         topology: &Topology,
         policy: FaultPolicy,
-    ) -> Result<[u32; 3], PlanError> {
+    ) -> Result<WorkerCounts, PlanError> {
         let concurrency = within(
             "concurrency",
             self.concurrency.unwrap_or(10),
@@ -346,7 +349,11 @@ impl Draft {
                 "readers must be 0, got {readers}: workload {workload} has no reads before its \
                  final phase"
             ))),
-            _ => Ok([concurrency, long_timeout, readers]),
+            _ => Ok(WorkerCounts {
+                standard: concurrency,
+                long_timeout,
+                readers,
+            }),
         }
     }
 }
@@ -360,7 +367,7 @@ mod tests {
     fn every_workload_has_short_timeout_workers_and_schedules_bursty_ones() {
         // The bundled node does not serve `log`.
         let workloads = WorkloadName::all().filter(|name| name.as_str() != "log");
-        let cases = workloads.flat_map(|it| [(it, "swarm", 2), (it, "mixed", 0)]);
+        let cases = workloads.flat_map(|workload| [(workload, "swarm", 2), (workload, "mixed", 0)]);
         for (workload, nemesis, pausing) in cases {
             let plan = plan(&format!("workload = '{workload}'; nemesis = '{nemesis}'")).unwrap();
             let short = plan.clients.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
@@ -384,8 +391,8 @@ mod tests {
         for (nemesis, expected) in [("mixed", &[0, 1, 2][..]), ("swarm", &[])] {
             let plan = plan(&format!("nemesis = '{nemesis}'; nodes = 3")).unwrap();
             let readers = plan.each_worker().filter(Worker::is_reader);
-            let slow = readers.filter(|it| it.deadline > plan.clients.op_timeout.0);
-            assert_eq!(Vec::from_iter(slow.map(|it| it.node)), expected);
+            let slow = readers.filter(|reader| reader.deadline > plan.clients.op_timeout.0);
+            assert_eq!(Vec::from_iter(slow.map(|reader| reader.node)), expected);
         }
     }
 }

@@ -27,7 +27,11 @@ impl Draft {
         if let Some(settings) = &self.maelstrom {
             return self.select_maelstrom(settings);
         }
-        if self.system.as_ref().is_some_and(|it| it.test_commands) {
+        if self
+            .system
+            .as_ref()
+            .is_some_and(|system| system.test_commands)
+        {
             return self.select_test_commands();
         }
         check_custom(self.workload.as_deref(), self.custom.as_ref()).map_err(PlanError::Invalid)?;
@@ -119,7 +123,10 @@ impl Draft {
     /// Returns the workload of a target with test commands, whose requests are never sent.
     fn select_test_commands(&self) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let own = WorkloadName::CUSTOM;
-        let is_other = self.workload.as_ref().is_some_and(|it| it != own.as_str());
+        let is_other = self
+            .workload
+            .as_ref()
+            .is_some_and(|name| name != own.as_str());
         if is_other || self.custom.is_some() || self.mix.is_some() || self.scenario.is_some() {
             let message = "a target with `test_commands` runs no workload or scenario; remove it";
             return Err(PlanError::Invalid(message.to_owned()));
@@ -144,8 +151,12 @@ impl Draft {
         &self,
         settings: &maelstrom::Settings,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
-        let (name, base) = (settings.workload.name(), settings.workload.base());
-        let is_other = self.workload.as_ref().is_some_and(|it| it != base.as_str());
+        let name = settings.workload.name();
+        let base = settings.workload.base();
+        let is_other = self
+            .workload
+            .as_ref()
+            .is_some_and(|name| name != base.as_str());
         if is_other || self.mix.is_some() || self.custom.is_some() {
             return Err(PlanError::Invalid(format!(
                 "the [maelstrom] table selects the workload {name}; remove the plan's `workload`, \
@@ -155,7 +166,7 @@ impl Draft {
         if self
             .system
             .as_ref()
-            .is_none_or(|it| it.name != maelstrom::TARGET)
+            .is_none_or(|system| system.name != maelstrom::TARGET)
         {
             let message = "a [maelstrom] table requires the target that `ordeal maelstrom test` \
                            describes; remove --target";
@@ -189,7 +200,8 @@ impl Draft {
         }
         if let Some(path) = self.nemesis.take_if(|name| names::is_path(name)) {
             let theme = super::themes::read(path.as_ref())?;
-            (self.nemesis, self.theme) = (Some(theme.name.clone()), Some(vec![theme]));
+            self.nemesis = Some(theme.name.clone());
+            self.theme = Some(vec![theme]);
         }
         let Some(path) = self.workload.take_if(|name| names::is_path(name)) else {
             return Ok(());

@@ -133,7 +133,10 @@ impl<'a> Narrator<'_, 'a> {
     pub(super) fn custom_claim(&self) -> Option<Claim<'a>> {
         let is_searched = AnomalyKind::named(&self.anomaly.kind) == AnomalyKind::NotLinearizable
             && details::is_from_search(self.anomaly);
-        let observer = self.witnesses.first().filter(|_| is_searched)?;
+        if !is_searched {
+            return None;
+        }
+        let observer = self.witnesses.first()?;
         Some(self.unexplained(observer))
     }
 
@@ -142,7 +145,8 @@ impl<'a> Narrator<'_, 'a> {
     }
 
     fn unexplained(&self, observer: &'a Operation) -> Claim<'a> {
-        let (statement, object) = (self.response(observer), key(observer));
+        let statement = self.response(observer);
+        let object = key(observer);
         let text = format!("{statement}, which no order of the operations on {object} explains");
         Claim::new(&AnomalyKind::NotLinearizable, &text, observer, None)
     }
@@ -171,7 +175,8 @@ impl<'a> Narrator<'_, 'a> {
                 format!("before the write of that value began at {invoked}")
             }
             Proof::HeldTwice(first) => {
-                let (holder, since) = (brief(&first.invocation.value), time(first));
+                let holder = brief(&first.invocation.value);
+                let since = time(first);
                 format!("while {holder} had held it since {since}")
             }
         };
@@ -181,7 +186,8 @@ impl<'a> Narrator<'_, 'a> {
 
     /// States that `read` shows the effect of `write` more than once.
     fn duplicate(&self, write: &'a Operation, read: &'a Operation) -> Claim<'a> {
-        let (request, invoked) = (write_text(write, self.subject), at(write.invoked()));
+        let request = write_text(write, self.subject);
+        let invoked = at(write.invoked());
         let text = format!(
             "{request} (sent to {}) was invoked once, at {invoked}, but {} includes it more than \
              once",
@@ -201,7 +207,7 @@ impl<'a> Narrator<'_, 'a> {
         let candidates = self
             .witnesses
             .iter()
-            .filter(|one| one.invocation.f != "read");
+            .filter(|witness| witness.invocation.f != "read");
         let defect = match kind {
             AnomalyKind::DuplicatedWrite if candidates.count() == 1 => {
                 return self.duplicate(write, read);
@@ -209,7 +215,8 @@ impl<'a> Narrator<'_, 'a> {
             AnomalyKind::DuplicatedWrite => "includes a write twice",
             _ => "lacks acknowledged writes",
         };
-        let (request, invoked) = (write_text(write, self.subject), at(write.invoked()));
+        let request = write_text(write, self.subject);
+        let invoked = at(write.invoked());
         let text = format!(
             "{} {defect}, possibly {request} from {invoked}",
             the_read(read)
@@ -224,10 +231,8 @@ impl<'a> Narrator<'_, 'a> {
         let edge = edges
             .into_iter()
             .find(|edge| edge.dependency == Dependency::ReadWrite)?;
-        let (reader, writer) = (
-            *self.witnesses.get(edge.from)?,
-            *self.witnesses.get(edge.to)?,
-        );
+        let reader = *self.witnesses.get(edge.from)?;
+        let writer = *self.witnesses.get(edge.to)?;
         writer
             .success()
             .filter(|acknowledgement| acknowledgement.time < reader.invoked())?;
@@ -258,16 +263,18 @@ impl<'a> Narrator<'_, 'a> {
     /// States that a later operation does not reflect a write, which is the earliest witness.
     fn missing_write(&self, kind: &AnomalyKind) -> Option<Claim<'a>> {
         let all = || self.witnesses.iter().copied();
-        let write = all().min_by_key(|one| one.invocation.index)?;
-        let observer = all().find(|one| one.invocation.index != write.invocation.index)?;
+        let write = all().min_by_key(|witness| witness.invocation.index)?;
+        let observer = all().find(|witness| witness.invocation.index != write.invocation.index)?;
         let result = &observer.success()?.value;
         let is_acknowledged =
             write.success().is_some() && write.completed() < Some(observer.invoked());
-        let (operation, read) = (write_text(write, self.subject), the_read(observer));
+        let operation = write_text(write, self.subject);
+        let read = the_read(observer);
         // A collection or a sum reflects many writes, so its value would not show what is missing.
         let is_aggregate = result.is_array() || result.is_object() || write.invocation.f == "add";
         let omission = format!("{read} does not include it");
-        let (written, time) = (self.response(write), time(write));
+        let written = self.response(write);
+        let time = time(write);
         let text = match (is_aggregate, is_acknowledged) {
             _ if write.invocation.f == "remove" => {
                 format!("{written}, but {read} still includes the element")
@@ -354,7 +361,8 @@ mod tests {
     #[test]
     fn lost_write_is_found_in_either_order() {
         let history = operations("write 2 ok; read null 1");
-        let (write, read) = (&history[0], &history[1]);
+        let write = &history[0];
+        let read = &history[1];
         for witnesses in [[write, read], [read, write]] {
             let claim = claim("lost_write", &witnesses, &history, Voice::Responder).unwrap();
             assert_eq!((claim.observer, claim.contradicted), (read, Some(write)));

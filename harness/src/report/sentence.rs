@@ -153,7 +153,8 @@ pub(super) fn anomalies(verdict: &Verdict) -> Vec<RankedAnomaly<'_>> {
 pub(super) fn rank<'a>(
     axes: impl IntoIterator<Item = (Axis, &'a AxisVerdict)>,
 ) -> Vec<RankedAnomaly<'a>> {
-    let (mut ranked, mut kinds) = (Vec::new(), BTreeSet::new());
+    let mut ranked = Vec::new();
+    let mut kinds = BTreeSet::new();
     for (name, axis) in axes {
         let findings = axis.findings.iter();
         for finding in findings.filter(|finding| finding.validity > Validity::Valid) {
@@ -248,7 +249,9 @@ mod tests {
             anomaly("lost_write", "k3"),
         ];
         let all = anomalies(&sample.verdict);
-        let keys = all.iter().filter_map(|it| it.2.key.as_deref());
+        let keys = all
+            .iter()
+            .filter_map(|(.., anomaly)| anomaly.key.as_deref());
         assert_eq!(keys.collect::<Vec<_>>(), ["k1", "k3", "k2"]);
         // The anomalies of a valid finding are omitted.
         sample.verdict.consistency.findings[0].validity = Validity::Valid;

@@ -70,7 +70,8 @@ pub(super) fn status(validity: Validity) -> &'static str {
 impl Summary {
     /// Summarizes the `verdict` of a run. `texts` describe its first anomalies.
     pub(super) fn of_run(verdict: &Verdict, texts: Vec<AnomalyText>) -> Self {
-        let (consistency, durability) = (&verdict.consistency, &verdict.durability);
+        let consistency = &verdict.consistency;
+        let durability = &verdict.durability;
         let mut notes = [super::findings::notes(verdict), notes(verdict)].concat();
         notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
@@ -78,7 +79,7 @@ impl Summary {
         let has_history = consistency
             .findings
             .iter()
-            .any(|it| !Check::NoHistory.produced(it));
+            .any(|finding| !Check::NoHistory.produced(finding));
         if !has_history {
             lines.push(axis_line(Axis::Consistency, consistency));
         }
@@ -129,13 +130,13 @@ impl Summary {
     /// Returns the opening sentence of a failed verdict, which is that of its first anomaly.
     pub(super) fn lead(&self) -> Option<&str> {
         let has_failed = self.exit.validity() == Validity::Invalid || self.exit == Exit::Known;
-        let first = self.anomalies.first().filter(|_| has_failed)?;
-        Some(&first.sentence)
+        let first = self.anomalies.first()?;
+        has_failed.then_some(first.sentence.as_str())
     }
 
     /// Returns the number of anomalies that the first `shown` descriptions do not stand for.
     pub(super) fn anomalies_after(&self, shown: usize) -> usize {
-        let counts = self.anomalies.iter().take(shown).map(|it| it.count);
+        let counts = self.anomalies.iter().take(shown).map(|text| text.count);
         counts.fold(self.anomaly_count, usize::saturating_sub)
     }
 
@@ -145,13 +146,19 @@ impl Summary {
     pub(super) fn anomaly_paragraphs(&self, max: usize) -> Vec<(usize, Vec<String>)> {
         let numbered = (1..).zip(&self.anomalies).take(max).map(|(number, text)| {
             let is_lead = number == 1 && self.lead().is_some();
-            let details = text.details.iter().cloned();
-            let details = details.filter(|_| number == 1 || !text.is_complete);
-            let sentence = Some(text.sentence.clone()).filter(|_| !is_lead);
-            let paragraphs = sentence.into_iter().chain(text.steps()).chain(details);
-            (number, Vec::from_iter(paragraphs))
+            let mut paragraphs = Vec::new();
+            if !is_lead {
+                paragraphs.push(text.sentence.clone());
+            }
+            paragraphs.extend(text.steps());
+            if number == 1 || !text.is_complete {
+                paragraphs.extend_from_slice(&text.details);
+            }
+            (number, paragraphs)
         });
-        numbered.filter(|(_, it)| !it.is_empty()).collect()
+        numbered
+            .filter(|(_, paragraphs)| !paragraphs.is_empty())
+            .collect()
     }
 
     /// Returns the column headings of the table.
@@ -178,7 +185,8 @@ impl Row {
 
 /// Returns the labeled remarks that qualify the result of a run.
 fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
-    let (consistency, names) = (&verdict.consistency, verdict.defects.join(", "));
+    let consistency = &verdict.consistency;
+    let names = verdict.defects.join(", ");
     let defects = format!("{names} (seeded, so a violation is expected)");
     let episode = |EpisodeRef { number, theme }: &EpisodeRef| {
         format!("{number} ({theme}); episode.toml in the run directory repeats it alone")
@@ -188,7 +196,12 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let has_failed = consistency.validity.max(verdict.durability.validity) == Validity::Invalid;
     let documented = verdict.guarantees.documented_loss.clone();
     let mut causes = verdict.groups.iter().filter_map(|group| group.cause);
-    let has_lost = |cause: Cause| verdict.lost_files.iter().any(|it| it.fault == cause.fault);
+    let has_lost = |cause: Cause| {
+        verdict
+            .lost_files
+            .iter()
+            .any(|lost| lost.fault == cause.fault)
+    };
     let is_doubtful = verdict.sync_ignored && causes.any(has_lost);
     let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
                    this with `ordeal replay --disk ext4`";
@@ -197,9 +210,12 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         ("episode", verdict.episode.as_ref().map(episode)),
         ("early stop", verdict.interrupted.clone()),
         ("hint", hint.map(|hint| hint.details.to_string())),
-        ("documented", documented.filter(|_| has_failed)),
+        ("documented", if has_failed { documented } else { None }),
         ("outages", tolerated_outages(verdict)),
-        ("converged", verdict.convergence.map(|it| it.to_string())),
+        (
+            "converged",
+            verdict.convergence.map(|outcome| outcome.to_string()),
+        ),
         ("disks", is_doubtful.then(|| warning.to_owned())),
     ];
     let present = |(label, text): (_, Option<String>)| Some((label, text?));
@@ -271,7 +287,7 @@ fn level_detail(finding: &Finding) -> Option<String> {
     let statistic = |name: &str| finding.statistics.get(name);
     let level = |name: &str| statistic(name)?.as_str();
     let is_strictest = |level: &&str| matches!(*level, "linearizable" | "strict-serializable");
-    let strongest = level("level").filter(|it| !is_strictest(it));
+    let strongest = level("level").filter(|name| !is_strictest(name));
     let strongest = strongest.and(level("strongest_level"));
     let strongest = strongest.map(|level| format!("strongest level that holds: {level}"));
     let kinds = statistic("permitted").and_then(|counts| counts.as_object());
@@ -320,7 +336,9 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
     // Only the last value of a register is left for the final reads to check.
     let is_register = |finding: &Finding| Check::Linearizability.produced(finding);
     let mut findings = consistency.findings.iter();
-    if lost == 0 && findings.any(|one| is_register(one) && one.validity == Validity::Invalid) {
+    if lost == 0
+        && findings.any(|finding| is_register(finding) && finding.validity == Validity::Invalid)
+    {
         parts.push("these cannot show a write that was lost and then overwritten".to_owned());
     }
     for finding in &axis.findings {

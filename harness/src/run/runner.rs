@@ -114,7 +114,8 @@ impl<'a> Runner<'a> {
         if plan.phases.stop_on_violation
             && let Some(watched) = plan.monitor(&*setting.workload)
         {
-            let (known, violation) = (setting.known.clone(), setting.violation.clone());
+            let known = setting.known.clone();
+            let violation = setting.violation.clone();
             let events = watch(watched, known, live.clone(), violation);
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
@@ -192,19 +193,25 @@ impl<'a> Runner<'a> {
     /// Stops the nodes and all clients.
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         self.live.end();
-        let (mut record, deployed, observers) = (self.record, self.deployed, self.observers);
+        let mut record = self.record;
+        let deployed = self.deployed;
+        let observers = self.observers;
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployed.irregularity());
         record.facts.extend(self.cluster.stepped_back.fact());
-        let points = deployed.disks.as_ref().and_then(|it| it.crash_points());
+        let points = deployed
+            .disks
+            .as_ref()
+            .and_then(|disks| disks.crash_points());
         record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
-            let (earlier, stopped) = (deployed.deaths().len(), deployed.stop());
+            let earlier = deployed.deaths().len();
+            let stopped = deployed.stop();
             drop((self.output, self.log_times));
             let mut deaths = deployed.deaths();
-            for it in &mut deaths[earlier..] {
-                it.death.status.push_str(", during the final shutdown");
+            for late in &mut deaths[earlier..] {
+                late.death.status.push_str(", during the final shutdown");
             }
             stopped.map(|()| (deaths, digests))
         });
@@ -230,7 +237,8 @@ fn first_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -
 
 /// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
 fn stopper(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
-    let (stops, violation) = (plan.phases.stop_on_violation, setting.violation.clone());
+    let stops = plan.phases.stop_on_violation;
+    let violation = setting.violation.clone();
     let known = setting.known.clone();
     Box::new(move |event| {
         let is_known = |error: Signature| known.iter().any(|entry| entry.has_symptom(&error));

@@ -74,15 +74,19 @@ impl<'a> Scene<'a> {
     /// results of `involved`.
     fn between(first: &Witness, to: Time, involved: &[&'a Witness], course: &Course<'a>) -> Self {
         // Every node has to answer the final reads, so their leaders say nothing about the place.
-        let involved = involved.iter().copied().filter(|one| !one.is_final);
-        let answered = involved.clone().filter(|one| one.is_ok);
-        let answer = |one: &'a Witness| Some((one.node.as_deref()?, one.invoked, one.completed));
+        let involved = involved.iter().copied().filter(|witness| !witness.is_final);
+        let answered = involved.clone().filter(|witness| witness.is_ok);
+        let answer = |witness: &'a Witness| {
+            Some((witness.node.as_deref()?, witness.invoked, witness.completed))
+        };
         Scene {
             from: first.invoked,
             until: to,
             to,
             time: first.completed,
-            nodes: involved.flat_map(|one| one.deciders(course)).collect(),
+            nodes: involved
+                .flat_map(|witness| witness.deciders(course))
+                .collect(),
             observer: None,
             effect: Effect::Conflict,
             answers: answered.filter_map(answer).collect(),
@@ -92,12 +96,12 @@ impl<'a> Scene<'a> {
     /// Returns the scene of `operations`, of which the first shows the anomaly.
     fn of_conflict(mut operations: Vec<&'a Witness>, course: &Course<'a>) -> Option<Self> {
         let observer = operations.first()?.node.as_deref();
-        operations.sort_by_key(|one| one.invoked);
+        operations.sort_by_key(|witness| witness.invoked);
         let last = last_answered(&operations)?;
         // The last operation conflicts with the latest of those that had ended when it began.
         let ended = operations
             .iter()
-            .rposition(|one| one.completed < last.invoked);
+            .rposition(|witness| witness.completed < last.invoked);
         let involved = &operations[ended.unwrap_or(0)..];
         let mut scene = Scene::between(involved[0], last.completed, involved, course);
         if !last.is_final {
@@ -176,5 +180,5 @@ impl<'a> Scene<'a> {
 /// Returns the successful operation that completed last, or else the last of any outcome.
 fn last_answered<'a>(operations: &[&'a Witness]) -> Option<&'a Witness> {
     let operations = operations.iter().copied();
-    operations.max_by_key(|one| (one.is_ok, one.completed))
+    operations.max_by_key(|witness| (witness.is_ok, witness.completed))
 }

@@ -25,7 +25,7 @@ impl<'a> ServiceCoverage<'a> {
         is_relevant: impl Fn(Kind, u64) -> bool,
     ) -> Round<'a> {
         let mut unanswered = tally.unanswered(&self.kinds);
-        unanswered.retain(|it| is_relevant(it.kind, it.invoked));
+        unanswered.retain(|shortfall| is_relevant(shortfall.kind, shortfall.invoked));
         Round {
             faults: faults.collect(),
             unanswered,
@@ -36,18 +36,23 @@ impl<'a> ServiceCoverage<'a> {
     /// that an outage ended, because it held its faults for as long as any run would. But if that
     /// leaves at most half of the required ones, the run has tested too little.
     fn episodes(&self) -> Vec<Series<'a, &'a str>> {
-        let (planned, record) = (&self.evidence.plan.faults, &self.evidence.record);
+        let planned = &self.evidence.plan.faults;
+        let record = &self.evidence.record;
         let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
         let is_time_up = (planned.policy().is_timed || record.limit.is_some())
             && record.interrupted.is_none()
-            && record.episodes.last().is_some_and(|it| is_stop(it.halt));
+            && record
+                .episodes
+                .last()
+                .is_some_and(|last| is_stop(last.halt));
         let all = (1..).zip(planned.episodes()).map(|(number, episode)| {
-            let mut runs = record.episodes.iter().filter(|it| it.number == number);
+            let mut runs = record.episodes.iter().filter(|run| run.number == number);
             let rounds = runs.clone();
-            let rounds = rounds.flat_map(|it| it.rounds.iter().zip(&episode.rounds));
+            let rounds = rounds.flat_map(|run| run.rounds.iter().zip(&episode.rounds));
             let rounds = rounds.map(|(played, round)| {
                 let is_whole = played.faults.len() >= round.faults().count();
-                let is_own = |it: &&FaultReport| is_whole && played.faults.contains(&it.planned.id);
+                let is_own =
+                    |fault: &&FaultReport| is_whole && played.faults.contains(&fault.planned.id);
                 let tally = self.periods.starting_at(played.start_ns);
                 self.round(record.faults.iter().filter(is_own), &tally, |kind, _| {
                     kind == Kind::Write
@@ -58,17 +63,19 @@ impl<'a> ServiceCoverage<'a> {
             Series {
                 subject: episode.theme.as_str(),
                 rounds: rounds.collect(),
-                is_required: episode.required && (!is_time_up || runs.any(|it| !is_stop(it.halt))),
+                is_required: episode.required
+                    && (!is_time_up || runs.any(|run| !is_stop(run.halt))),
             }
         });
         let mut all = Vec::from_iter(all);
         let has_outage = |number| {
             let mut runs = record.episodes.iter();
-            runs.any(|it| it.number == number && it.outage.is_some())
+            runs.any(|run| run.number == number && run.outage.is_some())
         };
-        let required = (1..).zip(&mut all).filter(|(_, it)| it.is_required);
-        let (excused, others): (Vec<_>, Vec<_>) = required
-            .partition(|(number, it)| has_outage(*number) && !it.rounds.iter().any(Round::counts));
+        let required = (1..).zip(&mut all).filter(|(_, series)| series.is_required);
+        let (excused, others): (Vec<_>, Vec<_>) = required.partition(|(number, series)| {
+            has_outage(*number) && !series.rounds.iter().any(Round::counts)
+        });
         if excused.len() < others.len() {
             for (_, series) in excused {
                 series.is_required = false;
@@ -80,16 +87,19 @@ impl<'a> ServiceCoverage<'a> {
     /// Returns a series for each class of faults. The faults of a schedule overlap and do not wait
     /// for clients, so they share their periods, and a rare kind of operation is not relevant.
     pub(super) fn classes(&self) -> Vec<Series<'a, FaultKind>> {
-        let (faults, around) = (&self.evidence.record.faults, self.around());
-        let classes = BTreeSet::from_iter(faults.iter().map(|it| it.planned.fault.class()));
+        let faults = &self.evidence.record.faults;
+        let around = self.around();
+        let classes = BTreeSet::from_iter(faults.iter().map(|fault| fault.planned.fault.class()));
         let is_silent = around.unanswered(&self.kinds).len() == self.kinds.len();
         let is_relevant = |_, sent| is_silent || sent >= SAMPLE;
         let all = classes.into_iter().map(|class| {
-            let own = faults.iter().filter(|it| it.planned.fault.class() == class);
+            let own = faults
+                .iter()
+                .filter(|fault| fault.planned.fault.class() == class);
             let round = |fault| self.round([fault].into_iter(), &around, is_relevant);
             Series {
                 subject: class,
-                is_required: own.clone().all(|it| is_required(self.evidence, it)),
+                is_required: own.clone().all(|fault| is_required(self.evidence, fault)),
                 rounds: own.map(round).collect(),
             }
         });
@@ -99,19 +109,22 @@ impl<'a> ServiceCoverage<'a> {
     /// Returns a series for each period of a schedule that lasted an election timeout. An episode
     /// would have held those faults until clients were answered.
     pub(super) fn held(&self) -> Vec<Series<'a, IntervalNs>> {
-        let (plan, record) = (&self.evidence.plan, &self.evidence.record);
+        let plan = &self.evidence.plan;
+        let record = &self.evidence.record;
         if plan.faults.policy().records_rounds {
             return Vec::new();
         }
         let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.election_timeout());
         let long = self.periods.0.iter();
-        let long = long.filter(|it| is_long(it.0));
+        let long = long.filter(|(period, _)| is_long(*period));
         let all = long.map(|(period, tally)| {
             let mut faults = confirmed(&record.faults);
-            let fault = faults.find(|(_, it)| it.0 <= period.0 && period.0 <= it.1);
-            let round = self.round(fault.map(|it| it.0).into_iter(), tally, |_, sent| {
-                sent >= SAMPLE
-            });
+            let fault = faults.find(|(_, (from, to))| (*from..=*to).contains(&period.0));
+            let round = self.round(
+                fault.map(|(report, _)| report).into_iter(),
+                tally,
+                |_, sent| sent >= SAMPLE,
+            );
             Series {
                 subject: *period,
                 is_required: true,
@@ -123,14 +136,20 @@ impl<'a> ServiceCoverage<'a> {
 
     /// Returns the `episodes` finding.
     pub(super) fn rounds_finding(&self) -> Finding {
-        let (planned, all) = (&self.evidence.plan.faults, self.episodes());
+        let planned = &self.evidence.plan.faults;
+        let all = self.episodes();
         let counts = all.iter().map(|series| EpisodeCount {
             theme: series.subject.to_owned(),
             required: series.is_required,
             rounds: series.rounds.len(),
-            counted: series.rounds.iter().filter(|it| it.counts()).count(),
+            counted: series.rounds.iter().filter(|round| round.counts()).count(),
         });
-        let halt = self.evidence.record.episodes.last().and_then(|it| it.halt);
+        let halt = self
+            .evidence
+            .record
+            .episodes
+            .last()
+            .and_then(|last| last.halt);
         let facts = EpisodeCoverage {
             episodes: counts.collect(),
             ended_in_outage: halt == Some(Halt::Silent) && planned.availability().is_some(),
@@ -148,7 +167,9 @@ impl<'a> ServiceCoverage<'a> {
 /// never have: a fault is required if the user named its class, or else if it was bound to take
 /// effect and `--time` did not cut it off.
 fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
-    let (plan, record, spec) = (&evidence.plan, &evidence.record, &fault.planned.fault);
+    let plan = &evidence.plan;
+    let record = &evidence.record;
+    let spec = &fault.planned.fault;
     if plan.faults.policy().records_rounds {
         return false;
     }

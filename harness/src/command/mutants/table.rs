@@ -34,15 +34,17 @@ pub(super) fn line(outcome: &MutantOutcome) -> String {
 /// first measurement.
 pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &MutantsArgs) -> Table {
     let modes = args.black_box_modes();
-    let (mut figures, mut tables, mut is_enough) = (Vec::new(), String::new(), true);
+    let mut figures = Vec::new();
+    let mut tables = String::new();
+    let mut is_enough = true;
     for &black_box in modes {
         // `--until-found` does not repeat with the trace what was found without it.
-        let is_implied = |one: &MutantOutcome| {
-            args.until_found && one.black_box && one.defect.is_some() && one.has_found()
+        let is_implied = |outcome: &MutantOutcome| {
+            args.until_found && outcome.black_box && outcome.defect.is_some() && outcome.has_found()
         };
         let outcomes = outcomes
             .iter()
-            .filter(|one| one.black_box == black_box || is_implied(one));
+            .filter(|outcome| outcome.black_box == black_box || is_implied(outcome));
         let part = measurement(&outcomes.collect::<Vec<_>>(), defects, args);
         let title = match (black_box, modes.len()) {
             (true, _) => "**Black box, with the nodes' trace off.**\n",
@@ -80,8 +82,11 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
     // For each detected defect: whether it is in tier 1, and the median time to detection.
     let mut found = Vec::new();
     for mutant in defects {
-        let (name, summary, notes) = (mutant.name, mutant.summary, mutant.notes);
-        let (tier, origin) = (2 - u8::from(notes.is_tier_1), notes.origin.unwrap_or("–"));
+        let name = mutant.name;
+        let summary = mutant.summary;
+        let notes = mutant.notes;
+        let tier = if notes.is_tier_1 { 1 } else { 2 };
+        let origin = notes.origin.unwrap_or("–");
         let row = format!("| `{name}` | {tier} | {summary} | {origin} |");
         let runs = of(Some(name));
         let hits: Vec<&&MutantOutcome> = runs.iter().filter(|run| run.has_found()).collect();
@@ -90,18 +95,27 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
             continue;
         };
         found.push((notes.is_tier_1, ms));
-        let (by, hits, runs) = (detectors(&hits), hits.len(), runs.len());
+        let by = detectors(&hits);
+        let hits = hits.len();
+        let runs = runs.len();
         let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
     }
-    let (all, count, seeds, time) = (defects.len(), found.len(), args.seeds, args.time);
+    let all = defects.len();
+    let count = found.len();
+    let seeds = args.seeds;
+    let time = args.time;
     let runs = time.map_or("default runs".to_owned(), |time| format!("runs of {time}"));
     let limit = if args.until_found { "up to " } else { "" };
     let mut text =
         format!("{count} of {all} defects were found, with {limit}{seeds} {runs} per defect.\n");
     found.retain(|(is_tier_1, _)| *is_tier_1);
     if let Some(ms) = median(found.iter().map(|(_, ms)| *ms).collect()) {
-        let all = defects.iter().filter(|one| one.notes.is_tier_1).count();
-        let (count, after) = (found.len(), seconds(ms));
+        let all = defects
+            .iter()
+            .filter(|mutant| mutant.notes.is_tier_1)
+            .count();
+        let count = found.len();
+        let after = seconds(ms);
         let _ = writeln!(text, "Tier 1: {count} of {all}, in a median of {after} s.");
     }
     let controls = of(None);
@@ -113,11 +127,21 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
          {undecided} were undecided.",
         controls.len()
     );
+    Measurement {
+        figures: text,
+        tables: tables(&rows, &missed),
+        found: count,
+        has_false_alarm: false_alarms > 0,
+    }
+}
+
+/// Formats the tables of the defects that were `found` and `missed`, given their rows.
+fn tables(found: &str, missed: &str) -> String {
     let mut tables = String::new();
     for (head, rows) in [
         (
             "| found | tier | bug | seen in | runs | detected by | median time |",
-            rows,
+            found,
         ),
         ("| not found | tier | bug | seen in | reason |", missed),
     ] {
@@ -126,12 +150,7 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
             let _ = write!(tables, "\n{head}\n|{rule}\n{rows}");
         }
     }
-    Measurement {
-        figures: text,
-        tables,
-        found: count,
-        has_false_alarm: false_alarms > 0,
-    }
+    tables
 }
 
 /// Returns `page` with `table` between the markers. Fails if a marker is missing.

@@ -190,14 +190,12 @@ fn old_style_target_is_stored_as_released() {
     let mut plan = draft.validate(&Targets::default(), || 7).unwrap();
     let faults = faults
         .iter()
-        .map(|one| one.with(one.fault.parse().unwrap()));
+        .map(|planned| planned.with(planned.fault.parse().unwrap()));
     plan.faults = Faults::Schedule(FaultPlan {
         faults: faults.collect(),
     });
-    (
-        plan.injection.timing.await_elections,
-        plan.injection.timing.await_recovery,
-    ) = (false, false);
+    plan.injection.timing.await_elections = false;
+    plan.injection.timing.await_recovery = false;
     assert_eq!(plan.to_toml(), released);
 }
 
@@ -226,9 +224,11 @@ fn renamed_keys_accept_either_spelling_but_not_both() {
 
 #[test]
 fn range_errors_name_the_key_as_spelled() {
-    let (old, new) = ("patient", "long_timeout_clients");
+    let old = "patient";
+    let new = "long_timeout_clients";
     for (key, other) in [(old, new), (new, old)] {
-        let (wrong, right) = (format!("{key} = 5000"), format!("{other} = 1"));
+        let wrong = format!("{key} = 5000");
+        let right = format!("{other} = 1");
         assert_eq!(out_of_range(over("", &wrong)).0, key);
         assert_eq!(out_of_range(over(&wrong, &right)).0, key);
     }

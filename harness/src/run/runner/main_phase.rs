@@ -28,7 +28,8 @@ const UNRECOVERED: &str = "the cluster did not recover from an episode";
 impl Runner<'_> {
     /// Starts the workers and runs them without faults for the warm-up time.
     pub(in crate::run) async fn warm_up(&mut self) -> Result<(), RunError> {
-        let (seed, sessions) = (self.plan.seed, self.connect_workers().await?);
+        let seed = self.plan.seed;
+        let sessions = self.connect_workers().await?;
         for (worker, session) in self.plan.each_worker().zip(sessions) {
             let generator = worker.requests(&*self.setting.workload, seed);
             let pace = WorkerPace::new(&self.plan, worker);
@@ -49,13 +50,15 @@ impl Runner<'_> {
         }
         // Faults would only obscure a crash that needed none.
         let mut crashes = self.deployed.deaths().into_iter();
-        if let Some(first) = crashes.find(|one| !self.cluster.revival.is_known(&one.death)) {
+        if let Some(first) = crashes.find(|crash| !self.cluster.revival.is_known(&crash.death)) {
             let reason = format!("{} crashed during the warm-up", first.death.node);
             drop(self.setting.violation.set(reason));
         }
         // A real cluster's installation is durable long before its first crash.
         let disks = self.deployed.disks.clone();
-        if let Some(disks) = disks.filter(|_| !self.plan.phases.crash_first_start) {
+        if let Some(disks) = disks
+            && !self.plan.phases.crash_first_start
+        {
             tokio::task::spawn_blocking(move || disks.flush()).await??;
         }
         self.control.main_begun.cancel();
@@ -67,7 +70,8 @@ impl Runner<'_> {
     async fn warn_of_a_stall(&self) {
         let counters = &self.context.recorder.counters;
         loop {
-            let ([ok, fail, info], was_waiting) = (counters.read(), counters.in_flight() > 0);
+            let [ok, fail, info] = counters.read();
+            let was_waiting = counters.in_flight() > 0;
             sleep(WARM_UP_STALL).await;
             let now = counters.read();
             let has_tried = was_waiting || now != [ok, fail, info];
@@ -102,7 +106,8 @@ impl Runner<'_> {
                 Ok::<_, ClientError>(session)
             })
         });
-        let (connecting, mut sessions): (Vec<_>, _) = (connecting.collect(), Vec::new());
+        let connecting: Vec<_> = connecting.collect();
+        let mut sessions = Vec::new();
         for session in connecting {
             sessions.push(session.await??);
         }
@@ -141,7 +146,7 @@ impl Runner<'_> {
         let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
         self.record.episodes = std::mem::take(&mut self.episodes.lock());
-        if self.record.episodes.last().and_then(|it| it.halt) == Some(Halt::Unrecovered) {
+        if self.record.episodes.last().and_then(|last| last.halt) == Some(Halt::Unrecovered) {
             self.record
                 .interrupted
                 .get_or_insert_with(|| UNRECOVERED.to_owned());
@@ -165,7 +170,11 @@ impl Runner<'_> {
         let has_restarted = self.restart_late_victims(&records)?;
         let healed = self.setting.clock.now();
         self.record.phases.healed = healed;
-        let last_heal = last_heal(&records, healed).filter(|_| !has_restarted);
+        let last_heal = if has_restarted {
+            None
+        } else {
+            last_heal(&records, healed)
+        };
         self.record.phases.last_heal = last_heal.unwrap_or(healed);
         self.record.faults = records;
         if self.setting.directory.alarm().is_raised() {
@@ -205,7 +214,7 @@ impl Runner<'_> {
     ) -> Result<Injection, RunError> {
         let mut plan = self.plan.clone();
         plan.faults
-            .retain_scheduled(|it| !it.fault.is_in_first_start());
+            .retain_scheduled(|planned| !planned.fault.is_in_first_start());
         self.start_injection(plan, lost_files)
     }
 
