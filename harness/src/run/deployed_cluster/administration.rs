@@ -1,7 +1,7 @@
 //! The fault backend for admin commands. It also starts the nodes that a membership change adds.
 
 use super::nodes::Nodes;
-use super::roster::{Roster, Standing};
+use super::roster::{Roster, Standing, transitions};
 use crate::target::parts::{Task, TaskError};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, AdminCommand, AdminCommandKind, AdminError, NodeStatus};
@@ -133,7 +133,7 @@ impl Administration {
         let started = added
             .iter()
             .filter(is_waiting)
-            .try_for_each(|it| self.nodes.start(*it).map(drop));
+            .try_for_each(|spare| self.nodes.start(*spare).map(drop));
         started.map_err(|error| AdminError::Refused {
             node: at,
             order: command.to_string(),
@@ -143,19 +143,9 @@ impl Administration {
 
     /// Returns the situation in which `command` puts each node that joins without data.
     fn transitions(&self, at: Node, command: &AdminCommand) -> Vec<(Node, Standing)> {
-        let mut changed = match command {
-            AdminCommand::AddLearner(node) => vec![(*node, Standing::Added)],
-            AdminCommand::Remove(node) => vec![(*node, Standing::Outside)],
-            AdminCommand::Change(voters) => {
-                let status = self.nodes.tasks.cluster.status(at);
-                let members = status.and_then(|status| status.members).unwrap_or_default();
-                members
-                    .difference(voters)
-                    .map(|node| (*node, Standing::Outside))
-                    .collect()
-            }
-            _ => Vec::new(),
-        };
+        let status = self.nodes.tasks.cluster.status(at);
+        let members = status.and_then(|status| status.members).unwrap_or_default();
+        let mut changed = transitions(command, &members, |node| self.roster.get(node));
         changed.retain(|(node, _)| self.nodes.lifecycle(*node).joins_empty);
         changed
     }
@@ -164,20 +154,11 @@ impl Administration {
 impl Admin for Administration {
     fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
         self.start_spares(node, command)?;
-        let transitions = self.transitions(node, command);
-        // A node that is already starting must not be erased because a stale status omitted it.
-        let is_repeated = |(subject, next): &(Node, Standing)| {
-            *next == Standing::Added
-                && !matches!(self.roster.get(*subject), Some(Standing::Outside))
-        };
-        let changed = transitions.into_iter().filter(|one| !is_repeated(one));
-        let before: Vec<_> = changed
-            .map(|(subject, next)| {
-                let before = self.roster.get(subject);
-                self.roster.set(subject, Some(next));
-                (subject, before)
-            })
-            .collect();
+        let mut before = Vec::new();
+        for (subject, next) in self.transitions(node, command) {
+            before.push((subject, self.roster.get(subject)));
+            self.roster.set(subject, Some(next));
+        }
         let tasks = &self.nodes.tasks;
         let result = tasks.run(node, &Task::Admin(command.clone()));
         if self.is_polled && result.is_some() {

@@ -6,8 +6,9 @@
 
 use crate::run::cluster_view::ClusterView;
 use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::AdminCommand;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -51,5 +52,45 @@ impl Roster {
             Some(standing) => nodes.insert(node, standing),
             None => nodes.remove(&node),
         };
+    }
+}
+
+/// Returns the nodes whose `standing` changes if a cluster with these `members` gets `command`.
+pub(super) fn transitions(
+    command: &AdminCommand,
+    members: &BTreeSet<Node>,
+    standing: impl Fn(Node) -> Option<Standing>,
+) -> Vec<(Node, Standing)> {
+    match command {
+        // A leader can list a removed node as a learner again without being asked, for example
+        // because of outdated gossip. That node is then only promoted, but must be started too.
+        // A node that is already starting must not be erased because a stale status omitted it.
+        AdminCommand::AddLearner(node) | AdminCommand::Promote(node)
+            if standing(*node) == Some(Standing::Outside) =>
+        {
+            vec![(*node, Standing::Added)]
+        }
+        AdminCommand::Remove(node) => vec![(*node, Standing::Outside)],
+        AdminCommand::Change(voters) => {
+            let removed = members.difference(voters);
+            removed.map(|node| (*node, Standing::Outside)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_removed_node_is_started_empty_when_it_is_wanted() {
+        let node = Node(2);
+        for command in [AdminCommand::AddLearner(node), AdminCommand::Promote(node)] {
+            let from = |standing| transitions(&command, &BTreeSet::new(), |_| standing);
+            assert_eq!(from(Some(Standing::Outside)), [(node, Standing::Added)]);
+            assert_eq!(from(Some(Standing::Starting(Instant::now()))), []);
+            assert_eq!(from(None), []);
+        }
     }
 }
