@@ -33,7 +33,7 @@ mod unhealed;
 mod witness;
 
 pub(crate) use distinct::identify_findings;
-pub(crate) use excuse::{Symptom, can_cause};
+pub(crate) use excuse::{Symptom, can_cause, unexcused_outage};
 pub(crate) use history::{WorkloadResults, check_history};
 pub(crate) use recovery::backoff_ms;
 pub(crate) use unhealed::{has_remaining_fault, member_doubt};

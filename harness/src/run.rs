@@ -48,11 +48,11 @@ mod traffic;
 mod worker;
 
 // Faults.
-mod episodes;
+mod deadline_clock;
 mod fault_states;
 mod injection;
 mod injection_context;
-mod scenario;
+mod steps;
 
 // Recording and the live log.
 mod live;

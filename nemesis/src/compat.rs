@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `Fault`, `FaultClass` | `FaultSpec` with its `FaultAction`, `FaultKind` |
 //! | `PlannedFault`, `Schedule` | `ScheduledFault`, `FaultPlan` |
+//! | `scenario::Step`, `Script`, `Interpreter` | `step::Step`, `StepList`, `Engine` |
 //! | `Effect`, `Proof` | `FaultEffect`, `Confirmation` |
 //! | `FaultEvent`, `FaultRecord`, `Injector` | `FaultUpdate`, `FaultReport`, `FaultDriver` |
 //!
@@ -19,6 +20,7 @@ mod functions;
 mod injector;
 mod planner;
 mod proof;
+pub(crate) mod scenario;
 mod schedule;
 
 use std::collections::BTreeSet;

@@ -5,27 +5,27 @@
 //!  (choices)         (rounds of steps)   (what each round did)
 //! ```
 //!
-//! A round consists of scenario steps. A plan stores its rounds, so it does not depend on the
+//! The engine executes the steps. A plan stores its rounds, so it does not depend on the
 //! themes or the packer of a later version.
 
 mod check;
+mod choice;
 mod deck;
-mod demand;
 mod pace;
 mod packer;
 mod player;
 mod record;
-mod step;
+mod round;
 mod theme;
+mod theme_check;
 mod writer;
 
 pub use self::{
     check::{possible_faults, unsurvivable},
-    demand::Demand,
     packer::{Budget, Packed, estimate, pack},
-    player::{Cluster, FaultStatus, Limits, Now, play},
-    record::{EpisodeRecord, Halt, Outage, RoundRecord},
-    step::{Episode, Round, RoundStep, Traffic},
+    player::{EpisodeListener, Passes, play},
+    record::EpisodeRecord,
+    round::{Episode, Round, Traffic},
     theme::Theme,
     writer::Subject,
 };

@@ -7,15 +7,20 @@ pub use crate::{
     backend::declared::{CustomStep, DeclaredFaults},
     clock::{ClockUsage, TimeInterface, UntranslatedUse},
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
+    deadline::{Deadline, DeadlineClock},
     disk::{
         crash_points::CrashPoints,
         sink::{Sink, Writer},
     },
     doctor::{choose_network, seccomp::choose_disks, unprivileged::examine_unprivileged},
+    engine::{
+        Break, Cluster, Demand, Engine, EngineSettings, FaultRequest, FaultStatus, Halt, Limits,
+        ListedSteps, NumberedStep, Outage, Outcome, Policy, RoundRecord, StepSource, Successes,
+        Tempo,
+    },
     episode::{
-        Budget, Cluster, Demand, Episode, EpisodeRecord, FaultStatus, Halt, Limits, Now, Outage,
-        Packed, Round, RoundRecord, RoundStep, Subject, Theme, Traffic, estimate, pack, play,
-        possible_faults, unsurvivable,
+        Budget, Episode, EpisodeListener, EpisodeRecord, Packed, Passes, Round, Subject, Theme,
+        Traffic, estimate, pack, play, possible_faults, unsurvivable,
     },
     fault::{
         FaultAction, FaultKind,
@@ -41,8 +46,9 @@ pub use crate::{
         confirmation::{Cause, Confirmation},
     },
     sandbox::guard::{enter_unprivileged, namespace_obstacle},
-    scenario::play::FaultRequest,
+    scenario::script::StepList,
     schedule::fault_plan::FaultPlan,
+    step::{Step, StepTime, WaitLimit, WrittenStep},
     sys::{Machine, show_boot_id},
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{

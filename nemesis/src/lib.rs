@@ -18,6 +18,7 @@
 //! |---|---|
 //! | [`node`], [`grudge`] | nodes, network edges and sets of blocked edges |
 //! | `topology` | roles, replication groups and quorums |
+//! | `deadline` | the clock on which every wait for a cluster ends |
 //! | [`shaping`] | packet effects such as delay and loss |
 //! | [`proof`] | fault outcomes and their evidence |
 //! | `mark`, `intercept` | marks of processes, and a node's one seccomp listener |
@@ -30,7 +31,8 @@
 //! | [`backend`] | the set of fault backends that a deployment provides |
 //! | [`fault`], [`schedule`] | faults and schedules as serializable data |
 //! | [`planner`] | a pure function from nemesis, cluster size, duration and seed to a schedule |
-//! | [`scenario`] | a pure interpreter for scripted steps: inject, wait, expect, heal |
+//! | `step`, `engine` | the step language (inject, wait, expect, heal), and its interpreter |
+//! | [`scenario`] | scripts of steps, and their validation |
 //! | `episode` | themes, the packer that turns them into rounds of steps, and their player |
 //! | [`injector`] | execution of a schedule |
 //! | `unprivileged` | the backends that need no namespaces |
@@ -45,8 +47,10 @@ pub mod backend;
 pub mod clock;
 mod compat;
 mod crash_point;
+mod deadline;
 pub mod disk;
 pub mod doctor;
+mod engine;
 mod episode;
 pub mod fault;
 pub mod grudge;
@@ -66,6 +70,7 @@ pub mod sandbox;
 pub mod scenario;
 pub mod schedule;
 pub mod shaping;
+mod step;
 mod sync;
 mod sys;
 mod text;

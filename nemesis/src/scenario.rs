@@ -24,26 +24,15 @@
 //! A `wait` that times out means that the intended situation was not reached, and ends the
 //! scenario. A failed `expect` is a finding about the target, and the scenario continues.
 
-mod condition;
-pub(crate) mod duration;
-mod line;
-mod names;
-mod observation;
-pub(crate) mod play;
-mod script;
-mod step;
-mod template;
+pub(crate) mod script;
 mod timeline;
 
-pub use self::condition::{Condition, ConditionError};
-pub use self::observation::{FaultState, NodeObservation, Observation};
-pub use self::play::{Action, End, Interpreter, StepEvent, StepStatus, Turn};
-pub use self::script::{Script, ScriptError, StepPair};
-pub use self::step::{Heal, Step, StepDraft, StepError, Workload};
-pub use self::template::{Template, TemplateError};
-pub(crate) use self::{
-    names::BoundNames,
-    template::{Bindings, Unbound, is_name},
-};
+pub use self::script::{ScriptError, StepPair};
+pub use crate::compat::scenario::{Action, End, Interpreter, Script, Step, Turn};
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{Act, Close, Play, Seen, Sight, StepWhat};
+pub use crate::engine::{StepEvent, StepStatus};
+pub use crate::step::{
+    Condition, ConditionError, FaultState, Heal, NodeObservation, Observation, StepDraft,
+    StepError, Template, TemplateError, Workload,
+};

@@ -18,7 +18,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::{fixed_point, joined, named_enum, stored_as_text, unsigned};
+use crate::text::{duration_in, fixed_point, joined, named_enum, stored_as_text, unsigned};
 
 named_enum! {
     /// A kind of packet effect. The variants are in the order in which the notation prints them.
@@ -202,19 +202,13 @@ impl FromStr for Delay {
                  `delay 100us",
             )
         };
-        let mut words = text.split_whitespace();
-        let by_us = words.next().and_then(parse_micros).ok_or_else(error)?;
-        let jitter_us = match words.next() {
-            None => 0,
-            // `+-` is the ASCII spelling of `±`.
-            Some(word) => word
-                .strip_prefix('±')
-                .or_else(|| word.strip_prefix("+-"))
-                .and_then(parse_micros)
-                .ok_or_else(error)?,
-        };
+        // `+-` is the ASCII spelling of `±`.
+        let with_jitter = text.split_once('±').or_else(|| text.split_once("+-"));
+        let (delay, jitter) = with_jitter.unwrap_or((text, "0us"));
+        let by_us = parse_micros(delay).ok_or_else(error)?;
+        let jitter_us = parse_micros(jitter).ok_or_else(error)?;
         let in_bounds = jitter_us <= by_us && by_us <= DELAY_US_MAX;
-        if by_us == 0 || !in_bounds || words.next().is_some() {
+        if by_us == 0 || !in_bounds {
             return Err(error());
         }
         Ok(Self { by_us, jitter_us })
@@ -231,8 +225,7 @@ fn format_micros(us: u32) -> String {
 
 /// Parses a duration such as `10us`, `50ms` or `2s` into microseconds.
 fn parse_micros(text: &str) -> Option<u32> {
-    let units = [("us", 1), ("ms", 1000), ("s", 1_000_000)];
-    quantity(text, units)?.try_into().ok()
+    duration_in(text.trim(), Duration::from_micros(1))
 }
 
 /// Parses an integer followed by one of `units`, and multiplies it by that unit's factor.

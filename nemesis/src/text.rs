@@ -2,7 +2,7 @@
 //! `Display` output and read back with `FromStr`. Also has the shared formatting and number-parsing
 //! functions.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, str::FromStr, time::Duration};
 
 /// Formats `items` and joins them with `separator`.
 pub(crate) fn joined(items: impl IntoIterator<Item: fmt::Display>, separator: &str) -> String {
@@ -13,6 +13,39 @@ pub(crate) fn joined(items: impl IntoIterator<Item: fmt::Display>, separator: &s
 /// Formats `names` and joins them with spaces.
 pub(crate) fn spaced(names: impl IntoIterator<Item: fmt::Display>) -> String {
     joined(names, " ")
+}
+
+/// Formats `words` as `a, b or c`.
+pub(crate) fn listed(words: &[&str]) -> String {
+    match words {
+        [all @ .., last] => format!("{} or {last}", all.join(", ")),
+        [] => String::new(),
+    }
+}
+
+/// Returns the word of `known` that `written` is most likely a misspelling of, if there is one.
+pub(crate) fn similar_word<'a>(written: &str, known: &[&'a str]) -> Option<&'a str> {
+    let distance = |word: &&str| strsim::osa_distance(written, word);
+    let nearest = known.iter().copied().min_by_key(distance)?;
+    (2 * distance(&nearest) < nearest.len()).then_some(nearest)
+}
+
+/// Returns the advice for a word that is not `known`: a similar one, or else all of them.
+pub(crate) fn expected_one_of(written: &str, known: &[&str]) -> String {
+    match similar_word(written, known) {
+        Some(word) => format!("did you mean `{word}`?"),
+        None => format!("expected {}", listed(known)),
+    }
+}
+
+/// Parses a duration such as `1.5s` as a whole number of `unit`s. The syntax is that of the command
+/// line.
+pub(crate) fn duration_in<T: TryFrom<u128>>(text: &str, unit: Duration) -> Option<T> {
+    let ns = humantime::parse_duration(text).ok()?.as_nanos();
+    if !ns.is_multiple_of(unit.as_nanos()) {
+        return None;
+    }
+    T::try_from(ns / unit.as_nanos()).ok()
 }
 
 /// Formats `count` followed by `noun`, which gets a plural `s` unless `count` is 1.
@@ -57,7 +90,7 @@ macro_rules! named_enum {
 
             #[allow(dead_code, reason = "not every enum is parsed")]
             pub(crate) fn from_name(name: &str) -> Option<Self> {
-                Self::ALL.into_iter().find(|it| it.name() == name)
+                Self::ALL.into_iter().find(|variant| variant.name() == name)
             }
         }
 

@@ -6,6 +6,7 @@
 
 use super::assertions::unexcused;
 use super::excuse::EXCUSED_WITHIN;
+use super::excuse::unexcused_outage;
 use super::progress::unplanned_deaths;
 use super::survey::Survey;
 use crate::evidence::Evidence;
@@ -130,10 +131,7 @@ fn about_progress(survey: &Survey<'_>) -> Vec<ClockDoubt> {
         failures.push((Failure::Stall, record.phases.last_heal));
     }
     if evidence.plan.faults.availability().is_some() {
-        let outages = record
-            .episodes
-            .iter()
-            .filter_map(|episode| episode.outage.as_ref());
+        let outages = record.episodes.iter().filter_map(unexcused_outage);
         failures.extend(outages.map(|outage| (Failure::Stall, Time(outage.start_ns))));
     }
     let failed_steps = evidence

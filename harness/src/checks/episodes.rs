@@ -1,5 +1,6 @@
 //! The outages that episodes found, and the episode to which a violation belongs.
 
+use super::excuse::unexcused_outage;
 use super::survey::Survey;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
@@ -13,7 +14,7 @@ use ordeal_checker::history::Time;
 pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let record = &evidence.record;
     let outages = record.episodes.iter().filter_map(|episode| {
-        let outage = episode.outage.as_ref()?;
+        let outage = unexcused_outage(episode)?;
         let faults = record
             .faults
             .iter()

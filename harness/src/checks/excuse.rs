@@ -6,7 +6,7 @@
 use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::{FaultAction, FaultReport, FaultSpec};
+use ordeal_nemesis::internal::{EpisodeRecord, FaultAction, FaultReport, FaultSpec, Outage};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::process::internal::Ending;
 use std::time::Duration;
@@ -69,6 +69,14 @@ pub(crate) fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
         FaultAction::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
         _ => exit.is_self_terminated(),
     }
+}
+
+/// Returns the outage of `episode`, unless a restart showed that a clock's backward step caused it.
+pub(crate) fn unexcused_outage(episode: &EpisodeRecord) -> Option<&Outage> {
+    if episode.has_restarted_stepped_back {
+        return None;
+    }
+    episode.outage.as_ref()
 }
 
 #[cfg(test)]

@@ -26,22 +26,20 @@ fn overload(evidence: &Evidence) -> Option<Overload> {
     excusing_overload(&evidence.record, evidence.plan.phases.recovery_bound.0)
 }
 
-/// Returns the overload that can explain a missed recovery `bound`. It explains no outage that
-/// lasted until the nodes had had the bound's worth of CPU time, as the wait after an episode does.
+/// Returns the overload that can explain a missed recovery `bound`. A wait that has followed the
+/// clock for deadlines needs no excuse, so this applies only to the runs of earlier releases.
 fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
-    let (load, at) = (&record.machine_load, &record.phases);
-    if record
-        .episodes
-        .last()
-        .is_some_and(|it| it.halt == Some(Halt::Unrecovered))
-    {
+    let last_halt = record.episodes.last().and_then(|episode| episode.halt);
+    if record.real_bound_ms.is_some() || last_halt == Some(Halt::Unrecovered) {
         return None;
     }
+    let load = &record.machine_load;
+    let at = &record.phases;
     let Some(start) = record.extended_probe_start else {
         return load.overload(at.last_heal, at.recovered);
     };
-    let is_outlasted = record.served.iter().all(Option::is_none)
-        && load.effective_time(start, at.recovered) >= bound;
+    let is_outlasted =
+        record.served.iter().all(Option::is_none) && load.worked(start, at.recovered) >= bound;
     let first_end = Time(start.0.saturating_add(nanos(bound)));
     load.overload(at.last_heal, first_end)
         .filter(|_| !is_outlasted)

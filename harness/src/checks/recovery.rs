@@ -84,10 +84,8 @@ impl<'a> RecoveryObserver<'a> {
     pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
         let plan = &evidence.plan;
         let kinds = probe.each_ref().map(|it| ProbedKind::of(it, plan));
-        let (last_heal, bound) = (
-            evidence.record.phases.last_heal,
-            plan.phases.recovery_bound.0,
-        );
+        let last_heal = evidence.record.phases.last_heal;
+        let bound = evidence.record.recovery_bound(plan.phases.recovery_bound.0);
         RecoveryObserver {
             evidence,
             recovery: RecoveryTracker::after(last_heal, kinds, plan.kinds(), bound),

@@ -1,4 +1,4 @@
-//! Turns the outcomes of a scenario's steps into findings.
+//! Turns the outcomes of steps into findings.
 //!
 //! A missed step means that the scenario did not run as written, so it affects coverage. A failed
 //! expectation is a property of the target, so it affects progress.
@@ -8,7 +8,8 @@ use crate::finding::check::Check;
 use crate::finding::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::scenario::{Condition, Step, StepEvent, StepStatus};
+use ordeal_nemesis::internal::Step;
+use ordeal_nemesis::scenario::{Condition, StepEvent, StepStatus};
 
 /// Returns the steps that ended with `status`.
 fn failed_steps(steps: &[StepEvent], status: StepStatus) -> Vec<FailedStep> {
@@ -53,26 +54,35 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 
 /// Checks that no `expect` step failed. Returns `None` if the plan has no such step.
 ///
-/// Expectations have deadlines, so an overload makes their failure inconclusive. It cannot
+/// Expectations are in real time, so an overload makes their failure inconclusive. It cannot
 /// explain an operation that succeeded although `no ok` was expected.
 pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let steps = evidence.plan.faults.steps();
-    let is_expectation = |step: &&Step| matches!(step, Step::Expect { .. });
-    let expected = steps.iter().filter(is_expectation).count();
-    let (load, at) = (&evidence.record.machine_load, &evidence.record.phases);
-    let overload = load.overload(at.main, at.stopped);
+    let step = |number: usize| evidence.plan.faults.all_steps().nth(number.checked_sub(1)?);
+    let is_expectation = |step: &Step| matches!(step, Step::Expect { .. });
+    let planned = evidence
+        .plan
+        .faults
+        .all_steps()
+        .filter(|step| is_expectation(step));
+    // Episodes that fill a set time evaluate their steps repeatedly.
+    let evaluated = evidence.steps.iter().filter(|event| {
+        event.what == StepStatus::Begun && step(event.step).is_some_and(is_expectation)
+    });
+    let expected = planned.count().max(evaluated.count());
     let failed = failed_steps(&evidence.steps, StepStatus::Failed);
-    let forbids_success = |failed: &FailedStep| {
-        let step = steps.get(failed.step.wrapping_sub(1));
-        matches!(
-            step,
-            Some(Step::Expect {
-                that: Condition::NoOk(_),
-                ..
-            })
-        )
+    let forbids_success = |failed: &FailedStep| match step(failed.step) {
+        Some(Step::Expect { that, .. }) => matches!(that, Condition::NoOk(_)),
+        _ => false,
     };
-    let overload = overload.filter(|_| !failed.iter().any(forbids_success));
+    let phases = &evidence.record.phases;
+    let overload = if failed.iter().any(forbids_success) {
+        None
+    } else {
+        evidence
+            .record
+            .machine_load
+            .overload(phases.main, phases.stopped)
+    };
     let (validity, overload) = match overload {
         _ if failed.is_empty() => (Validity::Valid, None),
         Some(_) => (Validity::Unknown, overload),

@@ -1,7 +1,7 @@
 //! Records whether the harness and the nodes got enough CPU time during a run.
 
 use crate::finding::facts::Overload;
-use crate::time::clock::millis;
+use crate::time::clock::{self, millis};
 use ordeal_checker::history::Time;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -65,8 +65,17 @@ struct CpuSample {
     cpu_time: CpuTime,
 }
 
+impl TimerDelay {
+    /// Returns the part of the delay that lies between `from` and `to`.
+    fn overlap(&self, from: Time, to: Time) -> Duration {
+        let end_ns = self.time.0.saturating_add(clock::nanos(self.by));
+        Duration::from_nanos(end_ns.min(to.0).saturating_sub(self.time.max(from).0))
+    }
+}
+
 impl CpuTime {
-    /// Returns the fraction of their runnable time in which the threads ran, but at least a tenth.
+    /// Returns the fraction of their runnable time in which the threads ran, but at least a tenth,
+    /// so that every deadline passes.
     fn share(self) -> f64 {
         if self.waited.is_zero() {
             1.0
@@ -89,8 +98,8 @@ impl MachineLoad {
         self.accounts.push(CpuSample { time, cpu_time });
     }
 
-    /// Returns the evidence of overload between `from` and `to`, if any. A deadline that was missed
-    /// during an overload does not count against the target.
+    /// Returns the evidence of overload between `from` and `to`, if any. It excuses a missed limit
+    /// in real time, such as that of an `expect` step.
     pub(crate) fn overload(&self, from: Time, to: Time) -> Option<Overload> {
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
         let late = self.late_within(from, to);
@@ -107,30 +116,27 @@ impl MachineLoad {
         })
     }
 
-    /// Returns the time that is left of the period from `from` to `to` after the delays of timers,
-    /// scaled by the share of their runnable time in which threads had a CPU.
-    pub(crate) fn effective_time(&self, from: Time, to: Time) -> Duration {
-        let time = Duration::from_nanos(to.0.saturating_sub(from.0));
-        let time = time.saturating_sub(self.late_within(from, to));
-        let CpuTime { ran, waited } = self.cpu_time_within(from, to);
-        if waited.is_zero() {
-            time
-        } else {
-            time.mul_f64(ran.div_duration_f64(ran + waited))
-        }
-    }
-
-    /// Returns the share of their runnable time in which threads had a CPU in the latest sample. It
-    /// has a floor, so that a deadline that follows it still passes.
-    pub(crate) fn cpu_share(&self) -> f64 {
-        let latest = self.accounts.last().map(|sample| sample.cpu_time);
-        latest.unwrap_or_default().share()
-    }
-
-    /// Returns the time from `from` to `to`, scaled like [`MachineLoad::cpu_share`].
+    /// Returns the time from `from` to `to` on the clock for deadlines. It omits the delays of
+    /// timers, and is scaled by the share of their runnable time in which threads had a CPU.
     pub(crate) fn worked(&self, from: Time, to: Time) -> Duration {
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
-        time.mul_f64(self.cpu_time_within(from, to).share())
+        let suspended = self.late.iter().map(|delay| delay.overlap(from, to)).sum();
+        // A period that is too short to have its own sample uses the one before.
+        let latest = self.accounts.iter().rfind(|sample| sample.time <= to);
+        let sampled_from = latest.map_or(from, |sample| sample.time.min(from));
+        let share = self.cpu_time_within(sampled_from, to).share();
+        time.saturating_sub(suspended).mul_f64(share)
+    }
+
+    /// Returns the real time after `from` at which the clock for deadlines had counted `limit`, or
+    /// at which `to` came first. That is never less than `limit`.
+    pub(crate) fn real_length(&self, limit: Duration, from: Time, to: Time) -> Duration {
+        let period = Duration::from_nanos(to.0.saturating_sub(from.0));
+        let mut length = limit;
+        while length < period && self.worked(from, Time(from.0 + clock::nanos(length))) < limit {
+            length = period.min(length + LATE);
+        }
+        length
     }
 
     /// Returns the load between `from` and `to`, scaled so that 1.0 is the threshold of overload.
@@ -160,10 +166,10 @@ impl MachineLoad {
 
     fn cpu_time_within(&self, from: Time, to: Time) -> CpuTime {
         let accounts = self.accounts.iter();
-        let accounts = accounts.filter(|one| (from..=to).contains(&one.time));
-        accounts.fold(CpuTime::default(), |all, one| CpuTime {
-            ran: all.ran + one.cpu_time.ran,
-            waited: all.waited + one.cpu_time.waited,
+        let accounts = accounts.filter(|sample| (from..=to).contains(&sample.time));
+        accounts.fold(CpuTime::default(), |all, sample| CpuTime {
+            ran: all.ran + sample.cpu_time.ran,
+            waited: all.waited + sample.cpu_time.waited,
         })
     }
 }
@@ -195,6 +201,20 @@ mod tests {
     }
 
     #[test]
+    fn suspension_extends_a_deadline_by_its_overlap() {
+        let mut load = MachineLoad::default();
+        load.record_delay(Time(SECOND), Duration::from_secs(10));
+        for (from, to, expected) in [(0, 60, 15), (8, 60, 8), (20, 60, 5), (0, 9, 9), (0, 1, 5)] {
+            let length = load.real_length(
+                Duration::from_secs(5),
+                Time(from * SECOND),
+                Time(to * SECOND),
+            );
+            assert_eq!(length, Duration::from_secs(expected), "{from} to {to}");
+        }
+    }
+
+    #[test]
     fn long_cpu_waits_are_an_overload() {
         let cpu_time = |time, ran, waited| CpuSample {
             time: Time(time),
@@ -215,7 +235,7 @@ mod tests {
             waited_ms: 7000,
         };
         assert_eq!(load(7).overload(Time(0), Time(SECOND)), Some(overload));
-        let effective = |waited| load(waited).effective_time(Time(0), Time(8 * SECOND));
-        assert_eq!([0, 6].map(effective), [8, 2].map(Duration::from_secs));
+        let worked = |waited| load(waited).worked(Time(0), Time(8 * SECOND));
+        assert_eq!([0, 6].map(worked), [8, 2].map(Duration::from_secs));
     }
 }

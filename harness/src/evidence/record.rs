@@ -16,6 +16,7 @@ use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
+use std::time::Duration;
 
 /// The name of the file in a run directory.
 pub(crate) const RECORD_FILE: &str = "course.json";
@@ -56,6 +57,10 @@ pub(crate) struct RunRecord {
     /// The start of the recovery probe, if it was extended because the machine was overloaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) extended_probe_start: Option<Time>,
+    /// The real time that the recovery bound lasted on the clock for deadlines. It is missing in
+    /// the runs of releases whose probe followed real time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) real_bound_ms: Option<u64>,
     /// A description of the faults that remained after healing. If it is set, recovery was not
     /// probed. Use [`RunRecord::unhealed`] for the typed form.
     #[serde(rename = "not_asked")]
@@ -193,6 +198,12 @@ pub(crate) struct Rerun {
 }
 
 impl RunRecord {
+    /// Returns the real time after the last heal within which the nodes had to recover, if the
+    /// plan's bound is `planned`.
+    pub(crate) fn recovery_bound(&self, planned: Duration) -> Duration {
+        self.real_bound_ms.map_or(planned, Duration::from_millis)
+    }
+
     /// Returns the machine's load from the start of the main phase to the end of recovery, scaled
     /// so that 1.0 is the threshold of overload.
     pub(crate) fn load_ratio(&self) -> f64 {

@@ -120,7 +120,8 @@ impl Plan {
         let omitted = self.unsupported_disk_faults();
         self.faults
             .retain_scheduled(|planned| !disk.lacks(&planned.fault));
-        self.retain_rounds(|_, round| !round.faults().any(|fault| disk.lacks(&fault)))?;
+        let model = self.model();
+        self.retain_rounds(|_, round| !round.faults(&model).any(|fault| disk.lacks(&fault)))?;
         Ok((self.check_disk()?, omitted))
     }
 }

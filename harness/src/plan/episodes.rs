@@ -27,8 +27,13 @@ pub(super) const TIME_MAX: Span = Span::from_secs(20 * 60);
 
 impl Draft {
     /// Takes the keys of episodes as they are written.
-    pub(super) fn take_episodes(&mut self) -> Result<Episodes, PlanError> {
-        self.theme.iter().flatten().try_for_each(themes::check)?;
+    pub(super) fn take_episodes(&mut self, model: &ClusterModel) -> Result<Episodes, PlanError> {
+        // A stored plan no longer needs its themes, which an earlier release checked less strictly.
+        if self.episode.is_none() {
+            for theme in self.theme.iter().flatten() {
+                themes::check(theme, model)?;
+            }
+        }
         Ok(Episodes {
             fills_time: self
                 .fills_time
@@ -130,10 +135,6 @@ impl Plan {
         model.admin = target.orders(&self.cluster.node_flags);
         for role in &mut model.topology.roles {
             role.reports_leader &= target.tells_leader();
-        }
-        for theme in themes {
-            let invalid = |why| PlanError::Invalid(format!("theme {}: {why}", theme.name));
-            theme.check_names(&model.topology).map_err(invalid)?;
         }
         // The weights of a mix that the user wrote stay as they are.
         let served = target.serves_with(&self.cluster.node_flags);

@@ -12,8 +12,7 @@ pub(crate) use policy::FaultPolicy;
 use super::scenario::Scenario;
 use super::{Plan, PlanError};
 use ordeal_checker::render::counted;
-use ordeal_nemesis::internal::{Demand, Episode, FaultPlan, ScheduledFault};
-use ordeal_nemesis::scenario::Step;
+use ordeal_nemesis::internal::{Demand, Episode, FaultPlan, ScheduledFault, Step};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -59,6 +58,12 @@ impl Faults {
             Faults::Schedule(schedule) => &mut schedule.faults,
             _ => &mut [],
         }
+    }
+
+    /// Returns all steps, including those of episodes, in the order in which events number them.
+    pub(crate) fn all_steps(&self) -> impl Iterator<Item = &Step> {
+        let of_episodes = self.episodes().iter().flat_map(Episode::steps);
+        self.steps().iter().chain(of_episodes)
     }
 
     /// Returns the number of rounds in all episodes.
@@ -211,7 +216,7 @@ impl FaultSource for Scenario {
     }
 
     fn timed_waits(&self) -> Duration {
-        self.least()
+        self.script.shortest()
     }
 
     fn expected_exit(&self) -> Option<u8> {

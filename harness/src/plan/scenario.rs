@@ -3,14 +3,19 @@
 use super::{Plan, PlanError};
 use crate::verdict::Exit;
 use ordeal_checker::render::counted;
-use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
+use ordeal_nemesis::internal::{ClusterModel, FaultPlan, StepList, WrittenStep};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::atlas::{self, CATCH_UP_MS};
-use ordeal_nemesis::scenario::{Condition, Script, Step, StepDraft};
-use serde::{Deserialize, Serialize, de};
+use ordeal_nemesis::scenario::{ScriptError, StepPair};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
 use toml::Spanned;
+
+/// The maximum number of steps in a scenario.
+const STEPS_MAX: usize = 1000;
+/// The time allowed for a scenario's injections and heals, in addition to its waits.
+const SLACK: Duration = Duration::from_secs(60);
 
 /// A scenario that has been validated against its plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,7 +29,16 @@ pub(crate) struct Scenario {
     pub(crate) exit: u8,
     /// The steps, in order of execution.
     #[serde(rename = "step")]
-    pub(crate) script: Script,
+    pub(crate) script: StepList,
+}
+
+impl Scenario {
+    /// Returns the faults that the scenario may inject, with example nodes for its variables.
+    pub(super) fn possible(&self, model: &ClusterModel) -> FaultPlan {
+        self.script
+            .check_in(model)
+            .expect("the scenario was validated with its plan")
+    }
 }
 
 impl fmt::Display for Scenario {
@@ -48,46 +62,81 @@ pub(crate) struct ScenarioDraft {
     pub(super) exit: u8,
     #[serde(default)]
     step: Vec<Spanned<WrittenStep>>,
-    /// The name of the source file and the line number of each step, for error messages.
     #[serde(skip)]
-    origin: (String, Vec<usize>),
+    origin: Origin,
 }
 
-/// A step that is written as a table, or on one line as in a theme.
-#[derive(Clone, Debug, PartialEq)]
-struct WrittenStep(StepDraft);
+/// The place at which a list of steps is written.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Origin {
+    file: String,
+    /// The line number of each step.
+    lines: Vec<usize>,
+}
 
-impl<'de> Deserialize<'de> for WrittenStep {
-    fn deserialize<D: de::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct Forms;
-        impl<'de> de::Visitor<'de> for Forms {
-            type Value = StepDraft;
+/// A mistake in a scenario.
+struct Problem {
+    /// The number of the step to point at, from 1.
+    step: usize,
+    message: String,
+}
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a step, as a table or a line")
-            }
-
-            fn visit_str<E: de::Error>(self, line: &str) -> Result<StepDraft, E> {
-                StepDraft::from_line(line).map_err(E::custom)
-            }
-
-            fn visit_map<M: de::MapAccess<'de>>(self, map: M) -> Result<StepDraft, M::Error> {
-                StepDraft::deserialize(de::value::MapAccessDeserializer::new(map))
-            }
+impl Problem {
+    fn in_step(step: usize, why: impl fmt::Display) -> Self {
+        Problem {
+            step,
+            message: format!("step {step}: {why}"),
         }
-        from.deserialize_any(Forms).map(WrittenStep)
+    }
+
+    fn in_scenario(message: String) -> Self {
+        Problem { step: 1, message }
     }
 }
 
-/// The maximum number of steps in a scenario.
-const STEPS_MAX: usize = 1000;
+impl From<ScriptError> for Problem {
+    fn from(error: ScriptError) -> Self {
+        Problem {
+            step: error.step,
+            message: error.to_string(),
+        }
+    }
+}
+
+impl Origin {
+    fn line(&self, step: usize) -> usize {
+        self.lines.get(step - 1).copied().unwrap_or(1)
+    }
+
+    fn error(&self, Problem { step, message }: Problem) -> PlanError {
+        PlanError::Invalid(format!(
+            "{}, line {}: {message}",
+            self.file,
+            self.line(step)
+        ))
+    }
+}
 
 impl ScenarioDraft {
     /// Records the line number of each step in `text`, the contents of `file`.
     pub(super) fn locate(&mut self, file: &str, text: &str) {
-        let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
-        let lines = self.step.iter().map(|step| line(step.span().start));
-        self.origin = (file.to_owned(), lines.collect());
+        let line_ends = Vec::from_iter(text.match_indices('\n').map(|(offset, _)| offset));
+        let line_at = |offset: usize| 1 + line_ends.partition_point(|end| *end < offset);
+        let lines = self.step.iter().map(|step| line_at(step.span().start));
+        self.origin = Origin {
+            file: file.to_owned(),
+            lines: lines.collect(),
+        };
+    }
+
+    /// Returns the default `time` for a plan with this scenario: the longest that its steps may
+    /// take, on a target with this `election` timeout.
+    pub(super) fn longest(&self, election: Duration) -> Duration {
+        match self.expand() {
+            Ok((script, _)) => script.longest(election) + SLACK,
+            // `check` reports the problem.
+            Err(_) => SLACK,
+        }
     }
 
     /// Validates the scenario against `plan`. `faults` is the number of its `[[fault]]` tables,
@@ -102,56 +151,14 @@ impl ScenarioDraft {
         if faults > 0 {
             return Err(PlanError::ScenarioConflict("[[fault]] tables"));
         }
-        let (model, unsurvivable) = (plan.model(), plan.injection.unsurvivable);
-        let (file, lines) = self.origin;
-        let error = |step, message| located(&file, &lines, step, message);
         if self.exit > Exit::NoProgress.code() {
             let message = format!("exit must be 0, 1, 2 or 3, got {}", self.exit);
-            return Err(error(0, message));
+            return Err(self.origin.error(Problem::in_scenario(message)));
         }
-        if self.step.len() > STEPS_MAX {
-            return Err(error(STEPS_MAX, too_long(self.step.len())));
-        }
-        let steps = (1..).zip(self.step).map(|(number, step)| {
-            let problem = |message| error(number, format!("step {number}: {message}"));
-            step.into_inner().0.expand(STEPS_MAX).map_err(problem)
-        });
-        let steps = steps.collect::<Result<Vec<_>, _>>()?;
-        // From here on, steps are numbered as they run, and a repeated one has its block's line.
-        let lines = steps
-            .iter()
-            .zip(&lines)
-            .map(|(steps, line)| vec![*line; steps.len()]);
-        let (lines, steps) = (lines.flatten().collect::<Vec<_>>(), steps.concat());
-        let error = |step, message| located(&file, &lines, step, message);
-        if steps.len() > STEPS_MAX {
-            return Err(error(STEPS_MAX, too_long(steps.len())));
-        }
-        let script = Script { steps };
-        if let Err(problem) = script.check_in(&model) {
-            return Err(error(problem.step, problem.to_string()));
-        }
-        if let Some((step, problem)) = model
-            .topology
-            .groups()
-            .into_iter()
-            .find_map(|group| first_unsurvivable_step(&script, &model, group))
-            .filter(|_| !unsurvivable)
-        {
-            return Err(error(step, format!("step {step}: {problem}")));
-        }
-        if let Some(close) = script.too_close_in(&model).filter(|_| !unsurvivable) {
-            let [(step, data_loss), (other_step, other)] = close;
-            let message = too_close((step, &data_loss), (other_step, &other));
-            return Err(error(step, message));
-        }
-        let (time, least) = (plan.phases.time.0, least(&script));
-        if time < least {
-            let message = format!(
-                "the scenario's waits take {least:?}, but the plan's time is only {time:?}"
-            );
-            return Err(error(0, message));
-        }
+        let (script, origin) = self
+            .expand()
+            .map_err(|problem| self.origin.error(problem))?;
+        let script = fit_to_plan(script, plan).map_err(|problem| origin.error(problem))?;
         Ok(Scenario {
             name: self.name,
             summary: self.summary,
@@ -159,92 +166,86 @@ impl ScenarioDraft {
             script,
         })
     }
+
+    /// Returns the steps as they will run, and their origin. A repeated step has its block's line.
+    fn expand(&self) -> Result<(StepList, Origin), Problem> {
+        let mut steps = Vec::new();
+        let mut lines = Vec::new();
+        for (number, written) in (1..).zip(&self.step) {
+            let expanded = written.get_ref().clone().expand(STEPS_MAX);
+            steps.extend(expanded.map_err(|why| Problem::in_step(number, why))?);
+            lines.resize(steps.len(), self.origin.line(number));
+            if steps.len() > STEPS_MAX {
+                let count = steps.len() + self.step.len() - number;
+                let message = format!("a scenario may have at most {STEPS_MAX} steps, got {count}");
+                return Err(Problem {
+                    step: number,
+                    message,
+                });
+            }
+        }
+        let file = self.origin.file.clone();
+        Ok((StepList::new(steps), Origin { file, lines }))
+    }
 }
 
-/// Returns the error `message` for the step number `step`, whose line in `file` is in `lines`.
-fn located(file: &str, lines: &[usize], step: usize, message: impl fmt::Display) -> PlanError {
-    let line = lines.get(step.saturating_sub(1)).copied().unwrap_or(1);
-    PlanError::Invalid(format!("{file}, line {line}: {message}"))
+/// Returns `script` with its fixed nodes named, if it suits the cluster and the time of `plan`.
+fn fit_to_plan(mut script: StepList, plan: &Plan) -> Result<StepList, Problem> {
+    let model = plan.model();
+    script.fix_nodes(&model.topology)?;
+    script.check_in(&model)?;
+    if !plan.injection.unsurvivable {
+        for group in model.topology.groups() {
+            check_destroyed_disks(&script, &model, group)?;
+        }
+        if let Some(pair) = script.too_close_in(&model) {
+            return Err(too_close(pair));
+        }
+    }
+    let time = plan.phases.time.0;
+    let shortest = script.shortest();
+    if time < shortest {
+        return Err(Problem::in_scenario(format!(
+            "the scenario's waits take {shortest:?}, but the plan's time is only {time:?}"
+        )));
+    }
+    Ok(script)
 }
 
-fn too_long(steps: usize) -> String {
-    format!("a scenario may have at most {STEPS_MAX} steps, got {steps}")
-}
-
-/// Returns the first step at which the script has destroyed more disks than `group` tolerates,
-/// and an error with the total for the whole script.
-fn first_unsurvivable_step(
-    script: &Script,
+/// Fails at the first step by which `script` has destroyed more disks than `group` tolerates.
+fn check_destroyed_disks(
+    script: &StepList,
     model: &ClusterModel,
     group: &str,
-) -> Option<(usize, PlanError)> {
+) -> Result<(), Problem> {
     let nodes = model.topology.size(group);
     let tolerated = atlas::max_expendable(nodes);
-    let destroys = script.destroys_in(model, group);
-    let total: usize = destroys.iter().map(|(_, disks)| disks).sum();
+    let disks_by_step = script.destroys_in(model, group);
+    let total: usize = disks_by_step.iter().map(|(_, disks)| disks).sum();
     let mut so_far = 0;
-    let (step, _) = destroys.into_iter().find(|(_, disks)| {
+    for (step, disks) in disks_by_step {
         so_far += disks;
-        so_far > tolerated
-    })?;
-    let problem = PlanError::Unsurvivable {
-        destroyed: total.min(usize::from(nodes)),
-        nodes,
-        tolerated,
-    };
-    Some((step, problem))
+        if so_far > tolerated {
+            let error = PlanError::Unsurvivable {
+                destroyed: total.min(usize::from(nodes)),
+                nodes,
+                tolerated,
+            };
+            return Err(Problem::in_step(step, error));
+        }
+    }
+    Ok(())
 }
 
-fn too_close((step, data_loss): (usize, &str), (other_step, other): (usize, &str)) -> String {
+fn too_close(pair: StepPair) -> Problem {
+    let [(step, data_loss), (other_step, other)] = pair;
     let seconds = CATCH_UP_MS / 1000;
-    format!(
+    let message = format!(
         "step {step} (`{data_loss}`) makes a node lose acknowledged data that other nodes may not \
          have because of step {other_step} (`{other}`); no fault that stops, slows or partitions \
          nodes may be active within {seconds} s of such a loss. Heal that fault and add `wait = \
          \"{seconds}s\"` (a wait for a condition may end immediately), or set `unsurvivable = \
          true`"
-    )
-}
-
-/// Returns the total of the script's timed waits. A wait for a condition may take no time.
-fn least(script: &Script) -> Duration {
-    let waits = script.steps.iter().map(|step| match step {
-        Step::Wait {
-            until: Condition::Passed(time),
-            ..
-        } => *time,
-        _ => Duration::ZERO,
-    });
-    waits.sum()
-}
-
-/// The time allowed for a scenario's injections and heals, in addition to its waits.
-const SLACK: Duration = Duration::from_secs(60);
-
-impl Scenario {
-    /// Returns the faults that the scenario may inject, with example nodes for its variables.
-    pub(super) fn possible(&self, model: &ClusterModel) -> FaultPlan {
-        self.script
-            .check_in(model)
-            .expect("the scenario was validated with its plan")
-    }
-
-    /// Returns a lower bound on the scenario's duration: the total of its timed waits.
-    pub(crate) fn least(&self) -> Duration {
-        least(&self.script)
-    }
-}
-
-impl ScenarioDraft {
-    /// Returns the default `time` for a plan with this scenario: the longest that its steps may
-    /// take.
-    pub(super) fn longest(&self) -> Duration {
-        // Invalid steps are skipped here and reported by `check`.
-        let steps = self
-            .step
-            .iter()
-            .filter_map(|step| step.get_ref().0.clone().expand(STEPS_MAX).ok());
-        let steps = steps.flatten().collect();
-        Script { steps }.longest() + SLACK
-    }
+    );
+    Problem { step, message }
 }

@@ -4,7 +4,7 @@ use super::draft::read_text;
 use super::error::PlanError;
 use super::library::embedded;
 use crate::config::names;
-use ordeal_nemesis::internal::Theme;
+use ordeal_nemesis::internal::{ClusterModel, Theme};
 use std::path::Path;
 
 /// The name and source of each built-in theme, most valuable first.
@@ -44,7 +44,7 @@ pub(super) fn read(path: &Path) -> Result<Theme, PlanError> {
 }
 
 /// Checks a theme that the user wrote.
-pub(super) fn check(theme: &Theme) -> Result<(), PlanError> {
+pub(super) fn check(theme: &Theme, model: &ClusterModel) -> Result<(), PlanError> {
     let check = || {
         if names::nemeses().any(|name| name == theme.name) {
             return Err("a nemesis has this name; choose another".to_owned());
@@ -52,7 +52,7 @@ pub(super) fn check(theme: &Theme) -> Result<(), PlanError> {
         for name in theme.workloads() {
             names::workload(name).map_err(|error| error.to_string())?;
         }
-        theme.check()
+        theme.check(model)
     };
     check().map_err(|why| PlanError::Invalid(format!("theme {}: {why}", theme.name)))
 }
@@ -60,6 +60,11 @@ pub(super) fn check(theme: &Theme) -> Result<(), PlanError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ordeal_nemesis::internal::Topology;
+
+    fn check(theme: &Theme) -> Result<(), PlanError> {
+        super::check(theme, &ClusterModel::new(Topology::uniform(3)))
+    }
 
     #[test]
     fn built_in_themes_are_valid_and_named_after_their_files() {
@@ -75,7 +80,7 @@ mod tests {
     fn repeated_lines_appear_that_often_in_a_round() {
         let plan = crate::tests::plan("nemesis = 'growing-delay'; nodes = 3").unwrap();
         let round = &plan.faults.episodes()[0].rounds[0];
-        assert_eq!(round.faults().count(), 1 + 10 + 1);
+        assert_eq!(round.fault_count(), 1 + 10 + 1);
     }
 
     #[test]
@@ -90,6 +95,18 @@ mod tests {
         for line in ["inject puase $leader", "inject disk n1: slow", "wait soon"] {
             let error = check(&theme(line).unwrap()).unwrap_err().to_string();
             assert!(error.contains(line), "{error}");
+        }
+        for (line, word) in [
+            ("inject {kill|pause|stop|paws} $leader", "`paws`"),
+            ("inject kill $leader for {1s|2s|3}", "`3`"),
+            ("inject random node for ever", "`ever`"),
+            ("inject kill ${leader|laeder}", "`laeder`"),
+            ("inject kill $leader of nowhere", "`nowhere`"),
+            ("admin {transfer|kill} n2", "`inject`"),
+            ("wait ok {1..4000000000}", "1000000"),
+        ] {
+            let error = check(&theme(line).unwrap()).unwrap_err().to_string();
+            assert!(error.contains(word), "{error}");
         }
     }
 }

@@ -103,7 +103,7 @@ impl Draft {
         // Hand-written faults or steps, and a custom node binary, get no random variation.
         let is_random = !self.lists_faults() && node_binary.is_none();
         let clients = self.client_settings(target, &model.topology, policy)?;
-        let episodes = self.take_episodes()?;
+        let episodes = self.take_episodes(&model)?;
         let random_flags = schedule::random_flags(target, seed, is_random);
         let plan = Plan {
             format: FORMAT,
@@ -121,7 +121,7 @@ impl Draft {
                 admin_commands: self.admin_commands.unwrap_or(false),
             },
             backends: self.backend_settings(target, is_random)?,
-            phases: self.phase_settings(target, self.default_time(&model, policy))?,
+            phases: self.phase_settings(target, self.default_time(&model, policy, target))?,
             cluster: ClusterSettings {
                 target: target.name().to_owned(),
                 system: self.system.take(),
@@ -239,13 +239,14 @@ impl Draft {
     }
 
     /// Returns the default length of the main phase. Each further group adds to it.
-    fn default_time(&self, model: &ClusterModel, policy: FaultPolicy) -> Span {
+    fn default_time(&self, model: &ClusterModel, policy: FaultPolicy, target: &dyn Target) -> Span {
         if !policy.is_timed {
             return TIME_MAX;
         }
         let further_groups = model.topology.groups().len() as u64 - 1;
         let generated = secs(30 + 20 * further_groups);
-        let longest = |scenario: &ScenarioDraft| Span(scenario.longest().min(TIME.end().0));
+        let election = target.times().elect;
+        let longest = |scenario: &ScenarioDraft| Span(scenario.longest(election).min(TIME.end().0));
         self.scenario.as_ref().map_or(generated, longest)
     }
 

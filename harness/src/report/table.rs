@@ -61,7 +61,7 @@ pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
     html! {
         @if !steps.is_empty() {
             section #scenario {
-                h2 { "Scenario" }
+                h2 { "Steps" }
                 (table(&["time", "step", "action", "outcome", "details"], rows))
             }
         }

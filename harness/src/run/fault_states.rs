@@ -4,7 +4,6 @@ use ordeal_nemesis::injector::FaultPhase;
 use ordeal_nemesis::internal::{
     FaultEffect, FaultReport, FaultSpec, FaultStatus, FaultUpdate, ScheduledFault,
 };
-use ordeal_nemesis::scenario::FaultState;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
@@ -14,8 +13,6 @@ pub(super) struct FaultStates(Mutex<BTreeMap<u32, Entry>>);
 struct Entry {
     fault: FaultSpec,
     status: FaultStatus,
-    /// A description of the outcome, once the fault has finished.
-    outcome: String,
 }
 
 impl FaultStates {
@@ -30,7 +27,6 @@ impl FaultStates {
         let entry = Entry {
             fault: planned.fault.clone(),
             status: FaultStatus::default(),
-            outcome: String::new(),
         };
         self.0.lock().insert(planned.id, entry);
     }
@@ -47,7 +43,7 @@ impl FaultStates {
         if let Some(entry) = self.0.lock().get_mut(&report.planned.id) {
             entry.status.is_confirmed = report.effect.is_installed();
             entry.status.healed = Some(report.healed);
-            entry.outcome = match &report.effect {
+            entry.status.outcome = match &report.effect {
                 FaultEffect::Installed(proof) => proof.to_string(),
                 other => other.to_string(),
             };
@@ -55,46 +51,27 @@ impl FaultStates {
     }
 
     pub(super) fn fault(&self, id: u32) -> Option<FaultSpec> {
-        self.0.lock().get(&id).map(|it| it.fault.clone())
+        self.0.lock().get(&id).map(|entry| entry.fault.clone())
     }
 
     /// Returns the notation of fault `id`, or an empty string if it is unknown.
     pub(super) fn notation(&self, id: u32) -> String {
-        self.fault(id).map_or(String::new(), |it| it.to_string())
+        self.fault(id)
+            .map_or(String::new(), |fault| fault.to_string())
     }
 
     pub(super) fn is_background(&self, id: u32) -> bool {
         self.0
             .lock()
             .get(&id)
-            .is_some_and(|it| it.fault.is_background_latency())
+            .is_some_and(|entry| entry.fault.is_background_latency())
     }
 
     pub(super) fn status(&self, id: u32) -> FaultStatus {
         self.0
             .lock()
             .get(&id)
-            .map(|it| it.status.clone())
+            .map(|entry| entry.status.clone())
             .unwrap_or_default()
-    }
-
-    /// Returns the states in the form that a scenario reads.
-    pub(super) fn all(&self) -> BTreeMap<u32, FaultState> {
-        let state = |Entry {
-                         status, outcome, ..
-                     }: &Entry| match status.healed {
-            Some(healed) => FaultState::Over {
-                proven: status.is_confirmed,
-                healed,
-                words: outcome.clone(),
-            },
-            None if status.is_confirmed => FaultState::Installed,
-            None => FaultState::Begun,
-        };
-        self.0
-            .lock()
-            .iter()
-            .map(|(id, entry)| (*id, state(entry)))
-            .collect()
     }
 }

@@ -3,12 +3,10 @@
 use super::error::RunError;
 use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
-use super::scenario::ScenarioRunner;
+use super::steps::StepRunner;
 use crate::evidence::FaultLine;
 use crate::finding::facts::LostFiles;
 use crate::plan::Faults;
-use crate::time::clock::nanos;
-use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
 use ordeal_nemesis::internal::{FaultDriver, FaultKind, FaultUpdate, PacedRun, Pacing};
 use std::sync::mpsc;
@@ -51,13 +49,6 @@ impl InjectionContext {
         }
     }
 
-    /// Returns the part of the last `time` in which threads did not wait for a CPU.
-    fn worked(&self, time: Duration) -> Duration {
-        let now = self.clock.now();
-        let from = Time(now.0.saturating_sub(nanos(time)));
-        self.load.lock().worked(from, now)
-    }
-
     /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(self.plan.faults.scheduled()));
@@ -86,7 +77,7 @@ impl InjectionContext {
             model: &plan.model(),
             declared: Some(&*self.nodes),
             stop_timeout: self.times.stop,
-            worked: &|time| self.worked(time),
+            deadline_clock: &self.deadline_clock,
             spares: self.cluster.node_count() - plan.cluster.nodes,
             backends: &self.backends,
             observer: &*self.cluster,
@@ -116,16 +107,13 @@ impl InjectionContext {
         if let Some(disks) = &self.backends.disks {
             disks.remember();
         }
-        let runner = ScenarioRunner {
+        let runner = StepRunner {
             context: self,
             injector,
             fault_states,
             start: Instant::now(),
         };
-        let records = match &plan.faults {
-            Faults::Scenario(scenario) => runner.play(&scenario.script, || ended.cancel()),
-            _ => super::episodes::run(&runner, || ended.cancel()),
-        };
+        let records = runner.run(|| ended.cancel());
         let unstarted = Vec::new();
         PacedRun { records, unstarted }
     }

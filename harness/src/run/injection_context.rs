@@ -1,13 +1,13 @@
-//! The state that schedules and scenarios need to inject faults.
+//! The state that schedules and steps need to inject faults.
 
 use super::cluster_view::ClusterView;
+use super::deadline_clock::LoadAwareClock;
 use super::deployed_cluster::Nodes;
 use super::live::Live;
 use super::recorder::{Counters, Recorder};
 use super::watch::FirstViolation;
 use super::worker::WorkerControl;
 use crate::evidence::FaultLine;
-use crate::evidence::MachineLoad;
 use crate::finding::facts::LostFiles;
 use crate::finding::known::KnownEntry;
 use crate::plan::Plan;
@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 
 /// The state of the nemesis thread: the plan, the fault backends, the recipients of its events, and
-/// the workload controls that a scenario uses.
+/// the workload controls that steps use.
 pub(super) struct InjectionContext {
     pub(super) plan: Plan,
     pub(super) backends: FaultBackends,
@@ -32,7 +32,7 @@ pub(super) struct InjectionContext {
     pub(super) counters: Arc<Counters>,
     pub(super) control: WorkerControl,
     pub(super) workload: Arc<dyn Workload>,
-    pub(super) load: Arc<Mutex<MachineLoad>>,
+    pub(super) deadline_clock: LoadAwareClock,
     pub(super) violation: FirstViolation,
     /// The known findings, which do not stop the run.
     pub(super) known: Vec<KnownEntry>,

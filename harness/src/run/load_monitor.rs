@@ -5,13 +5,13 @@
 //! kernel's scheduler statistics show how long each thread waited for a CPU. Load from other
 //! programs appears only in the second.
 
+use super::deadline_clock::LoadAwareClock;
 use crate::evidence::{CpuTime, MachineLoad};
 use crate::time::clock::RunClock;
-use parking_lot::Mutex;
+use ordeal_nemesis::internal::DeadlineClock as _;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 use tokio::time::sleep;
@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The period of the timer whose delay is measured.
 const TICK: Duration = Duration::from_millis(50);
-/// The number of timer ticks between two samples of the scheduler statistics.
-const TICKS_PER_SAMPLE: u32 = 20;
+/// The time between two samples of the scheduler statistics.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A function that returns the CPU times that were accumulated since its previous call.
 pub(crate) type CpuMeter = Box<dyn FnMut() -> CpuTime + Send>;
@@ -40,21 +40,17 @@ pub(super) fn meter_of_this_process() -> CpuMeter {
 pub(super) struct LoadMonitor {
     stop: CancellationToken,
     task: JoinHandle<()>,
-    pub(super) load: Arc<Mutex<MachineLoad>>,
+    /// The clock that follows the measurements.
+    pub(super) clock: LoadAwareClock,
 }
 
 impl LoadMonitor {
     /// Starts measuring. The task shares a runtime with the workers, so it sees the same delays.
     pub(super) fn start(clock: RunClock, meter: CpuMeter) -> Self {
         let stop = CancellationToken::new();
-        let load = Arc::<Mutex<MachineLoad>>::default();
-        let task = tokio::spawn(measure(clock, meter, stop.clone(), load.clone()));
-        LoadMonitor { stop, task, load }
-    }
-
-    /// Returns the measurements so far.
-    pub(super) fn current(&self) -> MachineLoad {
-        self.load.lock().clone()
+        let clock = LoadAwareClock::new(clock);
+        let task = tokio::spawn(measure(clock.clone(), meter, stop.clone()));
+        LoadMonitor { stop, task, clock }
     }
 
     /// Stops the task and returns its measurements.
@@ -64,35 +60,43 @@ impl LoadMonitor {
     pub(super) async fn stop(self) -> Result<MachineLoad, JoinError> {
         self.stop.cancel();
         self.task.await?;
-        Ok(std::mem::take(&mut self.load.lock()))
+        Ok(std::mem::take(&mut self.clock.load.lock()))
     }
 }
 
-async fn measure(
-    clock: RunClock,
-    mut meter: CpuMeter,
-    stop: CancellationToken,
-    load: Arc<Mutex<MachineLoad>>,
-) {
-    let mut ticks = 0;
+async fn measure(clock: LoadAwareClock, meter: CpuMeter, stop: CancellationToken) {
+    tokio::select! {
+        biased;
+        () = measure_timer(&clock, &stop) => {}
+        () = measure_cpu(&clock, meter) => {}
+    }
+    clock.run_freely();
+}
+
+/// Records how late a timer fires, until `stop` is requested.
+async fn measure_timer(clock: &LoadAwareClock, stop: &CancellationToken) {
     while !stop.is_cancelled() {
-        let start = clock.now();
+        let start = clock.real.now();
+        clock.run_for(TICK);
         sleep(TICK).await;
-        let slept = Duration::from_nanos(clock.now().0.saturating_sub(start.0));
-        load.lock().record_delay(start, slept.saturating_sub(TICK));
-        ticks += 1;
-        if ticks % TICKS_PER_SAMPLE == 0 {
-            let sampling = spawn_blocking(move || {
-                let sample = meter();
-                (meter, sample)
-            });
-            // The task fails only by panicking, and then there is no sample to record.
-            let Ok((returned, sample)) = sampling.await else {
-                break;
-            };
-            meter = returned;
-            load.lock().record_cpu_time(clock.now(), sample);
-        }
+        let delay = clock.elapsed_since(start.0).saturating_sub(TICK);
+        clock.load.lock().record_delay(start, delay);
+    }
+}
+
+/// Records the samples of `meter`. Returns only if that panics.
+async fn measure_cpu(clock: &LoadAwareClock, mut meter: CpuMeter) {
+    loop {
+        sleep(SAMPLE_INTERVAL).await;
+        let sampling = spawn_blocking(move || {
+            let sample = meter();
+            (meter, sample)
+        });
+        let Ok((returned, sample)) = sampling.await else {
+            return;
+        };
+        meter = returned;
+        clock.load.lock().record_cpu_time(clock.real.now(), sample);
     }
 }
 
@@ -174,6 +178,15 @@ mod tests {
             threads.sample(Path::new("/nowhere"), &|_| true),
             CpuTime::default()
         );
+    }
+
+    #[tokio::test]
+    async fn suspension_counts_toward_no_deadline_before_it_is_recorded() {
+        let monitor = LoadMonitor::start(RunClock::start(), Box::new(CpuTime::default));
+        sleep(TICK / 10).await;
+        let start_ns = monitor.clock.now_ns();
+        std::thread::sleep(4 * TICK);
+        assert!(monitor.clock.worked_since(start_ns) <= TICK);
     }
 
     #[tokio::test]

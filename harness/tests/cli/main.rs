@@ -62,6 +62,7 @@ mod serve;
 mod shutdown;
 mod simulation;
 mod starter;
+mod steps;
 mod stored_results;
 mod systems;
 mod triggers;
@@ -123,6 +124,7 @@ const MODULES: &[&[runner::Test]] = &[
     rootless::TESTS,
     rust_target::TESTS,
     scenario::TESTS,
+    steps::TESTS,
     serve::TESTS,
     shutdown::TESTS,
     simulation::TESTS,

@@ -188,7 +188,7 @@ fn outage_beyond_the_bound_violates_progress() {
 
 fn overload_extends_the_recovery_probe() {
     // The nodes get a fifth of the time, so an outage is judged after five times the bound.
-    for (until, code) in [(12, 2), (60, 3)] {
+    for (until, code) in [(12, 0), (60, 3)] {
         let mut behavior = stalled(seconds(2)..seconds(until));
         behavior.is_overloaded = true;
         let (_, output) = run(behavior, "");

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     backend::{FaultBackends, Observer},
+    deadline::RealTime,
     fault::{
         ClusterModel, FaultAction, FaultSpec,
         injection::{FaultDriver, FaultPhase, FaultReport, FaultUpdate, Timeouts},
@@ -145,7 +146,9 @@ impl Injector<'_> {
             seed: self.seed,
             timeouts: &self.patience,
             stop_timeout: FaultDriver::STOP_TIMEOUT,
-            worked: &|time| time,
+            deadline_clock: &RealTime {
+                origin: std::time::Instant::now(),
+            },
         })
     }
 }

@@ -7,10 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::fault::{Fault, FaultClass};
 use crate::{
     backend::AdminCommandKind,
-    fault::{ClusterModel, DiskFaultKind, PacketEffect, ScheduledFault},
-    scenario::{Action, Interpreter, Observation, Script, ScriptError, Turn, play::FaultRequest},
+    fault::{DiskFaultKind, PacketEffect, ScheduledFault},
     schedule::{FaultPlan, ScheduleError},
-    topology::Topology,
 };
 
 /// One entry of a schedule: a fault, its injection time and its duration.
@@ -145,32 +143,5 @@ impl FaultPlan {
         });
         let faults = faults.collect();
         Schedule { faults }
-    }
-}
-
-impl Script {
-    /// Validates the script for a cluster of `count` nodes. Returns the faults that it may inject,
-    /// with placeholder nodes for those that are known only at run time.
-    ///
-    /// # Errors
-    ///
-    /// Returns the error of the first invalid step.
-    pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
-        let model = ClusterModel::new(Topology::uniform(count));
-        Ok(self.check_in(&model)?.released())
-    }
-}
-
-impl Interpreter<'_> {
-    /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
-    /// Returns the actions to perform and the events to record.
-    pub fn observe(&mut self, observed: &Observation, time_ns: u64) -> Turn {
-        let (mut turn, request) = self.observe_any(observed, time_ns);
-        turn.acts
-            .extend(request.and_then(|FaultRequest { id, fault, lasts }| {
-                let fault = fault.released()?;
-                Some(Action::Inject { id, fault, lasts })
-            }));
-        turn
     }
 }

@@ -1,34 +1,49 @@
 //! Validates episodes before they run, with example nodes for their placeholders.
 
-use super::step::{EARLIER, EXAMPLE_ELECTION, Episode, RoundStep, timed};
+use std::collections::BTreeMap;
+
+use super::round::Episode;
 use crate::{
     fault::{ClusterModel, DiskFaultKind, FaultKind, FaultSpec, ScheduledFault, Targets},
     planner::atlas,
-    scenario::{BoundNames, Heal, Step, Template},
     schedule::FaultPlan,
+    step::{BoundNames, EARLIER, Heal, Step, Template},
 };
 
 /// The names and the faults of an episode's steps so far.
-#[derive(Clone)]
 pub(super) struct Checker<'a> {
     names: BoundNames<'a>,
     /// The current round, from 1. The setup is round 0.
     pub(super) round: usize,
     pub(super) faults: Vec<Injected>,
+    /// The index in `faults` of the first one with each name.
+    first_named: BTreeMap<String, usize>,
+    exclusive: Vec<ExclusiveFault>,
 }
 
 /// A fault that a step injects.
-#[derive(Clone)]
 pub(super) struct Injected {
     pub(super) fault: FaultSpec,
-    name: Option<String>,
-    round: usize,
-    /// Whether it may still be active.
-    is_open: bool,
-    /// Whether it ends by itself, before the next round.
-    is_timed: bool,
     /// Whether its nodes are the same in every run.
     is_fixed: bool,
+}
+
+/// A fault that may still be active, and that cannot overlap another of its class.
+#[derive(Clone)]
+struct ExclusiveFault {
+    class: FaultKind,
+    /// Its name, unless a later fault has taken that.
+    name: Option<String>,
+    round: usize,
+    /// Whether it ends by itself, before the next round.
+    is_timed: bool,
+}
+
+/// An earlier state of a [`Checker`]. Its size does not grow with the number of steps.
+pub(super) struct Checkpoint<'a> {
+    names: BoundNames<'a>,
+    fault_count: usize,
+    exclusive: Vec<ExclusiveFault>,
 }
 
 impl<'a> Checker<'a> {
@@ -37,6 +52,8 @@ impl<'a> Checker<'a> {
             names: BoundNames::new(model),
             round: 0,
             faults: Vec::new(),
+            first_named: BTreeMap::new(),
+            exclusive: Vec::new(),
         }
     }
 
@@ -58,49 +75,70 @@ impl<'a> Checker<'a> {
 
     pub(super) fn next_round(&mut self) {
         self.round += 1;
-        self.faults
-            .iter_mut()
-            .for_each(|it| it.is_open &= !it.is_timed);
+        self.exclusive.retain(|fault| !fault.is_timed);
     }
 
-    /// Checks `step`, and takes note of its effect.
-    pub(super) fn pass(&mut self, step: &RoundStep) -> Result<(), String> {
-        match step {
-            RoundStep::Act(Step::Let { name, nodes }) => self.names.bind(name, nodes),
-            RoundStep::Act(Step::Inject { fault, name, lasts }) => {
-                let spec = self.names.fault(&timed(fault, EXAMPLE_ELECTION))?;
-                self.inject(spec, fault, name.as_deref(), lasts.is_some())
-            }
-            RoundStep::Act(Step::Admin(text)) => {
-                self.inject(self.names.command(text)?, text, None, false)
-            }
-            RoundStep::Act(Step::Heal(heal)) => {
-                let round = self.round;
-                if let Heal::Named(name) = heal
-                    && name != EARLIER
-                {
-                    let index = self.find(name)?;
-                    self.faults[index].is_open = false;
-                    return Ok(());
-                }
-                let last = if *heal == Heal::All { round + 1 } else { round };
-                let first = usize::from(round > 0);
-                let healed = self.faults.iter_mut();
-                let healed = healed.filter(|it| (first..last).contains(&it.round));
-                healed.for_each(|it| it.is_open = false);
-                Ok(())
-            }
-            RoundStep::Await(name) => self.find(name).map(drop),
-            RoundStep::Until(condition, _) => self.names.check_condition(condition),
-            RoundStep::Act(_) | RoundStep::Pause(_) => Ok(()),
+    pub(super) fn checkpoint(&self) -> Checkpoint<'a> {
+        Checkpoint {
+            names: self.names.clone(),
+            fault_count: self.faults.len(),
+            exclusive: self.exclusive.clone(),
         }
     }
 
-    /// Returns the index of the latest fault with this `name`.
-    fn find(&self, name: &str) -> Result<usize, String> {
-        let mut faults = self.faults.iter();
-        let found = faults.rposition(|it| it.name.as_deref() == Some(name));
-        found.ok_or_else(|| format!("no earlier step injects a fault named `{name}`"))
+    /// Forgets the steps since `checkpoint`, which is from the current round.
+    pub(super) fn restore(&mut self, checkpoint: Checkpoint<'a>) {
+        self.names = checkpoint.names;
+        self.exclusive = checkpoint.exclusive;
+        self.faults.truncate(checkpoint.fault_count);
+        self.first_named
+            .retain(|_, index| *index < checkpoint.fault_count);
+    }
+
+    /// Checks `step`, and takes note of its effect.
+    pub(super) fn pass(&mut self, step: &Step) -> Result<(), String> {
+        match step {
+            Step::Let { name, nodes } => self.names.bind(name, nodes),
+            Step::Inject { fault, name, lasts } => self.inject(
+                self.names.fault(fault)?,
+                fault,
+                name.as_deref(),
+                lasts.is_some(),
+            ),
+            Step::Admin(text) => self.inject(self.names.command(text)?, text, None, false),
+            Step::Await(name) => self.check_injected(name),
+            Step::Heal(heal) => self.heal(heal),
+            Step::Wait { until, .. } => self.names.check_condition(until),
+            Step::Expect { that, .. } => self.names.check_condition(that),
+            Step::Sleep(_) | Step::Workload(_) => Ok(()),
+        }
+    }
+
+    fn heal(&mut self, heal: &Heal) -> Result<(), String> {
+        let current = self.round;
+        match heal {
+            // The faults of the setup outlast the rounds.
+            Heal::All => self
+                .exclusive
+                .retain(|fault| fault.round == 0 && current > 0),
+            Heal::Named(name) if name == EARLIER => {
+                self.exclusive
+                    .retain(|fault| !(1..current).contains(&fault.round));
+            }
+            Heal::Named(name) => {
+                self.check_injected(name)?;
+                self.exclusive
+                    .retain(|fault| fault.name.as_ref() != Some(name));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_injected(&self, name: &str) -> Result<(), String> {
+        if self.first_named.contains_key(name) {
+            return Ok(());
+        }
+        Err(format!("no earlier step injects a fault named `{name}`"))
     }
 
     fn inject(
@@ -114,24 +152,31 @@ impl<'a> Checker<'a> {
             return Err(format!("the name `{EARLIER}` is reserved; choose another"));
         }
         let class = fault.class();
-        let mut open = self.faults.iter().filter(|it| it.is_open);
-        if matches!(class, FaultKind::Clock | FaultKind::Membership)
-            && open.any(|it| it.fault.class() == class)
-        {
+        if self.exclusive.iter().any(|earlier| earlier.class == class) {
             return Err(format!(
                 "an earlier {class} fault may still be active, and healing one would undo the \
                  other; heal it first"
             ));
         }
+        if let Some(name) = name {
+            self.first_named
+                .entry(name.to_owned())
+                .or_insert(self.faults.len());
+            for earlier in &mut self.exclusive {
+                earlier.name.take_if(|taken| taken == name);
+            }
+        }
+        if matches!(class, FaultKind::Clock | FaultKind::Membership) {
+            self.exclusive.push(ExclusiveFault {
+                class,
+                name: name.map(str::to_owned),
+                round: self.round,
+                is_timed,
+            });
+        }
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
-        self.faults.push(Injected {
-            is_fixed: is_listed && text.names().next().is_none(),
-            fault,
-            name: name.map(str::to_owned),
-            round: self.round,
-            is_open: true,
-            is_timed,
-        });
+        let is_fixed = is_listed && text.names().next().is_none();
+        self.faults.push(Injected { fault, is_fixed });
         Ok(())
     }
 }
@@ -149,11 +194,11 @@ fn checked<'a>(episodes: &[Episode], model: &'a ClusterModel) -> Result<Vec<Chec
 
 fn as_plan(checked: &[Checker<'_>]) -> FaultPlan {
     let faults = checked.iter().flat_map(|checker| &checker.faults);
-    let faults = (1..).zip(faults).map(|(id, one)| ScheduledFault {
+    let faults = (1..).zip(faults).map(|(id, injected)| ScheduledFault {
         id,
         at_ms: id.into(),
         for_ms: 1,
-        fault: one.fault.clone(),
+        fault: injected.fault.clone(),
     });
     FaultPlan {
         faults: faults.collect(),
@@ -170,28 +215,27 @@ pub fn possible_faults(episodes: &[Episode], model: &ClusterModel) -> Result<Fau
 }
 
 /// Returns the reason why a correct cluster might not survive `episodes`, if there is one. These
-/// are the rules of the [`atlas`], except that the player replaces its margins of time by waiting
+/// are the rules of the [`atlas`], except that the engine replaces its margins of time by waiting
 /// until all nodes have caught up.
 pub fn unsurvivable(episodes: &[Episode], model: &ClusterModel) -> Option<String> {
     let checked = checked(episodes, model).ok()?;
     let has_damage = |checker: &&Checker<'_>| {
         let mut faults = checker.faults.iter();
-        faults.any(|it| it.fault.class() == FaultKind::Damage)
+        faults.any(|injected| injected.fault.class() == FaultKind::Damage)
     };
     let from_damage = checked.iter().skip_while(|checker| !has_damage(checker));
-    let mut later = from_damage.flat_map(|it| &it.faults).map(|it| &it.fault);
+    let mut later = from_damage
+        .flat_map(|checker| &checker.faults)
+        .map(|injected| &injected.fault);
     if let Some(fault) =
-        later.find(|it| it.class() != FaultKind::Damage && !atlas::is_damage_safe(it))
+        later.find(|fault| fault.class() != FaultKind::Damage && !atlas::is_damage_safe(fault))
     {
         return Some(format!(
             "`{fault}` is in or after an episode that damages a disk; move the damage to episodes \
              of its own at the end of a run without --time"
         ));
     }
-    for Injected {
-        fault, is_fixed, ..
-    } in checked.iter().flat_map(|it| &it.faults)
-    {
+    for Injected { fault, is_fixed } in checked.iter().flat_map(|checker| &checker.faults) {
         let kind = fault.disk_fault_kind();
         if kind.is_some_and(|kind| kind.is_silent_loss() || kind == DiskFaultKind::ReadFlip) {
             return Some(format!(

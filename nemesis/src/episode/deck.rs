@@ -32,7 +32,8 @@ pub(super) fn variety(fault: &FaultSpec) -> Variety {
 /// each of the others, in random order. Damage and membership changes are left out, because they
 /// must not overlap arbitrary faults.
 pub(super) fn random(
-    (model, group): (&ClusterModel, &str),
+    model: &ClusterModel,
+    group: &str,
     is_network: bool,
     rng: &mut ChaCha8Rng,
 ) -> Vec<FaultSpec> {

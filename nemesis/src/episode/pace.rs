@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{packer::ROUNDS_MIN, step::Episode};
+use super::{packer::ROUNDS_MIN, round::Episode};
 
 /// The factor by which a required round may be longer than the mean of the rounds so far.
 const MARGIN: f64 = 1.5;

@@ -5,12 +5,15 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
-    deck::variety,
-    step::{Episode, RoundStep},
-    theme::{STEPS_MAX, Theme, choose},
-    writer::{Subject, Writer, is_empty_wait, split_deck},
+    deck::{Variety, variety},
+    round::Episode,
+    theme::{STEPS_MAX, Theme},
+    writer::{Subject, Writer},
 };
-use crate::scenario::{Condition, Step};
+use crate::{
+    fault::FaultSpec,
+    step::{Condition, Step, WaitLimit},
+};
 
 /// The estimate above which a run without a set time gets fewer rounds of each theme.
 const ESTIMATE_MAX: Duration = Duration::from_secs(300);
@@ -49,87 +52,157 @@ pub struct Packed {
 /// Generates episodes from `themes`, which are in order of value. The same arguments always give
 /// the same episodes.
 pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) -> Packed {
-    let length = |packed: &Packed| estimate(&packed.episodes, budget.election, budget.restart);
+    let packer = Packer {
+        themes,
+        subject,
+        budget,
+        seed,
+    };
     // A fast system takes half of the estimate.
     let wanted = budget.time.map(|time| (2 * time).min(PLANNED_MAX));
-    let mut packed = pass(themes, subject, budget, (seed, 0), 1.0);
+    let mut packed = packer.pass(0, 1.0);
     let mut share = wanted
         .unwrap_or(ESTIMATE_MAX)
-        .div_duration_f64(length(&packed));
+        .div_duration_f64(packer.estimate(&packed.episodes));
     if wanted.is_none() && !budget.is_named {
         let nodes = subject.model.topology.count();
         share = share.min(ratio(USUAL_NODES, nodes.into()).powi(2));
     }
     if share < 1.0 {
-        return pass(themes, subject, budget, (seed, 0), share);
+        return packer.pass(0, share);
     }
-    let wanted = wanted.or(budget.is_named.then_some(NAMED_ESTIMATE));
-    let mut number = 0;
-    let steps = |packed: &Packed| {
-        let rounds = packed.episodes.iter().flat_map(|it| &it.rounds);
-        rounds.map(|it| it.steps.len()).sum()
-    };
-    while (1..STEPS_MAX).contains(&steps(&packed)) && Some(length(&packed)) < wanted {
-        number += 1;
-        let more = pass(themes, subject, budget, (seed, number), 1.0).episodes;
-        if more.is_empty() {
-            break;
-        }
-        let optional = |episode| Episode {
-            required: false,
-            ..episode
-        };
-        packed.episodes.extend(more.into_iter().map(optional));
+    if let Some(wanted) = wanted.or(budget.is_named.then_some(NAMED_ESTIMATE)) {
+        packer.fill(&mut packed.episodes, wanted);
     }
     packed
 }
 
-/// Generates one episode of each theme, with this `share` of its rounds.
-fn pass(
-    themes: &[Theme],
-    subject: &Subject<'_>,
+/// The arguments of [`pack`].
+struct Packer<'a> {
+    themes: &'a [Theme],
+    subject: &'a Subject<'a>,
     budget: Budget,
-    (seed, number): (u64, u64),
-    share: f64,
-) -> Packed {
-    let has = |theme: &Theme, start| theme.lines().any(|line| line.starts_with(start));
-    // Random faults are drawn last, so that they can add the varieties that the others lack.
-    let mut themes = Vec::from_iter((0_u64..).zip(themes));
-    themes.sort_by_key(|(_, theme)| has(theme, "inject random"));
-    let (mut seen, mut written, mut packed) = (Vec::new(), BTreeMap::new(), Packed::default());
-    for &(index, theme) in &themes {
-        // A node may notice damage only at a later start, and is then right to stop.
-        let is_last = has(theme, "inject damage");
-        let nearest = (1..theme.rounds).find(|it| ratio(2 * it + 1, 2 * theme.rounds) > share);
-        let least = if theme.required { ROUNDS_MIN } else { 1 };
-        let rounds = nearest.map_or(theme.rounds, |it| it.max(least));
-        let turn = seed.wrapping_sub(1).wrapping_add(number);
-        let mut result = Err("it must come last, so it cannot repeat among other themes".into());
-        let mut groups = subject.groups.clone();
-        let first = turn.wrapping_add(index) % groups.len().max(1) as u64;
+    seed: u64,
+}
+
+/// The position of an episode in a run, from which its random choices follow.
+#[derive(Clone, Copy)]
+struct Position {
+    /// The number of earlier passes over the themes.
+    pass: u64,
+    /// The index of its theme.
+    index: u64,
+}
+
+impl Packer<'_> {
+    fn estimate(&self, episodes: &[Episode]) -> Duration {
+        estimate(episodes, self.budget.election, self.budget.restart)
+    }
+
+    /// Adds optional episodes until the estimate of all `episodes` is `wanted`.
+    fn fill(&self, episodes: &mut Vec<Episode>, wanted: Duration) {
+        let mut steps = steps_in_rounds(episodes);
+        let mut length = self.estimate(episodes);
+        let mut pass = 0;
+        while (1..STEPS_MAX).contains(&steps) && length < wanted {
+            pass += 1;
+            let more = self.pass(pass, 1.0).episodes;
+            if more.is_empty() {
+                break;
+            }
+            steps += steps_in_rounds(&more);
+            length += self.estimate(&more);
+            episodes.extend(more.into_iter().map(|episode| Episode {
+                required: false,
+                ..episode
+            }));
+        }
+    }
+
+    /// Generates one episode of each theme, with this `share` of its rounds.
+    fn pass(&self, pass: u64, share: f64) -> Packed {
+        // Random faults are drawn last, so that they can add the varieties that the others lack.
+        let mut themes = Vec::from_iter((0_u64..).zip(self.themes));
+        themes.sort_by_key(|(_, theme)| has_line(theme, "inject random"));
+        let mut seen = Vec::new();
+        let mut written = BTreeMap::new();
+        let mut omitted = BTreeMap::new();
+        for (index, theme) in themes {
+            match self.write(theme, Position { pass, index }, share, &seen) {
+                Ok((mut episode, faults)) => {
+                    episode.required |= self.budget.is_named;
+                    for variety in faults.iter().map(variety) {
+                        if !seen.contains(&variety) {
+                            seen.push(variety);
+                        }
+                    }
+                    written.insert((must_come_last(theme), index), episode);
+                }
+                Err(reason) => {
+                    omitted.insert(theme.name.clone(), reason);
+                }
+            }
+        }
+        Packed {
+            episodes: written.into_values().collect(),
+            omitted,
+        }
+    }
+
+    /// Writes an episode of `theme` for the first group that it applies to. The groups take turns.
+    fn write(
+        &self,
+        theme: &Theme,
+        position: Position,
+        share: f64,
+        seen: &[Variety],
+    ) -> Result<(Episode, Vec<FaultSpec>), String> {
+        let themes_repeat = self.budget.time.is_some() || self.budget.is_named;
+        if must_come_last(theme) && themes_repeat && self.themes.len() > 1 {
+            return Err("it must come last, so it cannot repeat among other themes".to_owned());
+        }
+        let turn = self.seed.wrapping_sub(1).wrapping_add(position.pass);
+        let mut groups = self.subject.groups.clone();
+        let first = turn.wrapping_add(position.index) % groups.len().max(1) as u64;
         groups.rotate_left(usize::try_from(first).expect("the remainder is less than a length"));
-        groups
-            .retain(|_| !is_last || budget.time.is_none() && !budget.is_named || themes.len() == 1);
+        let mut result = Err("no fault can affect any group of nodes".to_owned());
         for group in groups {
-            let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            rng.set_stream(number << 32 | index);
-            let seen = budget.time.is_none().then(|| seen.clone());
-            result = Writer::new((subject, group), (turn, rng), seen).episode(theme, rounds);
+            let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+            rng.set_stream(position.pass << 32 | position.index);
+            let seen = self.budget.time.is_none().then(|| seen.to_vec());
+            let writer = Writer::new(self.subject, group, turn, rng, seen);
+            result = writer.episode(theme, reduced_rounds(theme, share));
             if result.is_ok() {
                 break;
             }
         }
-        match result {
-            Ok((mut episode, faults)) => {
-                episode.required |= budget.is_named;
-                seen.extend(faults.iter().map(variety));
-                written.insert((is_last, index), episode);
-            }
-            Err(reason) => drop(packed.omitted.insert(theme.name.clone(), reason)),
-        }
+        result
     }
-    packed.episodes = written.into_values().collect();
-    packed
+}
+
+fn has_line(theme: &Theme, start: &str) -> bool {
+    theme.lines().any(|line| line.starts_with(start))
+}
+
+/// Returns true if `theme` damages files. A node may notice that only at a later start, and is then
+/// right to stop.
+fn must_come_last(theme: &Theme) -> bool {
+    has_line(theme, "inject damage")
+}
+
+/// Returns the whole number that is nearest to `share` of the theme's rounds, within its minimum.
+fn reduced_rounds(theme: &Theme, share: f64) -> usize {
+    let is_within_half_a_round = |rounds: &usize| ratio(2 * rounds + 1, 2 * theme.rounds) > share;
+    match (1..theme.rounds).find(is_within_half_a_round) {
+        Some(rounds) if theme.required => rounds.max(ROUNDS_MIN),
+        Some(rounds) => rounds,
+        None => theme.rounds,
+    }
+}
+
+fn steps_in_rounds(episodes: &[Episode]) -> usize {
+    let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
+    rounds.map(|round| round.steps.len()).sum()
 }
 
 #[allow(clippy::cast_precision_loss, reason = "themes have few rounds")]
@@ -140,36 +213,25 @@ fn ratio(part: usize, whole: usize) -> f64 {
 /// Estimates the time that `episodes` take on a system with these timeouts. Systems differ in how
 /// much of a timeout they need, so the real time is usually within half of the estimate.
 pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> Duration {
-    let (election, restart) = (election / 3, restart / 20);
-    let cost = |step: &RoundStep| match step {
-        RoundStep::Until(Condition::LeaderIsNot(_), None) => election,
-        RoundStep::Until(_, None) | RoundStep::Act(Step::Admin(_)) => election / 3,
-        RoundStep::Until(_, Some(limit)) => limit.length(election) / 2,
-        RoundStep::Pause(pause) => pause.length(election),
-        RoundStep::Await(_) | RoundStep::Act(Step::Heal(_)) => restart / 2,
-        RoundStep::Act(_) => Duration::ZERO,
+    let election = election / 3;
+    let restart = restart / 20;
+    let cost = |step: &Step| match step {
+        Step::Wait { until, limit } => match limit {
+            WaitLimit::System if matches!(until, Condition::LeaderIsNot(_)) => election,
+            WaitLimit::System => election / 3,
+            WaitLimit::Within(time) | WaitLimit::Or(time) => time.length(election) / 2,
+        },
+        Step::Expect { within, lasts, .. } => {
+            let within = within.map_or(Duration::ZERO, |time| time.length(election));
+            let lasts = lasts.map_or(Duration::ZERO, |time| time.length(election));
+            within / 2 + lasts
+        }
+        Step::Admin(_) => election / 3,
+        Step::Sleep(time) => time.length(election),
+        Step::Await(_) | Step::Heal(_) => restart / 2,
+        Step::Let { .. } | Step::Inject { .. } | Step::Workload(_) => Duration::ZERO,
     };
     let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
     let steps = rounds.flat_map(|round| &round.steps).map(cost);
     steps.chain(episodes.iter().map(|_| restart)).sum()
-}
-
-impl Theme {
-    /// Checks everything about the theme that does not depend on the target.
-    ///
-    /// # Errors
-    ///
-    /// Fails with the problem, including a mistake in an alternative that is rarely chosen.
-    pub fn check(&self) -> Result<(), String> {
-        self.check_keys()?;
-        let rng = &mut ChaCha8Rng::seed_from_u64(0);
-        for line in self.lines().flat_map(|line| [line; 8]) {
-            let line = choose(line, rng)?;
-            let is_deck = line.strip_prefix("inject ").and_then(split_deck).is_some();
-            if !is_deck && !is_empty_wait(&line) {
-                line.parse::<RoundStep>()?.example_fault().transpose()?;
-            }
-        }
-        Ok(())
-    }
 }

@@ -2,17 +2,14 @@
 
 use std::{num::NonZeroU8, ops::RangeInclusive};
 
-use rand::{RngExt, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 
-use super::step::{EARLIER, Traffic};
-use crate::{scenario::is_name, topology::Topology};
+use super::round::Traffic;
+use crate::step::is_name;
 
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
 /// The most steps of an episode, and the number after which a plan gets no further episodes.
 pub(super) const STEPS_MAX: usize = 10_000;
-/// The placeholders that select among the nodes of a group.
-pub(super) const CHOSEN: &str = "leader follower followers one minority majority all";
 
 /// A situation that is worth repeating. `docs/episodes.md` documents the keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +49,7 @@ pub(super) enum Requirement {
     untagged,
     deny_unknown_fields,
     expecting = "expected a step, a list of steps, { any = [...] }, { first = [...] } or \
-                 { times = 1 to 255, repeat = [...] }"
+                 { repeat = 1 to 255, steps = [...] }"
 )]
 pub(super) enum Item {
     Line(String),
@@ -66,6 +63,11 @@ pub(super) enum Item {
         first: Vec<Item>,
     },
     Repeat {
+        repeat: NonZeroU8,
+        steps: Vec<Item>,
+    },
+    /// Another spelling of `Repeat`, for lines only.
+    Times {
         times: NonZeroU8,
         repeat: Vec<String>,
     },
@@ -76,8 +78,11 @@ impl Item {
     fn size(&self) -> usize {
         match self {
             Self::Line(_) => 1,
-            Self::Repeat { times, repeat } => usize::from(times.get()) * repeat.len(),
-            Self::All(items) => items.iter().map(Self::size).sum(),
+            Self::Times { times, repeat } => usize::from(times.get()) * repeat.len(),
+            Self::Repeat { repeat, steps } => {
+                total_size(steps).max(1).saturating_mul(repeat.get().into())
+            }
+            Self::All(items) => total_size(items),
             Self::Any { any: items } | Self::First { first: items } => {
                 items.iter().map(Self::size).max().unwrap_or(0)
             }
@@ -88,12 +93,18 @@ impl Item {
     fn lines(&self) -> Vec<&str> {
         match self {
             Self::Line(line) => vec![line],
-            Self::Repeat { repeat, .. } => repeat.iter().map(String::as_str).collect(),
-            Self::All(items) | Self::Any { any: items } | Self::First { first: items } => {
-                items.iter().flat_map(Self::lines).collect()
-            }
+            Self::Times { repeat, .. } => repeat.iter().map(String::as_str).collect(),
+            Self::All(items)
+            | Self::Repeat { steps: items, .. }
+            | Self::Any { any: items }
+            | Self::First { first: items } => items.iter().flat_map(Self::lines).collect(),
         }
     }
+}
+
+/// Returns the most steps that all of `items` can yield.
+fn total_size(items: &[Item]) -> usize {
+    items.iter().map(Item::size).fold(0, usize::saturating_add)
 }
 
 impl Theme {
@@ -106,48 +117,6 @@ impl Theme {
         &self.workloads
     }
 
-    /// Checks that every name in the steps is defined. An alternative with a misspelled one would
-    /// otherwise be skipped as unsupported.
-    ///
-    /// # Errors
-    ///
-    /// Fails with the first unknown name.
-    pub fn check_names(&self, topology: &Topology) -> Result<(), String> {
-        let words = |line| {
-            str::split(line, |it: char| {
-                !it.is_alphanumeric() && !"$-_".contains(it)
-            })
-        };
-        let after = |keywords: [&'static str; 2], line| {
-            let pairs = words(line).zip(words(line).skip(1));
-            pairs.filter_map(move |(word, next)| keywords.contains(&word).then_some(next))
-        };
-        let roles = topology
-            .roles
-            .iter()
-            .flat_map(|it| [it.name.as_str(), &it.group]);
-        let known = [CHOSEN, "rest spare spares expendable", EARLIER]
-            .into_iter()
-            .flat_map(words);
-        let defined = self.lines().flat_map(|line| after(["let", "as"], line));
-        let known = Vec::from_iter(
-            known
-                .chain(roles)
-                .chain(defined)
-                .map(|it| it.trim_start_matches('$')),
-        );
-        self.lines().try_for_each(|line| {
-            let nodes = words(line).filter_map(|word| word.strip_prefix('$'));
-            let mut used = nodes.chain(after(["heal", "await"], line));
-            used.find(|it| !it.is_empty() && !known.contains(it))
-                .map_or(Ok(()), |name| {
-                    Err(format!(
-                        "invalid step `{line}`: no `let` or `as` defines `{name}`"
-                    ))
-                })
-        })
-    }
-
     pub(super) fn check_keys(&self) -> Result<(), String> {
         if !is_name(&self.name) {
             return Err("the name must consist of lowercase letters, digits and `-`".to_owned());
@@ -156,11 +125,11 @@ impl Theme {
             let (least, most, rounds) = (ROUNDS.start(), ROUNDS.end(), self.rounds);
             return Err(format!("`rounds` must be {least} to {most}, got {rounds}"));
         }
-        let size = |items: &[Item]| items.iter().map(Item::size).sum::<usize>();
-        let steps = size(&self.setup) + self.rounds * size(&self.steps);
+        let in_rounds = total_size(&self.steps).saturating_mul(self.rounds);
+        let steps = total_size(&self.setup).saturating_add(in_rounds);
         if steps > STEPS_MAX {
             return Err(format!(
-                "an episode may have {STEPS_MAX} steps, got {steps}; reduce `rounds` or `times`"
+                "an episode may have {STEPS_MAX} steps, got {steps}; reduce `rounds` or `repeat`"
             ));
         }
         let mut lines = self.steps.iter().flat_map(Item::lines);
@@ -168,56 +137,5 @@ impl Theme {
             return Err("`steps` needs an `inject` or `admin` step".to_owned());
         }
         Ok(())
-    }
-}
-
-/// Replaces each `{a|b}` in `line` by one of its alternatives, and each `{1..8}` by a number.
-pub(super) fn choose(line: &str, rng: &mut ChaCha8Rng) -> Result<String, String> {
-    let (mut chosen, mut rest) = (String::new(), line);
-    while let Some((before, after)) = rest.split_once('{') {
-        let unclosed = || format!("invalid step `{line}`: a `{{` has no `}}`");
-        let (choice, after) = after.split_once('}').ok_or_else(unclosed)?;
-        chosen += before;
-        match choice
-            .split_once("..")
-            .map(|(low, high)| (low.parse(), high.parse()))
-        {
-            Some((Ok::<u32, _>(low), Ok(high))) if low <= high => {
-                chosen += &rng.random_range(low..=high).to_string();
-            }
-            Some(_) => {
-                return Err(format!(
-                    "invalid step `{line}`: expected a range like {{1..8}}"
-                ));
-            }
-            None => {
-                let options = Vec::from_iter(choice.split('|'));
-                chosen += options[rng.random_range(0..options.len())];
-            }
-        }
-        rest = after;
-    }
-    Ok(chosen + rest)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use rand::SeedableRng;
-
-    use super::*;
-
-    #[test]
-    fn choices_reach_every_value() {
-        let rng = &mut ChaCha8Rng::seed_from_u64(1);
-        let lines = BTreeSet::from_iter((0..99).map(|_| choose("a{1..2}{|: b} | c", rng).unwrap()));
-        assert_eq!(
-            Vec::from_iter(lines),
-            ["a1 | c", "a1: b | c", "a2 | c", "a2: b | c"]
-        );
-        for line in ["wait {1..", "wait {2..1}ms", "wait {a..b}"] {
-            assert!(choose(line, rng).unwrap_err().contains(line));
-        }
     }
 }

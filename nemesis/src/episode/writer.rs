@@ -7,15 +7,15 @@ use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
 use super::{
     check::Checker,
+    choice::{choose, is_empty_wait},
     deck::{self, Variety, variety},
-    step::{Episode, Round, RoundStep},
-    theme::{CHOSEN, Item, Requirement, Theme, choose},
+    round::{Episode, Round},
+    theme::{Item, Requirement, Theme},
 };
 use crate::{
     fault::{ClusterModel, FaultSpec},
-    node::Node,
     planner::internal::declared_bursts,
-    scenario::Condition,
+    step::{Condition, Step, WaitLimit, fixed_nodes},
     text::spaced,
 };
 
@@ -24,7 +24,19 @@ const WORKLOADS_MAX: usize = 2;
 /// How often the choices within a line are drawn before the line counts as unsupported.
 const DRAWS_MAX: usize = 8;
 /// The words that stand for a fault of the packer's choice.
-pub(super) const DECKS: [&str; 3] = ["random network", "random node", "declared"];
+const DECKS: [&str; 3] = ["random network", "random node", "declared"];
+/// The placeholders that select among the nodes of a group. A fault can omit their `$`.
+const CHOSEN: [&str; 7] = [
+    "leader",
+    "follower",
+    "followers",
+    "one",
+    "minority",
+    "majority",
+    "all",
+];
+/// The other words by which a fault selects among the nodes of a group.
+const SELECTORS: [&str; 2] = ["ahead", "that"];
 
 /// The system for which episodes are generated.
 pub struct Subject<'a> {
@@ -50,7 +62,7 @@ pub(super) struct Writer<'a> {
     turn: u64,
     rng: ChaCha8Rng,
     checker: Checker<'a>,
-    steps: Vec<RoundStep>,
+    steps: Vec<Step>,
     /// The number of times that each `any` has been used, by its place in the theme.
     uses: BTreeMap<u64, u64>,
     rounds: u64,
@@ -62,8 +74,10 @@ pub(super) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub(super) fn new(
-        (subject, group): (&'a Subject<'a>, &'a str),
-        (turn, rng): (u64, ChaCha8Rng),
+        subject: &'a Subject<'a>,
+        group: &'a str,
+        turn: u64,
+        rng: ChaCha8Rng,
         seen: Option<Vec<Variety>>,
     ) -> Self {
         Self {
@@ -87,7 +101,9 @@ impl<'a> Writer<'a> {
         theme: &Theme,
         rounds: usize,
     ) -> Result<(Episode, Vec<FaultSpec>), String> {
-        theme.requires.iter().try_for_each(|it| self.require(*it))?;
+        for requirement in &theme.requires {
+            self.require(*requirement)?;
+        }
         self.rounds = rounds as u64;
         self.all(&theme.setup, 1)?;
         let served = theme.workloads.iter();
@@ -106,10 +122,11 @@ impl<'a> Writer<'a> {
             self.all(&theme.steps, 2)?;
             is_last = episode.rounds.len() + 1 >= rounds && !self.has_cards_to_play();
             // Every round checks for service, and the last one always has a witness.
-            let is_enough = |step: &RoundStep| match step {
-                RoundStep::Until(condition, None) => {
-                    !is_last || matches!(condition, Condition::Ok(..))
-                }
+            let is_enough = |step: &Step| match step {
+                Step::Wait {
+                    until,
+                    limit: WaitLimit::System,
+                } => !is_last || matches!(until, Condition::Ok(..)),
                 _ => false,
             };
             if !self.steps.iter().any(is_enough) {
@@ -118,12 +135,17 @@ impl<'a> Writer<'a> {
             let steps = std::mem::take(&mut self.steps);
             episode.rounds.push(Round { steps });
         }
-        let faults = self.checker.faults.into_iter().map(|it| it.fault);
+        let faults = self
+            .checker
+            .faults
+            .into_iter()
+            .map(|injected| injected.fault);
         Ok((episode, faults.collect()))
     }
 
     fn require(&self, requirement: Requirement) -> Result<(), String> {
-        let (subject, topology) = (self.subject, &self.subject.model.topology);
+        let subject = self.subject;
+        let topology = &subject.model.topology;
         let (is_met, reason) = match requirement {
             Requirement::Failover => (
                 subject.has_failover && topology.tolerates_a_failure(self.group),
@@ -137,40 +159,53 @@ impl<'a> Writer<'a> {
         is_met.then_some(()).ok_or_else(|| reason.to_owned())
     }
 
+    /// Writes `items` in order. `place` identifies their position in the theme.
     fn all(&mut self, items: &[Item], place: u64) -> Result<(), String> {
         let mut items = (1..).zip(items);
         items.try_for_each(|(index, item)| self.item(item, child(place, index)))
     }
 
     fn item(&mut self, item: &Item, place: u64) -> Result<(), String> {
-        let (Item::Any { any: options } | Item::First { first: options }) = item else {
-            return match item {
-                Item::Line(line) => self.line(line),
-                Item::All(items) => self.all(items, place),
-                Item::Repeat { times, repeat } => {
-                    let mut lines = (0..times.get()).flat_map(|_| repeat);
-                    lines.try_for_each(|line| self.line(line))
-                }
-                _ => Ok(()),
-            };
-        };
-        let (mut reason, count) = (None, options.len());
-        // Two blocks of turns contain every alternative, wherever they begin.
-        for attempt in 0..2 * count {
-            let index = match item {
-                Item::Any { .. } => self.deal(place, count),
-                _ if attempt < count => attempt,
-                _ => break,
-            };
-            let (checker, length) = (self.checker.clone(), self.steps.len());
-            match self.item(&options[index], child(place, index as u64)) {
-                Ok(()) => return Ok(()),
-                Err(why) => drop(reason.get_or_insert(why)),
+        match item {
+            Item::Line(line) => self.line(line),
+            Item::All(items) => self.all(items, place),
+            Item::Repeat { repeat, steps } => {
+                (0..repeat.get()).try_for_each(|_| self.all(steps, place))
             }
-            self.checker = checker;
+            Item::Times { times, repeat } => {
+                let mut lines = (0..times.get()).flat_map(|_| repeat);
+                lines.try_for_each(|line| self.line(line))
+            }
+            Item::First { first } => self.first_success(first.len(), |writer, index| {
+                writer.item(&first[index], child(place, index as u64))
+            }),
+            // Two blocks of turns contain every alternative, wherever they begin.
+            Item::Any { any } => self.first_success(2 * any.len(), |writer, _| {
+                let index = writer.deal(place, any.len());
+                writer.item(&any[index], child(place, index as u64))
+            }),
+        }
+    }
+
+    /// Calls `write` with the index of each attempt until it succeeds, and discards the steps of
+    /// the other attempts. Fails with the first reason.
+    fn first_success(
+        &mut self,
+        attempts: usize,
+        write: impl Fn(&mut Self, usize) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let mut first_reason = None;
+        for attempt in 0..attempts {
+            let checkpoint = self.checker.checkpoint();
+            let length = self.steps.len();
+            let Err(reason) = write(self, attempt) else {
+                return Ok(());
+            };
+            first_reason.get_or_insert(reason);
+            self.checker.restore(checkpoint);
             self.steps.truncate(length);
         }
-        Err(reason.unwrap_or_else(|| "a choice has no alternatives".to_owned()))
+        Err(first_reason.unwrap_or_else(|| "a choice has no alternatives".to_owned()))
     }
 
     /// Returns the next of the `count` alternatives at `place`. Consecutive seeds continue one
@@ -188,40 +223,43 @@ impl<'a> Writer<'a> {
 
     fn line(&mut self, line: &str) -> Result<(), String> {
         let mut result = Ok(());
-        for _ in 0..if line.contains('{') { DRAWS_MAX } else { 1 } {
+        let draws = if line.contains('{') { DRAWS_MAX } else { 1 };
+        for _ in 0..draws {
             let text = choose(line, &mut self.rng)?;
-            let checker = self.checker.clone();
+            let checkpoint = self.checker.checkpoint();
             result = self.push(&text);
             if result.is_ok() {
                 break;
             }
-            self.checker = checker;
+            self.checker.restore(checkpoint);
         }
         result
     }
 
+    /// Adds the step `text`, unless the target cannot have it.
     fn push(&mut self, text: &str) -> Result<(), String> {
-        let topology = &self.subject.model.topology;
         let text = match text.strip_prefix("inject ").and_then(split_deck) {
             Some((deck, rest)) => format!("inject {}{rest}", self.draw(deck)?),
             None if is_empty_wait(text) => return Ok(()),
-            // Without a report, an acknowledged write is the sign of a new leader.
-            None if text.starts_with("wait leader") && !topology.reports_leader(self.group) => {
-                let limit = text.find(" or ").map_or("", |at| &text[at..]);
-                format!("wait ok 1{limit}")
-            }
             None => self.cast(text)?,
         };
-        let (step, known) = (text.parse()?, self.checker.faults.len());
+        let mut step = text.parse()?;
+        if !self.subject.model.topology.reports_leader(self.group) {
+            step = without_leader_reports(step)?;
+        }
+        let earlier_faults = self.checker.faults.len();
         self.checker
             .pass(&step)
             .map_err(|why| format!("`{text}`: {why}"))?;
-        let fault = self.checker.faults.get(known).map(|it| &it.fault);
-        if let Some(reason) = fault.and_then(|it| (self.subject.obstacle)(it, self.group)) {
-            return Err(reason);
-        }
-        if let Some((seen, fault)) = self.seen.as_mut().zip(fault) {
-            seen.push(variety(fault));
+        if let Some(injected) = self.checker.faults.get(earlier_faults) {
+            if let Some(reason) = (self.subject.obstacle)(&injected.fault, self.group) {
+                return Err(reason);
+            }
+            if self.is_unseen(&injected.fault)
+                && let Some(seen) = &mut self.seen
+            {
+                seen.push(variety(&injected.fault));
+            }
         }
         self.steps.push(step);
         Ok(())
@@ -230,45 +268,45 @@ impl<'a> Writer<'a> {
     /// Replaces the placeholders for fixed nodes, and limits the others to the group.
     fn cast(&self, text: &str) -> Result<String, String> {
         let topology = &self.subject.model.topology;
-        let (members, spare) = (topology.members(Some(self.group)), topology.count() + 1);
         let is_fault = text.starts_with("inject ") || text.starts_with("admin ");
-        let words = Vec::from_iter(text.split_whitespace());
-        let cast = words.iter().enumerate().map(|(index, word)| {
-            let name = word.trim_end_matches([':', ',']);
-            let is_chosen = match name.strip_prefix('$') {
-                Some(name) => CHOSEN.split(' ').any(|it| it == name),
-                None => {
-                    is_fault
-                        && CHOSEN
-                            .split(' ')
-                            .chain(["ahead", "that"])
-                            .any(|it| it == name)
-                }
+        let mut words = text.split_whitespace().peekable();
+        let mut cast = Vec::new();
+        while let Some(word) = words.next() {
+            let bare = word.trim_end_matches([':', ',']);
+            let punctuation = &word[bare.len()..];
+            let placeholder = bare.strip_prefix('$');
+            let is_chosen = match placeholder {
+                Some(name) => CHOSEN.contains(&name),
+                None => is_fault && (CHOSEN.contains(&bare) || SELECTORS.contains(&bare)),
             };
-            let needs_scope = topology.roles.len() > 1 && words.get(index + 1) != Some(&"of");
-            let cast = match name {
-                "$spare" => Node(spare).to_string(),
-                "$spares" => spaced([Node(spare), Node(spare + 1)]),
-                "$expendable" if members.len() > 2 => members[0].to_string(),
-                "$expendable" => return Err("the cluster cannot afford to lose a disk".to_owned()),
-                _ if is_chosen && needs_scope => format!("{name} of {}", self.group),
-                _ => name.to_owned(),
-            };
-            Ok(cast + &word[name.len()..])
-        });
-        Ok(cast.collect::<Result<Vec<_>, _>>()?.join(" "))
+            let needs_scope = topology.roles.len() > 1 && words.peek() != Some(&"of");
+            if let Some(name) = placeholder
+                && let Some(nodes) = fixed_nodes(name, topology, self.group)?
+            {
+                cast.push(nodes + punctuation);
+            } else if is_chosen && needs_scope {
+                cast.push(format!("{bare} of {}{punctuation}", self.group));
+            } else {
+                cast.push(word.to_owned());
+            }
+        }
+        Ok(spaced(cast))
     }
 
     /// Returns the next fault of a deck. Varieties that the plan lacks come first.
     fn draw(&mut self, deck: usize) -> Result<FaultSpec, String> {
-        let (model, is_declared) = (self.subject.model, DECKS[deck] == "declared");
+        let model = self.subject.model;
+        let is_declared = DECKS[deck] == "declared";
         let mut cards = self.decks[deck].take().unwrap_or_default();
         if cards.is_empty() {
             cards = if is_declared {
                 let bursts = declared_bursts(model, self.turn).into_iter().rev();
-                bursts.flat_map(|it| it.faults).map(|it| it.fault).collect()
+                bursts
+                    .flat_map(|burst| burst.faults)
+                    .map(|planned| planned.fault)
+                    .collect()
             } else {
-                deck::random((model, self.group), deck == 0, &mut self.rng)
+                deck::random(model, self.group, deck == 0, &mut self.rng)
             };
             cards.retain(|fault| {
                 let group = model
@@ -294,15 +332,21 @@ impl<'a> Writer<'a> {
 
     /// Returns true if a declared fault, or a variety that the plan lacks, has not had its turn.
     fn has_cards_to_play(&self) -> bool {
-        let [network, node, declared] =
-            self.decks.each_ref().map(|it| it.as_deref().unwrap_or(&[]));
-        let has_cards =
-            !declared.is_empty() || network.iter().chain(node).any(|it| self.is_unseen(it));
+        let [network, node, declared] = self
+            .decks
+            .each_ref()
+            .map(|deck| deck.as_deref().unwrap_or(&[]));
+        let has_cards = !declared.is_empty()
+            || network
+                .iter()
+                .chain(node)
+                .any(|fault| self.is_unseen(fault));
         // A theme may draw a card and then discard the alternative.
         has_cards && self.checker.round < 10 * DECKS.len() + self.subject.model.custom.len()
     }
 }
 
+/// Returns the place of the item `index` within the item at `place`.
 fn child(place: u64, index: u64) -> u64 {
     place.wrapping_mul(1021).wrapping_add(index)
 }
@@ -314,7 +358,22 @@ pub(super) fn split_deck(text: &str) -> Option<(usize, &str)> {
     found.filter(|(_, rest)| rest.is_empty() || rest.starts_with(' '))
 }
 
-/// Returns true for a wait for no operations or no time, which a range from 0 can yield.
-pub(super) fn is_empty_wait(text: &str) -> bool {
-    matches!(text, "wait ok 0" | "wait 0ms")
+/// Adapts `step` to a group that does not report its leader.
+fn without_leader_reports(step: Step) -> Result<Step, String> {
+    use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
+    match step {
+        // An acknowledged write is the sign of a new leader.
+        Step::Wait {
+            until: Leader | LeaderIs(_) | LeaderIsNot(_),
+            limit,
+        } => {
+            let until = "ok 1".parse().expect("the condition is valid");
+            Ok(Step::Wait { until, limit })
+        }
+        Step::Expect {
+            that: Leader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | NoLeader,
+            ..
+        } => Err(format!("`{step}` needs a target that reports its leader")),
+        _ => Ok(step),
+    }
 }

@@ -14,7 +14,7 @@ pub(crate) mod probe;
 use std::fmt;
 
 use super::{
-    notation::{NotationError, number},
+    notation::{NotationError, milliseconds},
     parameters::FaultParameters,
     target::{Targets, targets},
 };
@@ -82,32 +82,32 @@ fn usage_for(argument: &str) -> &'static str {
 }
 
 fn parse_skew(text: &str) -> Option<Skew> {
-    let words: Vec<&str> = text.split_whitespace().collect();
-    Some(match words.as_slice() {
-        ["rate", rate] => Skew::Rate {
-            millionths: millionths(rate)?,
+    let text = text.trim();
+    Some(match text.split_once(char::is_whitespace) {
+        Some(("rate", rate)) => Skew::Rate {
+            millionths: millionths(rate.trim())?,
         },
-        ["strobe", offset, "every", period] => Skew::Strobe {
-            ns: offset_ns(offset)?,
-            period_ns: number(period, "ms", 1..=PERIOD_MS_MAX)? * MS,
+        Some(("strobe", rest)) => {
+            let (offset, period) = rest.split_once("every")?;
+            Skew::Strobe {
+                ns: offset_ns(offset.trim())?,
+                period_ns: milliseconds(period.trim(), 1..=PERIOD_MS_MAX)? * MS,
+            }
+        }
+        _ => Skew::Offset {
+            ns: offset_ns(text)?,
         },
-        [offset] => Skew::Offset {
-            ns: offset_ns(offset)?,
-        },
-        _ => return None,
     })
 }
 
-/// Parses a signed, nonzero offset such as `+288s` or `-11ms` into nanoseconds.
+/// Parses a signed, nonzero offset such as `+288s` or `-1.5h` into nanoseconds.
 fn offset_ns(text: &str) -> Option<i64> {
-    let (unit, unit_ms) = if text.ends_with("ms") {
-        ("ms", 1)
-    } else {
-        ("s", 1000)
-    };
-    let max = OFFSET_MS_MAX / unit_ms;
-    let ns = number(text, unit, -max..=max)? * unit_ms * MS;
-    (ns != 0 && text.starts_with(['+', '-'])).then_some(ns)
+    let length = text.strip_prefix(['+', '-'])?;
+    if length.starts_with('+') {
+        return None;
+    }
+    let ns = milliseconds(length, 1..=OFFSET_MS_MAX)? * MS;
+    Some(if text.starts_with('-') { -ns } else { ns })
 }
 
 /// Parses a rate such as `1.05` into millionths. Rejects 1 and more than six decimals.

@@ -32,7 +32,7 @@ pub(crate) mod probe;
 use std::{fmt, time::Duration};
 
 use super::{
-    notation::{NotationError, number},
+    notation::{NotationError, milliseconds, number},
     parameters::FaultParameters,
     target::{Targets, targets},
 };
@@ -146,13 +146,10 @@ fn parse_kind(text: &str) -> Result<DiskFaultKind, &'static str> {
         ["lying-fsync"] => DiskFaultKind::LyingFsync,
         ["lying-write"] => DiskFaultKind::LyingWrite,
         ["read-flip"] => DiskFaultKind::ReadFlip,
-        ["slow-fsync", delay] => {
-            let seconds = || number(delay, "s", 1..=SLOW_MS_MAX / 1000);
-            let ms = number(delay, "ms", 1..=SLOW_MS_MAX);
-            let ms = ms.or_else(|| Some(seconds()? * 1000)).ok_or(SLOW)?;
+        ["slow-fsync", delay @ ..] => {
+            let ms = milliseconds(&delay.join(" "), 1..=SLOW_MS_MAX).ok_or(SLOW)?;
             DiskFaultKind::SlowFsync(Duration::from_millis(ms))
         }
-        ["slow-fsync", ..] => return Err(SLOW),
         ["full"] => DiskFaultKind::Full,
         ["full", "after", kb] => {
             DiskFaultKind::FullAfter(number(kb, "kb", 1..=u32::MAX).ok_or(FULL)?)

@@ -66,11 +66,33 @@ impl ClusterModel {
     ///
     /// Fails if the notation is invalid, or names something that the target does not declare.
     pub fn parse(&self, text: &str) -> Result<FaultSpec, String> {
+        let fault = self
+            .parse_notation(text)
+            .and_then(|fault| self.qualify(fault));
+        fault.map_err(|problem| format!("invalid fault `{text}`: {problem}"))
+    }
+
+    /// Parses a fault, whether or not the target supports it. The error does not quote `text`.
+    pub(crate) fn parse_notation(&self, text: &str) -> Result<FaultSpec, String> {
         let (fault, trigger) = Trigger::split(text);
         let fault = (self.expand(fault) + trigger).parse::<FaultSpec>();
-        let fault = fault.map_err(|error| format!("{error}{}", self.names_hint()))?;
-        self.qualify(fault)
-            .map_err(|problem| format!("invalid fault `{text}`: {problem}"))
+        let fault = fault.map_err(|error| format!("{}{}", error.problem, self.names_hint()))?;
+        if let Some(scope) = &fault.scope {
+            self.check_scope(scope)?;
+        }
+        Ok(fault)
+    }
+
+    /// Checks that `scope` is the name of a role or a group.
+    pub(crate) fn check_scope(&self, scope: &str) -> Result<(), String> {
+        let names = self.topology.names();
+        if names.contains(scope) {
+            return Ok(());
+        }
+        let names = joined(names, ", ");
+        Err(format!(
+            "unknown role or group `{scope}`; expected one of: {names}"
+        ))
     }
 
     fn names_hint(&self) -> String {
@@ -111,13 +133,8 @@ impl ClusterModel {
     /// Checks the names in `fault`, and gives it the scope that its declaration implies.
     pub(crate) fn qualify(&self, mut fault: FaultSpec) -> Result<FaultSpec, String> {
         let topology = &self.topology;
-        if let Some(scope) = &fault.scope
-            && !topology.names().contains(scope.as_str())
-        {
-            let names = joined(topology.names(), ", ");
-            return Err(format!(
-                "unknown role or group `{scope}`; expected one of: {names}"
-            ));
+        if let Some(scope) = &fault.scope {
+            self.check_scope(scope)?;
         }
         if let Some(Trigger::Event(Occurrence::Event(name), _)) = &fault.trigger
             && !self.events.contains(name)

@@ -1,18 +1,19 @@
 //! Parsers and errors shared by the notation of all faults.
 
-use std::{collections::BTreeSet, ops::RangeInclusive, str::FromStr};
+use std::{collections::BTreeSet, ops::RangeInclusive, str::FromStr, time::Duration};
 
 use crate::{
     crash_point::DiskOperation,
     node::{Endpoint, NameError, Node},
     shaping::ShapingTextError,
+    text::{duration_in, expected_one_of, listed},
 };
 
 /// The reason that a fault's notation is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NotationError {
     /// The first word is not one of the listed keywords.
-    #[error("unknown fault type `{0}`; expected {list}", list = listed(.1))]
+    #[error("unknown fault type `{0}`; {advice}", advice = expected_one_of(.0, .1))]
     Kind(String, &'static [&'static str]),
     #[error("expected a form like `{0}`")]
     Form(&'static str),
@@ -32,14 +33,6 @@ pub(crate) enum NotationError {
     Name(#[from] NameError),
     #[error(transparent)]
     Shaping(#[from] ShapingTextError),
-}
-
-/// Formats `words` as `a, b or c`.
-fn listed(words: &[&str]) -> String {
-    match words {
-        [all @ .., last] => format!("{} or {last}", all.join(", ")),
-        [] => String::new(),
-    }
 }
 
 /// A type that can appear in a list of names: a node or an endpoint.
@@ -107,7 +100,7 @@ pub(super) fn disjoint<T: Name>(
     }
 }
 
-/// Parses a number followed by `unit`, such as `20ms`. Returns `None` if it is outside `range`.
+/// Parses a number followed by `unit`, such as `20kb`. Returns `None` if it is outside `range`.
 pub(super) fn number<T: FromStr + PartialOrd>(
     text: &str,
     unit: &str,
@@ -115,4 +108,14 @@ pub(super) fn number<T: FromStr + PartialOrd>(
 ) -> Option<T> {
     let number = text.strip_suffix(unit)?.parse().ok()?;
     range.contains(&number).then_some(number)
+}
+
+/// Parses a duration such as `1.5s` into milliseconds. Returns `None` if it is outside `range`.
+pub(super) fn milliseconds<T: TryFrom<u128> + PartialOrd>(
+    text: &str,
+    range: RangeInclusive<T>,
+) -> Option<T> {
+    let unsigned = text.strip_prefix('+').unwrap_or(text);
+    let ms = duration_in(unsigned, Duration::from_millis(1))?;
+    range.contains(&ms).then_some(ms)
 }

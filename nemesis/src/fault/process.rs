@@ -32,7 +32,7 @@ pub use self::{
 use crate::{
     fault::generator::{BlastRadius, Draw, Generator},
     fault::{FaultAction, FaultKind, FaultParameters, NotationError, Targets, target::targets},
-    text::unsigned,
+    text::{duration_in, unsigned},
 };
 
 /// The parameters of `kill`, `pause`, `stop` and `restart`, which consist only of the target nodes.
@@ -96,10 +96,15 @@ fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
 ) -> Result<(Targets, T), NotationError> {
     let error = || NotationError::Form(form);
     let (nodes, argument) = text.split_once(':').ok_or_else(error)?;
-    let number = argument.trim().strip_suffix(unit).and_then(unsigned::<u32>);
+    let number = match unit {
+        "ms" => duration_in(argument.trim(), std::time::Duration::from_millis(1)),
+        _ => argument.trim().strip_suffix(unit).and_then(unsigned::<u32>),
+    };
     let number = number.ok_or_else(error)?;
     let targets = targets(nodes.trim(), form)?;
-    let number = T::try_from(number).ok().filter(|it| range.contains(it));
+    let number = T::try_from(number)
+        .ok()
+        .filter(|number| range.contains(number));
     Ok((targets, number.ok_or_else(error)?))
 }
 

@@ -133,7 +133,10 @@ impl<'a> Progress<'a> {
     }
 
     fn has_elected(&self) -> bool {
-        let outcome = self.election.as_ref().and_then(|one| one.outcome.get());
+        let outcome = self
+            .election
+            .as_ref()
+            .and_then(|election| election.outcome.get());
         outcome.is_some_and(|(_, is_elected)| *is_elected)
     }
 }
@@ -194,7 +197,9 @@ impl<'a> Pacer<'a> {
         last.is_some_and(|last| {
             let lacks_leader = self.pacing.has_leader && self.lacks_leader();
             (lacks_leader || (self.pacing.writes)() <= last.writes)
-                && last.time.elapsed() < timeouts.leader.max(timeouts.serving)
+                && !self
+                    .driver
+                    .is_overdue(last.time, timeouts.leader.max(timeouts.serving))
         })
     }
 

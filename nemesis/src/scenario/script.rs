@@ -1,27 +1,42 @@
 //! Scenario scripts, and the validation that can be done before they run.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    condition::Condition,
-    names::BoundNames,
-    step::{Heal, Step},
-    timeline::Timeline,
-};
+use super::timeline::Timeline;
 use crate::{
+    engine::ACTION_TIMEOUT,
     fault::{ClusterModel, DiskFaultKind, FaultAction, FaultSpec},
     schedule::FaultPlan,
+    step::{BoundNames, Heal, Step, StepDraft, StepError, StepTime, WaitLimit},
     topology::Topology,
 };
 
-/// The ordered steps of a scenario.
+/// The timeout of a scenario's `wait` that states none.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The ordered steps of a scenario. They are serialized as tables.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Script {
+#[serde(into = "Vec<StepDraft>", try_from = "Vec<StepDraft>")]
+pub struct StepList {
     /// The steps. Events and errors number them from 1.
     pub steps: Vec<Step>,
+}
+
+impl From<StepList> for Vec<StepDraft> {
+    fn from(list: StepList) -> Self {
+        list.steps.into_iter().map(StepDraft::from).collect()
+    }
+}
+
+impl TryFrom<Vec<StepDraft>> for StepList {
+    type Error = StepError;
+
+    fn try_from(drafts: Vec<StepDraft>) -> Result<Self, StepError> {
+        let steps: Result<_, _> = drafts.into_iter().map(Step::try_from).collect();
+        steps.map(Self::new)
+    }
 }
 
 /// An error in a step that makes it impossible to execute in any run.
@@ -40,13 +55,52 @@ pub struct ScriptError {
 /// notation.
 pub type StepPair = [(usize, String); 2];
 
-impl Script {
-    /// Like [`Script::check`], for a cluster with roles or declared faults.
-    #[doc(hidden)]
+impl StepList {
+    /// Creates the list of `steps`, in which every wait has a timeout.
+    pub fn new(mut steps: Vec<Step>) -> Self {
+        for step in &mut steps {
+            if let Step::Wait { limit, .. } = step
+                && *limit == WaitLimit::System
+            {
+                *limit = WaitLimit::Within(StepTime::Fixed(DEFAULT_TIMEOUT));
+            }
+        }
+        Self { steps }
+    }
+
+    /// Replaces `$spare`, `$spares` and `$expendable` by their nodes, unless a role or a `let` has
+    /// that name.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the cluster has no such node.
+    pub fn fix_nodes(&mut self, topology: &Topology) -> Result<(), ScriptError> {
+        let mut defined = BTreeSet::from_iter(topology.names().into_iter().map(str::to_owned));
+        for (number, step) in (1..).zip(&mut self.steps) {
+            if let Step::Let { name, .. } = step {
+                defined.insert(name.clone());
+            }
+            let fixed = step.fix_nodes(topology, |name| defined.contains(name));
+            fixed.map_err(|why| ScriptError {
+                step: number,
+                key: "step",
+                why,
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Validates the steps for a cluster. Returns the faults that they may inject, with example
+    /// nodes for those that are known only at run time.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the first invalid step.
     pub fn check_in(&self, model: &ClusterModel) -> Result<FaultPlan, ScriptError> {
         let mut possible = self.timeline(model)?.schedule();
         for planned in &mut possible.faults {
-            (planned.at_ms, planned.for_ms) = (u64::from(planned.id), 1);
+            planned.at_ms = u64::from(planned.id);
+            planned.for_ms = 1;
         }
         Ok(possible)
     }
@@ -62,7 +116,8 @@ impl Script {
                 why,
             });
         }
-        let (mut names, mut timeline) = (BoundNames::new(model), Timeline::default());
+        let mut names = BoundNames::new(model);
+        let mut timeline = Timeline::default();
         for (number, step) in (1..).zip(&self.steps) {
             let at = |key| {
                 move |why| ScriptError {
@@ -86,6 +141,7 @@ impl Script {
                     let added = timeline.inject(number, step, text, fault, &model.topology);
                     added.map_err(at("admin"))?;
                 }
+                Step::Await(name) => names.check_injected(name).map_err(at("await"))?,
                 Step::Heal(Heal::Named(name)) => names.check_injected(name).map_err(at("heal"))?,
                 Step::Wait { until, .. } => {
                     names.check_condition(until).map_err(at("wait"))?;
@@ -93,7 +149,7 @@ impl Script {
                 Step::Expect { that, .. } => {
                     names.check_condition(that).map_err(at("expect"))?;
                 }
-                Step::Heal(Heal::All) | Step::Workload(_) => {}
+                Step::Heal(Heal::All) | Step::Sleep(_) | Step::Workload(_) => {}
             }
             timeline.pass(step);
         }
@@ -103,17 +159,11 @@ impl Script {
     /// Returns two steps whose faults are too close by the [atlas](crate::planner::atlas). The
     /// first makes a node lose stored data, and the second may prevent other nodes from having a
     /// copy of that data.
-    pub fn too_close(&self, count: u16) -> Option<StepPair> {
-        self.too_close_in(&uniform(count))
-    }
-
-    /// Like [`Script::too_close`], for a cluster with roles or declared faults.
-    #[doc(hidden)]
     pub fn too_close_in(&self, model: &ClusterModel) -> Option<StepPair> {
         let timeline = self.timeline(model).ok()?;
         let schedule = timeline.schedule().footprint(&model.topology);
-        let (one, other) = schedule.too_close(model.topology.count())?;
-        Some([one, other].map(|planned| {
+        let (data_loss, other) = schedule.too_close(model.topology.count())?;
+        Some([data_loss, other].map(|planned| {
             let scripted = &timeline.faults[planned.id as usize - 1];
             (scripted.number, scripted.fault.to_string())
         }))
@@ -121,13 +171,7 @@ impl Script {
 
     /// Returns the step number and the maximum number of destroyed disks for each step that may
     /// destroy any. Each fault is counted separately, because the nodes behind a `$name` are not
-    /// known in advance.
-    pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
-        self.destroys_in(&uniform(count), Topology::DEFAULT_ROLE)
-    }
-
-    /// Like [`Script::destroys`], for the disks of one `group`.
-    #[doc(hidden)]
+    /// known in advance. Only the disks of `group` count.
     pub fn destroys_in(&self, model: &ClusterModel, group: &str) -> Vec<(usize, usize)> {
         let timeline = self.timeline(model).unwrap_or_default();
         let faults = timeline.schedule().of_group(&model.topology, group).faults;
@@ -138,58 +182,57 @@ impl Script {
                 .map_or(0, |targets| targets.max_nodes(count))
         };
         let power_losses_from = |index: usize| -> usize {
-            let later = faults[index..].iter().map(|one| &one.fault);
+            let later = faults[index..].iter().map(|planned| &planned.fault);
             let losses = later.filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)));
             losses.map(nodes).sum()
         };
-        let destroyed = faults.iter().enumerate().map(|(index, one)| {
-            let all = nodes(&one.fault);
-            let disks = match (&one.fault.action, one.fault.disk_fault_kind()) {
+        let destroyed = faults.iter().enumerate().map(|(index, planned)| {
+            let all = nodes(&planned.fault);
+            let disks = match (&planned.fault.action, planned.fault.disk_fault_kind()) {
                 (FaultAction::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => all,
-                (_, Some(ailment)) if ailment.is_silent_loss() && power_losses_from(0) > 0 => all,
+                (_, Some(kind)) if kind.is_silent_loss() && power_losses_from(0) > 0 => all,
                 // The data of a failed fsync is lost only if a power loss follows.
                 (_, Some(DiskFaultKind::FsyncError)) => all.min(power_losses_from(index)),
                 _ => 0,
             };
-            (timeline.faults[one.id as usize - 1].number, disks)
+            (timeline.faults[planned.id as usize - 1].number, disks)
         });
         destroyed.filter(|(_, disks)| *disks > 0).collect()
     }
 
-    /// Returns the maximum total time of the script's `wait` and `expect` steps.
-    pub fn longest(&self) -> Duration {
+    /// Returns the maximum total time of the steps that wait, if elections take `election`.
+    pub fn longest(&self, election: Duration) -> Duration {
         let times = self.steps.iter().map(|step| match step {
-            Step::Wait {
-                until: Condition::Passed(time),
-                ..
-            } => *time,
-            Step::Wait { within, .. } => *within,
-            Step::Expect { within, lasts, .. } => {
-                within.unwrap_or_default() + lasts.unwrap_or_default()
-            }
+            Step::Sleep(time) => time.length(election),
+            Step::Await(_) => ACTION_TIMEOUT,
+            Step::Wait { limit, .. } => match limit {
+                WaitLimit::Within(time) | WaitLimit::Or(time) => time.length(election),
+                WaitLimit::System => DEFAULT_TIMEOUT,
+            },
+            Step::Expect { within, lasts, .. } => within
+                .iter()
+                .chain(lasts)
+                .map(|time| time.length(election))
+                .sum(),
             _ => Duration::ZERO,
         });
         times.sum()
     }
-}
 
-fn uniform(count: u16) -> ClusterModel {
-    ClusterModel::new(Topology::uniform(count))
-}
-
-#[cfg(test)]
-impl Script {
-    /// Parses steps in their one-line notation, separated by semicolons.
-    pub(super) fn of(lines: &str) -> Self {
-        let steps = lines.split(';').map(|line| Step::from_line(line).unwrap());
-        let steps = steps.collect();
-        Self { steps }
+    /// Returns the total of the waits for a fixed time. Any other wait may take no time.
+    pub fn shortest(&self) -> Duration {
+        let times = self.steps.iter().filter_map(|step| match step {
+            Step::Sleep(time) => time.fixed(),
+            _ => None,
+        });
+        times.sum()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::Script;
 
     fn error(steps: &[&str]) -> ScriptError {
         let steps = steps.iter().map(|step| toml::from_str(step).unwrap());

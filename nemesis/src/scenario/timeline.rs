@@ -9,16 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    condition::Condition,
-    duration::millis,
-    step::{Heal, Step},
-    template::Template,
-};
 use crate::{
     fault::{FaultKind, FaultSpec, ScheduledFault},
     node::Node,
     schedule::FaultPlan,
+    step::{Heal, Step, StepTime, Template},
+    sync::millis,
     topology::Topology,
 };
 
@@ -55,20 +51,18 @@ impl<'a> Timeline<'a> {
         match step {
             Step::Let { name, nodes } => drop(self.bound.insert(name, self.static_nodes(nodes))),
             Step::Heal(heal) => {
-                let is_healed = |one: &&mut ScriptedFault<'_>| match heal {
+                let is_healed = |scripted: &&mut ScriptedFault<'_>| match heal {
                     Heal::All => true,
-                    Heal::Named(name) => one.name == Some(name.as_str()),
+                    Heal::Named(name) => scripted.name == Some(name.as_str()),
                 };
-                for one in self.faults.iter_mut().filter(is_healed) {
-                    one.heal_ms = one.heal_ms.min(self.now_ms);
+                for scripted in self.faults.iter_mut().filter(is_healed) {
+                    scripted.heal_ms = scripted.heal_ms.min(self.now_ms);
                 }
             }
-            Step::Wait {
-                until: Condition::Passed(time),
-                ..
-            }
+            Step::Sleep(StepTime::Fixed(time))
             | Step::Expect {
-                lasts: Some(time), ..
+                lasts: Some(StepTime::Fixed(time)),
+                ..
             } => self.now_ms += millis(*time),
             _ => {}
         }
@@ -88,7 +82,9 @@ impl<'a> Timeline<'a> {
         let (name, lasts) = match step {
             // Only a `heal` step is certain to end a fault that waits for events.
             Step::Inject { name, .. } if fault.may_overrun() => (name.as_deref(), None),
-            Step::Inject { name, lasts, .. } => (name.as_deref(), lasts.map(millis)),
+            Step::Inject { name, lasts, .. } => {
+                (name.as_deref(), lasts.and_then(StepTime::fixed).map(millis))
+            }
             // A membership change lasts until it is healed. Other admin commands finish
             // immediately.
             _ => (None, (fault.class() != FaultKind::Membership).then_some(0)),
@@ -113,7 +109,10 @@ impl<'a> Timeline<'a> {
             heal_ms: lasts.map_or(u64::MAX, |ms| self.now_ms + ms),
             clocks,
         };
-        let mut active = self.faults.iter().filter(|one| one.heal_ms > self.now_ms);
+        let mut active = self
+            .faults
+            .iter()
+            .filter(|scripted| scripted.heal_ms > self.now_ms);
         if let Some(why) = active.find_map(|earlier| next.conflict(earlier)) {
             return Err(why);
         }
@@ -123,12 +122,14 @@ impl<'a> Timeline<'a> {
 
     /// Returns the faults as a schedule, with ids from 1.
     pub(super) fn schedule(&self) -> FaultPlan {
-        let faults = (1..).zip(&self.faults).map(|(id, one)| ScheduledFault {
-            id,
-            at_ms: one.at_ms,
-            for_ms: one.heal_ms - one.at_ms,
-            fault: one.fault.clone(),
-        });
+        let faults = (1..)
+            .zip(&self.faults)
+            .map(|(id, scripted)| ScheduledFault {
+                id,
+                at_ms: scripted.at_ms,
+                for_ms: scripted.heal_ms - scripted.at_ms,
+                fault: scripted.fault.clone(),
+            });
         FaultPlan {
             faults: faults.collect(),
         }

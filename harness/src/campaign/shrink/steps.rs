@@ -47,7 +47,9 @@ pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
     };
     for round in episode.rounds.iter_mut().filter(|round| **round == first) {
         round.steps.remove(place.step);
-        round.faults().next()?;
+        if round.fault_count() == 0 {
+            return None;
+        }
     }
     plan.with_episodes(episodes)
 }

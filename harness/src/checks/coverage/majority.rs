@@ -8,8 +8,9 @@
 //! ```
 
 use crate::evidence::Evidence;
+use ordeal_nemesis::internal::Step;
 use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultKind, FaultReport, Topology};
-use ordeal_nemesis::scenario::{Condition, Step};
+use ordeal_nemesis::scenario::Condition;
 use ordeal_nemesis::{Edge, Node};
 use std::collections::BTreeSet;
 

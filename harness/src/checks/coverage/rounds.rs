@@ -6,6 +6,7 @@ use super::rule::{Round, Series, is_certain, lacking};
 use super::service::ServiceCoverage;
 use super::tally::{SAMPLE, Tally};
 use super::timing::is_unstarted;
+use crate::checks::excuse::unexcused_outage;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeCount, EpisodeCoverage};
@@ -50,7 +51,7 @@ impl<'a> ServiceCoverage<'a> {
             let rounds = runs.clone();
             let rounds = rounds.flat_map(|run| run.rounds.iter().zip(&episode.rounds));
             let rounds = rounds.map(|(played, round)| {
-                let is_whole = played.faults.len() >= round.faults().count();
+                let is_whole = played.faults.len() >= round.fault_count() && !played.has_timed_out;
                 let is_own =
                     |fault: &&FaultReport| is_whole && played.faults.contains(&fault.planned.id);
                 let tally = self.periods.starting_at(played.start_ns);
@@ -70,7 +71,7 @@ impl<'a> ServiceCoverage<'a> {
         let mut all = Vec::from_iter(all);
         let has_outage = |number| {
             let mut runs = record.episodes.iter();
-            runs.any(|run| run.number == number && run.outage.is_some())
+            runs.any(|run| run.number == number && unexcused_outage(run).is_some())
         };
         let required = (1..).zip(&mut all).filter(|(_, series)| series.is_required);
         let (excused, others): (Vec<_>, Vec<_>) = required.partition(|(number, series)| {

@@ -1,8 +1,12 @@
 //! The table of everything that a run does differently for a schedule, a scenario and episodes.
 
+use ordeal_nemesis::internal::Policy;
+
 /// The rules that follow from the kind of a plan's faults.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FaultPolicy {
+    /// What the steps count, and what their timeouts mean, if there are any.
+    pub(crate) steps: Policy,
     /// Whether a nemesis can generate such faults, and do so again for another machine.
     pub(crate) can_be_generated: bool,
     /// Whether ordeal chooses the classes of the faults, whichever nemesis the user named.
@@ -40,6 +44,7 @@ pub(crate) struct FaultPolicy {
 
 impl FaultPolicy {
     pub(in crate::plan) const SCHEDULE: Self = FaultPolicy {
+        steps: Policy::SCENARIO,
         can_be_generated: true,
         chooses_classes: false,
         has_fixed_times: true,
@@ -58,6 +63,7 @@ impl FaultPolicy {
     };
 
     pub(in crate::plan) const SCENARIO: Self = FaultPolicy {
+        steps: Policy::SCENARIO,
         can_be_generated: false,
         chooses_classes: false,
         has_fixed_times: false,
@@ -76,6 +82,7 @@ impl FaultPolicy {
     };
 
     pub(in crate::plan) const EPISODES: Self = FaultPolicy {
+        steps: Policy::EPISODES,
         can_be_generated: true,
         chooses_classes: true,
         has_fixed_times: false,

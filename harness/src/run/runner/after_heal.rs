@@ -6,16 +6,17 @@ use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
-use crate::time::clock::{RunClock, nanos};
+use crate::time::clock::{RunClock, millis, nanos};
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
-use ordeal_nemesis::internal::Halt;
+use ordeal_nemesis::internal::{Deadline, DeadlineClock as _};
 use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use ordeal_workloads::Request;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -27,8 +28,6 @@ const PROBE_RETRY_DELAY: Duration = Duration::from_millis(25);
 /// The delay before a failed final read is retried.
 const FINAL_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The number of times that the recovery probe is repeated, at most, on an overloaded machine.
-const PROBE_EXTENSIONS_MAX: usize = 8;
 /// The number of log lines stored with a node's status.
 const LOG_LINES: usize = 3;
 
@@ -67,12 +66,7 @@ impl Runner<'_> {
         self.record.extended_probe_start = None;
         if self.record.probe_skip_reason.is_none() {
             self.live.phase("recovery");
-            // The probe gets the full bound even if the last heal was long ago.
-            let start = self.setting.clock.now().max(self.record.phases.last_heal);
-            self.record.served = self.served(start).await?;
-            let start = self.extend_probe(start).await?;
-            self.record.stalled_groups = self.stalled_groups(start).await;
-            self.note_limit_in_probe(start);
+            self.await_recovery().await?;
             let nodes = Node::first(self.plan.cluster.nodes);
             let tasks = &self.deployed.nodes.tasks;
             for failure in
@@ -99,54 +93,55 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Records that the run's limit ended the probe that began at `start`, if it did.
-    fn note_limit_in_probe(&mut self, start: Time) {
-        let end = start
-            .0
-            .saturating_add(nanos(self.plan.phases.recovery_bound.0));
+    /// Waits until every node and group serves, or until the bound has passed on the clock for
+    /// deadlines. The probe gets the full bound even if the last heal was long ago.
+    async fn await_recovery(&mut self) -> Result<(), RunError> {
+        let clock = self.load_monitor.clock.clone();
+        let bound = self.plan.phases.recovery_bound.0;
+        let last_heal = self.record.phases.last_heal;
+        let start = clock.real.now().max(last_heal);
+        let deadline = Deadline::new(start.0, bound);
+        let notice = self.announce_extension(start, bound);
+        self.record.served = tokio::select! {
+            biased;
+            served = self.served(deadline) => served?,
+            never = notice => match never {},
+        };
+        self.record.stalled_groups = self.stalled_groups(deadline).await;
+
+        let real_bound = clock
+            .load
+            .lock()
+            .real_length(bound, last_heal, clock.real.now());
+        self.record.real_bound_ms = Some(millis(real_bound));
+        if real_bound > bound && clock.elapsed_since(start.0) > bound {
+            self.record.extended_probe_start = Some(start);
+        }
         let has_failed =
             self.record.served.contains(&None) || !self.record.stalled_groups.is_empty();
-        if has_failed && self.setting.is_out_of_time()() && self.setting.clock.now().0 < end {
+        if has_failed && self.setting.is_out_of_time()() && !deadline.has_passed(&clock) {
             self.record.is_probe_cut_short = true;
             self.record.limit = self.setting.limit.map(|limit| limit.total);
         }
+        Ok(())
     }
 
-    /// Repeats the probe that began at `start` while no node serves and overload can explain that,
-    /// until the nodes have had as much CPU time as an idle machine gives them within the bound.
-    /// Returns the start of the last probe.
-    async fn extend_probe(&mut self, start: Time) -> Result<Time, RunError> {
-        let mut last_start = start;
-        let first_end = Time(
-            start
-                .0
-                .saturating_add(nanos(self.plan.phases.recovery_bound.0)),
-        );
-        for _ in 0..PROBE_EXTENSIONS_MAX {
-            let (load, now) = (self.load_monitor.current(), self.setting.clock.now());
-            let has_died = |node| self.deployed.nodes.has_died(node);
-            let mut halts = self.record.episodes.iter().map(|it| it.halt);
-            if self.probers.is_empty()
-                || self.record.served.iter().any(Option::is_some)
-                || halts.any(|halt| halt == Some(Halt::Unrecovered))
-                || Node::first(self.plan.cluster.nodes).any(has_died)
-                || self.setting.interrupt.is_requested()
-                || self.setting.is_out_of_time()()
-                || load
-                    .overload(self.record.phases.last_heal, first_end)
-                    .is_none()
-                || load.effective_time(start, now) >= self.plan.phases.recovery_bound.0
-            {
-                break;
+    /// Returns a future that warns `bound` after `start` if overload delays the deadline.
+    fn announce_extension(
+        &self,
+        start: Time,
+        bound: Duration,
+    ) -> impl Future<Output = Infallible> + use<> {
+        let clock = self.load_monitor.clock.clone();
+        let live = self.live.clone();
+        async move {
+            let end = Time(start.0.saturating_add(nanos(bound)));
+            sleep(Duration::from_nanos(end.0.saturating_sub(clock.now_ns()))).await;
+            if clock.load.lock().overload(start, end).is_some() {
+                live.log("warning", "the machine is overloaded; probing for longer");
             }
-            if self.record.extended_probe_start.replace(start).is_none() {
-                let warning = "no node serves, and the machine is overloaded; probing for longer";
-                self.live.log("warning", warning);
-            }
-            self.record.served = self.served(now).await?;
-            last_start = now;
+            std::future::pending().await
         }
-        Ok(last_start)
     }
 
     /// Returns the current status of `node`. It is captured before shutdown messages reach the log.
@@ -171,20 +166,19 @@ impl Runner<'_> {
     }
 
     /// Probes every node, and returns the time at which each served the probe.
-    async fn served(&mut self, start: Time) -> Result<Vec<Option<Time>>, RunError> {
-        let clock = self.setting.clock;
-        let until = Time(
-            start
-                .0
-                .saturating_add(nanos(self.plan.phases.recovery_bound.0)),
-        );
-        let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
+    async fn served(&mut self, deadline: Deadline) -> Result<Vec<Option<Time>>, RunError> {
+        let clock = self.load_monitor.clock.clone();
+        let workload = self.setting.workload.clone();
+        let probes = self.probes.clone();
         self.on_every_node(move |mut session, has_died| {
-            let (workload, probes) = (workload.clone(), probes.clone());
+            let clock = clock.clone();
+            let workload = workload.clone();
+            let probes = probes.clone();
             async move {
                 let probe = || workload.probes(next_probe(&probes));
-                let should_give_up = || has_died() || clock.now() >= until;
-                let served = probe_until_served(&mut session, probe, clock, should_give_up).await;
+                let should_give_up = || has_died() || deadline.has_passed(&clock);
+                let served =
+                    probe_until_served(&mut session, probe, clock.real, should_give_up).await;
                 (session, served)
             }
         })
@@ -213,8 +207,8 @@ impl Runner<'_> {
                     has_died() || served.elapsed() >= silence_max || Instant::now() >= end
                 };
                 let next_cleanup = || cleanup.lock().pop_front();
-                let reads = (&reads[..], RunPhase::Final);
-                let mut done = read_all(&mut session, reads, should_give_up).await;
+                let mut done =
+                    read_all(&mut session, &reads, RunPhase::Final, should_give_up).await;
                 while let Ok(true) = done
                     && let Some(requests) = next_cleanup()
                 {
@@ -242,7 +236,7 @@ impl Runner<'_> {
         let end = Instant::now() + self.plan.phases.recovery_bound.0;
         let should_give_up = |_| Instant::now() >= end;
         let session = &mut self.probers[index.unwrap_or(0)];
-        read_all(session, (&reads, RunPhase::Recovery), should_give_up).await?;
+        read_all(session, &reads, RunPhase::Recovery, should_give_up).await?;
         Ok(())
     }
 
@@ -307,7 +301,8 @@ async fn probe_until_served(
 /// succeeded.
 async fn read_all(
     session: &mut ClientSession,
-    (reads, phase): (&[Request], RunPhase),
+    reads: &[Request],
+    phase: RunPhase,
     should_give_up: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
     let mut served = Instant::now();

@@ -77,7 +77,6 @@ impl Runner<'_> {
         let record = &self.record;
         let has_failed = record.probe_skip_reason.is_some()
             || record.served.contains(&None)
-            || record.extended_probe_start.is_some()
             || !record.stalled_groups.is_empty();
         if !has_failed {
             let second = std::mem::replace(&mut self.record, first);

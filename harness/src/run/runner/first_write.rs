@@ -8,6 +8,7 @@ use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::Deadline;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -124,11 +125,10 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Returns true if the startup timeout has passed since `start`. As in episodes, the clock
-    /// slows down while threads wait for a CPU.
+    /// Returns true if the startup timeout has passed since `start`.
     pub(super) fn is_start_overdue(&self, start: Time) -> bool {
-        let now = self.setting.clock.now();
-        self.load_monitor.load.lock().worked(start, now) >= self.setting.parts.target.times().start
+        let timeout = self.setting.parts.target.times().start;
+        Deadline::new(start.0, timeout).has_passed(&self.load_monitor.clock)
     }
 
     pub(super) fn logs(&self) -> String {

@@ -244,7 +244,7 @@ impl Runner<'_> {
             counters: self.context.recorder.counters.clone(),
             control: self.control.clone(),
             workload: self.setting.workload.clone(),
-            load: self.load_monitor.load.clone(),
+            deadline_clock: self.load_monitor.clock.clone(),
             violation: self.setting.violation.clone(),
             known: self.setting.known.clone(),
             episodes: self.episodes.clone(),

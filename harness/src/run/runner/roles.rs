@@ -5,10 +5,10 @@ use super::Runner;
 use crate::finding::facts::StalledGroup;
 use crate::run::error::RunError;
 use crate::target::parts::Task;
-use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
+use ordeal_nemesis::internal::Deadline;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -152,16 +152,11 @@ impl Runner<'_> {
     }
 
     /// Waits until every node responds and every group that reports a leader has one, for at most
-    /// the recovery bound after `start`. Returns the groups for which that did not happen.
+    /// `deadline`. Returns the groups for which that did not happen.
     ///
     /// The clients' probes show this for a single group, but a probe reaches only one shard.
-    pub(super) async fn stalled_groups(&self, start: Time) -> Vec<StalledGroup> {
-        let (topology, clock) = (self.plan.topology(), self.setting.clock);
-        let until = Time(
-            start
-                .0
-                .saturating_add(nanos(self.plan.phases.recovery_bound.0)),
-        );
+    pub(super) async fn stalled_groups(&self, deadline: Deadline) -> Vec<StalledGroup> {
+        let topology = self.plan.topology();
         let stalled = |group: &str| {
             let mut silent = topology.members(Some(group));
             let leads = |node: &Node| self.cluster.view(*node).is_some_and(|view| view.leads);
@@ -181,7 +176,8 @@ impl Runner<'_> {
             groups.retain(|group| found.iter().any(|one| one.group == *group));
             let has_died = |node: &Node| self.deployed.nodes.has_died(*node);
             let is_final = |one: &StalledGroup| one.silent.iter().any(has_died);
-            let is_late = clock.now() >= until || self.setting.is_out_of_time()();
+            let is_late =
+                deadline.has_passed(&self.load_monitor.clock) || self.setting.is_out_of_time()();
             if found.iter().all(is_final) || self.cluster.is_dead() || is_late {
                 return found;
             }

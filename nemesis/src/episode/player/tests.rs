@@ -1,7 +1,20 @@
 //! Tests of situations that the harness's simulated cluster cannot produce.
 
+use std::cell::RefCell;
+
 use super::*;
-use crate::{episode::step::Round, scenario::NodeObservation, topology::Topology};
+use crate::{
+    deadline::DeadlineClock,
+    engine::{
+        Cluster, Demand, EngineSettings, FaultRequest, FaultStatus, Halt, Limits, NumberedStep,
+        Outcome, Policy, StepEvent, StepSource, StepStatus,
+    },
+    episode::round::Round,
+    fault::{ClusterModel, FaultSpec},
+    node::Node,
+    step::{NodeObservation, Observation, Workload},
+    topology::Topology,
+};
 
 const TICK: Duration = Duration::from_millis(10);
 const RESTART: Duration = Duration::from_secs(2);
@@ -28,16 +41,16 @@ struct Fake {
     back_at: Option<Duration>,
     heal_requested: Option<Duration>,
     injected: Vec<String>,
+    events: Vec<StepEvent>,
+}
+
+impl DeadlineClock for Fake {
+    fn now_ns(&self) -> u64 {
+        self.now.as_nanos().try_into().unwrap()
+    }
 }
 
 impl Cluster for Fake {
-    fn now(&mut self) -> Now {
-        Now {
-            time_ns: self.now.as_nanos().try_into().unwrap(),
-            worked: self.now,
-        }
-    }
-
     fn tick(&mut self) -> bool {
         self.now += TICK;
         let is_stalled = match self.heal_requested {
@@ -48,9 +61,9 @@ impl Cluster for Fake {
         true
     }
 
-    fn observe(&mut self, _: bool) -> Observation {
+    fn observe(&self, _: bool) -> Observation {
         let node = NodeObservation {
-            runs: self.back_at.is_none_or(|it| self.now >= it),
+            runs: self.back_at.is_none_or(|time| self.now >= time),
             ok: self.answered,
             ..NodeObservation::default()
         };
@@ -61,30 +74,24 @@ impl Cluster for Fake {
         }
     }
 
-    fn is_status_fresh(&mut self) -> bool {
-        true
-    }
-
     fn inject(&mut self, request: FaultRequest) {
         let fault = request.fault.to_string();
         self.stalls &= self
             .delayed_node
-            .is_none_or(|it| fault != format!("kill {it}"));
+            .is_none_or(|node| fault != format!("kill {node}"));
         self.injected.push(fault);
         self.back_at = request.lasts.map(|_| self.now + RESTART);
         self.serves_at = self.back_at.unwrap_or(self.serves_at);
     }
 
-    fn perform(&mut self, action: Action) {
-        if matches!(action, Action::Heal(_)) {
-            self.heal_requested.get_or_insert(self.now);
-        }
+    fn heal(&mut self, _: &[u32]) {
+        self.heal_requested.get_or_insert(self.now);
     }
 
-    fn fault(&mut self, _: u32) -> FaultStatus {
+    fn fault(&self, _: u32) -> FaultStatus {
         let delay = self.heal_fails_after.unwrap_or_default();
         let end = self.back_at.or(self.heal_requested);
-        let end = end.filter(|it| self.now >= *it + delay);
+        let end = end.filter(|time| self.now >= *time + delay);
         FaultStatus {
             is_confirmed: true,
             healed: end.map(|_| self.heal_fails_after.is_none()),
@@ -92,18 +99,23 @@ impl Cluster for Fake {
         }
     }
 
-    fn revive(&mut self) -> bool {
-        true
-    }
-
     fn stepped_back(&mut self, _: u64) -> Vec<Node> {
         Vec::from_iter(self.delayed_node)
     }
 
-    fn mark(&mut self) {}
-    fn want_answers(&mut self, _: bool) {}
-    fn begin(&mut self, _: &Episode) {}
-    fn end(&mut self, _: &EpisodeRecord) {}
+    fn set_workload(&mut self, _: Workload) {}
+
+    fn report(&mut self, event: StepEvent) {
+        self.events.push(event);
+    }
+}
+
+impl EpisodeListener for RefCell<Vec<EpisodeRecord>> {
+    fn begin(&self, _: &Episode) {}
+
+    fn end(&self, record: EpisodeRecord) {
+        self.borrow_mut().push(record);
+    }
 }
 
 fn play_round(cluster: &mut Fake, steps: &[&str]) -> EpisodeRecord {
@@ -129,6 +141,18 @@ fn play_episodes(
     episodes: &[Episode],
     time: Option<Duration>,
 ) -> Vec<EpisodeRecord> {
+    let records = RefCell::new(Vec::new());
+    let passes = Passes::OnceWithin(time.unwrap_or(Duration::MAX));
+    play(
+        &mut Engine::new(&settings(), cluster),
+        episodes,
+        passes,
+        &records,
+    );
+    records.into_inner()
+}
+
+fn settings() -> EngineSettings {
     let mut model = ClusterModel::new(Topology::uniform(3));
     model.admin = crate::backend::AdminCommandKind::ALL.into();
     model.topology.roles[0].reports_leader = true;
@@ -138,10 +162,13 @@ fn play_episodes(
         demand: Demand::CleanPartitions,
         delay_max: Duration::ZERO,
         served: Node::first(3).collect(),
-        repeats: false,
-        time,
     };
-    play(episodes, (&model, &limits), 1, cluster)
+    EngineSettings {
+        model,
+        policy: Policy::EPISODES,
+        limits,
+        seed: 1,
+    }
 }
 
 #[test]
@@ -182,7 +209,8 @@ fn node_with_a_backward_step_is_restarted_only_if_the_cluster_stalls() {
         let record = play_round(&mut cluster, &steps);
         assert_eq!(cluster.injected[1..], ["kill n2"][..kills]);
         assert_eq!(record.halt, halt);
-        assert_eq!(record.outage.is_some(), halt.is_some());
+        assert_eq!(record.outage.is_some(), stalls);
+        assert_eq!(record.has_restarted_stepped_back, kills > 0);
     }
 }
 
@@ -282,4 +310,51 @@ fn times_in_faults_follow_only_changes_of_leader() {
             [expected.parse::<FaultSpec>().unwrap().to_string()]
         );
     }
+}
+
+#[test]
+fn timeout_ends_only_its_round_and_failed_expectation_ends_nothing() {
+    let mut cluster = Fake::default();
+    let missed = ["wait no leader within 1s", "inject kill n2"];
+    let failed = ["expect no leader", "inject kill n3"];
+    let record = play_rounds(&mut cluster, &[&missed, &failed]);
+    assert_eq!(cluster.injected, ["kill n3"]);
+    assert!(record.rounds[0].has_timed_out && !record.rounds[1].has_timed_out);
+    let last = cluster.events.last().unwrap();
+    assert_eq!((last.step, last.what), (3, StepStatus::Failed));
+}
+
+#[test]
+fn source_chooses_each_step_after_the_last_outcome() {
+    /// Looks for the leader among the nodes from n3 down, and kills it.
+    struct Search {
+        node: usize,
+        is_done: bool,
+    }
+    impl StepSource for Search {
+        fn next_step(&mut self, last: Option<&Outcome>) -> Option<NumberedStep> {
+            let line = match last {
+                _ if self.is_done => return None,
+                Some(Ok(_)) => {
+                    self.is_done = true;
+                    format!("inject kill n{}", self.node)
+                }
+                None | Some(Err(_)) => {
+                    self.node -= 1;
+                    format!("wait leads n{} within 1s", self.node)
+                }
+            };
+            Some(NumberedStep {
+                number: 1,
+                step: line.parse().unwrap(),
+            })
+        }
+    }
+    let mut cluster = Fake::default();
+    Engine::new(&settings(), &mut cluster).run(&mut Search {
+        node: 4,
+        is_done: false,
+    });
+    assert_eq!(cluster.injected, ["kill n1"]);
+    assert_eq!(cluster.now, Duration::from_secs(2));
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use super::FaultUpdate;
 use crate::{
     backend::{DeclaredFaults, FaultBackends, Observer},
+    deadline::{Deadline, DeadlineClock},
     fault::{ClusterModel, FaultSpec},
     process::UnexpectedExit,
     sync::Stop,
@@ -59,8 +60,8 @@ pub struct FaultDriver<'a> {
     pub timeouts: &'a Timeouts,
     /// The time that a node has to exit after its stop signal.
     pub stop_timeout: Duration,
-    /// Returns the part of the given time before now in which threads did not wait for a CPU.
-    pub worked: &'a (dyn Fn(Duration) -> Duration + Sync),
+    /// The clock on which the timeouts pass.
+    pub deadline_clock: &'a (dyn DeadlineClock + Sync),
 }
 
 impl FaultDriver<'_> {
@@ -70,6 +71,8 @@ impl FaultDriver<'_> {
 
     /// Returns true if the nodes have had `timeout` since `start`. A busy machine extends it.
     pub(crate) fn is_overdue(&self, start: Instant, timeout: Duration) -> bool {
-        start.elapsed() > timeout && (self.worked)(start.elapsed()) > timeout
+        let elapsed_ns = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        let start_ns = self.deadline_clock.now_ns().saturating_sub(elapsed_ns);
+        Deadline::new(start_ns, timeout).has_passed(self.deadline_clock)
     }
 }

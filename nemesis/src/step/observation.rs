@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::node::Node;
 
-/// The state from which an [`super::Interpreter`] decides its next actions.
+/// The state on which the conditions of steps are evaluated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
     /// The time since the scenario began, in milliseconds.

@@ -125,6 +125,21 @@ impl Template {
         Ok(words.collect::<Vec<_>>().join(" "))
     }
 
+    /// Returns the text with a different node for each placeholder. No cluster has these nodes, so
+    /// they also differ from those that the text names.
+    pub(super) fn with_invented_nodes(&self) -> String {
+        let invented = (1..=u16::MAX).rev().map(Node);
+        let words = self.words().zip(invented).map(|(word, node)| {
+            if word.starts_with('$') {
+                let placeholder = word.trim_end_matches([':', ',']);
+                format!("{node}{}", &word[placeholder.len()..])
+            } else {
+                word.to_owned()
+            }
+        });
+        spaced(words)
+    }
+
     /// Resolves a template that contains only nodes and placeholders, such as `n1 $old`, into
     /// distinct nodes.
     pub(crate) fn nodes(&self, bindings: &mut Bindings<'_>) -> Result<Vec<Node>, Unbound> {
@@ -133,8 +148,10 @@ impl Template {
             let mut nodes = Self(wanted.to_owned()).nodes(bindings)?;
             let except = std::mem::take(&mut bindings.except);
             nodes.retain(|node| !except.contains(node));
-            let none = || Unbound::NoNodes(format!("`{self}` matches no node"));
-            return Some(nodes).filter(|it| !it.is_empty()).ok_or_else(none);
+            if nodes.is_empty() {
+                return Err(Unbound::NoNodes(format!("`{self}` matches no node")));
+            }
+            return Ok(nodes);
         }
         let filled = self.fill(bindings)?;
         let mut nodes = Vec::new();
@@ -170,8 +187,10 @@ impl Template {
 
 impl Bindings<'_> {
     fn nodes(&mut self, name: &str) -> Result<Vec<Node>, Unbound> {
-        let (topology, (name, scope)) = (self.topology, split_scope(name));
-        let (all, group) = (topology.members(scope), topology.group(scope));
+        let topology = self.topology;
+        let (name, scope) = split_scope(name);
+        let all = topology.members(scope);
+        let group = topology.group(scope);
         let mut leaders = self.leaders.iter().copied();
         let leader = leaders.find(|node| topology.contains(group, *node));
         let count = all.len();

@@ -1,4 +1,4 @@
-//! Checks the names in a script's steps before it runs, using example nodes for the placeholders.
+//! Checks the names in steps before they run, using example nodes for the placeholders.
 
 use std::{
     cell::RefCell,
@@ -11,6 +11,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 use super::{
     condition::Condition,
     template::{Bindings, Template, Unbound},
+    time::EXAMPLE_ELECTION,
 };
 use crate::{
     fault::{ClusterModel, FaultAction, FaultKind, FaultSpec},
@@ -95,11 +96,9 @@ impl<'a> BoundNames<'a> {
 
     fn check_fault(&self, template: &Template) -> Result<FaultSpec, String> {
         self.bound(template)?;
-        let fault = self.example(template)?;
+        let fault = self.example(&template.timed(EXAMPLE_ELECTION))?;
         if fault.is_in_first_start() {
-            return Err(
-                "a scenario begins after the first start; use a [[fault]] table".to_owned(),
-            );
+            return Err("steps begin after the first start; use a [[fault]] table".to_owned());
         }
         let spares = match &fault.action {
             FaultAction::Member(fault) => fault.joining(),
@@ -113,12 +112,8 @@ impl<'a> BoundNames<'a> {
 
     pub(crate) fn command(&self, template: &Template) -> Result<FaultSpec, String> {
         let fault = self.fault(template)?;
-        if fault.class().uses_admin_commands() || fault.class() == FaultKind::Upgrade {
-            return Ok(fault);
-        }
-        Err(format!(
-            "`{fault}` is not an admin command; use `inject` instead"
-        ))
+        require_command(&fault)?;
+        Ok(fault)
     }
 
     /// Checks that every `$name` in `template` is defined and every named node exists.
@@ -130,11 +125,8 @@ impl<'a> BoundNames<'a> {
     /// Checks that every `$name` in `template` is a role or was bound by `let`.
     fn bound(&self, template: &Template) -> Result<(), String> {
         let roles = self.model.topology.names();
-        if let Some(scope) = template.scopes().find(|scope| !roles.contains(scope)) {
-            let roles = joined(roles, ", ");
-            return Err(format!(
-                "unknown role or group `{scope}`; expected one of: {roles}"
-            ));
+        for scope in template.scopes() {
+            self.model.check_scope(scope)?;
         }
         let mut names = template.bound_names();
         match names.find(|name| !self.nodes.contains_key(*name) && !roles.contains(name)) {
@@ -200,6 +192,17 @@ impl<'a> BoundNames<'a> {
         });
         bound.collect()
     }
+}
+
+/// Checks that an `admin` step can have `fault`.
+pub(crate) fn require_command(fault: &FaultSpec) -> Result<(), String> {
+    let class = fault.class();
+    if class.uses_admin_commands() || class == FaultKind::Upgrade {
+        return Ok(());
+    }
+    Err(format!(
+        "a {class} fault is not an admin command; use `inject` instead"
+    ))
 }
 
 /// Checks that every node named in `template` is in the cluster or in `spares`.

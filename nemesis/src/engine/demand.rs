@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+use super::policy::Limits;
 use crate::{
     fault::{AdminFault, CommandTarget, FaultAction, FaultKind, FaultSpec, PacketEffect},
     node::{Edge, Endpoint, Node},
@@ -11,17 +12,22 @@ use crate::{
 };
 
 /// The partitions under which a target promises service from the nodes that its roles need.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Demand {
     /// Those that split the nodes into separate sides.
+    #[default]
     CleanPartitions,
     /// Also those in which some nodes reach both sides, or packets flow one way.
     PartialPartitions,
 }
 
 /// An active fault, and the nodes and edges that it affects.
-pub(super) type Active<'a> = (&'a FaultSpec, Vec<Node>, Vec<Edge>);
+pub(super) struct ActiveFault<'a> {
+    pub(super) fault: &'a FaultSpec,
+    pub(super) nodes: Vec<Node>,
+    pub(super) edges: Vec<Edge>,
+}
 
 impl FaultSpec {
     /// Returns true if the fault only delays packets or fsyncs.
@@ -57,28 +63,31 @@ pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
     }
 }
 
-/// Returns true if the cluster must answer some client of the nodes `served` under the faults
-/// `active`, while the nodes `down` have no process.
+/// Returns true if the cluster must answer some client under the faults `active`, while the nodes
+/// `down` have no process.
 ///
 /// Only faults that remove nodes or links completely permit a demand. A node that is slow, loses
 /// packets or has a failing disk may keep its leadership without serving.
 pub(super) fn must_serve(
     topology: &Topology,
-    (demand, delay_max): (Demand, Duration),
-    active: &[Active<'_>],
-    (served, mut down): (&[Node], BTreeSet<Node>),
+    limits: &Limits,
+    active: &[ActiveFault<'_>],
+    mut down: BTreeSet<Node>,
 ) -> bool {
     use FaultKind::{Kill, Partition, Pause, PowerLoss, Stop};
-    if total_delay(active.iter().map(|it| it.0)) > delay_max {
+    if total_delay(active.iter().map(|active| active.fault)) > limits.delay_max {
         return false;
     }
-    let active = Vec::from_iter(
-        active
-            .iter()
-            .filter(|(fault, ..)| !is_harmless(fault, delay_max)),
-    );
-    let (mut cut, mut served) = (BTreeSet::<Edge>::new(), served.to_vec());
-    for (fault, nodes, edges) in &active {
+    let mut harmful = Vec::from_iter(active);
+    harmful.retain(|active| !is_harmless(active.fault, limits.delay_max));
+    let mut cut = BTreeSet::<Edge>::new();
+    let mut served = limits.served.clone();
+    for ActiveFault {
+        fault,
+        nodes,
+        edges,
+    } in &harmful
+    {
         match (&fault.action, fault.class()) {
             (FaultAction::Chase(_), _) => return false,
             (_, Partition) => cut.extend(edges),
@@ -86,7 +95,7 @@ pub(super) fn must_serve(
             // The quorums are those of the original members, so they say nothing about a changed
             // cluster with further faults.
             (FaultAction::Member(change), _)
-                if active.len() == 1 && change.asked == CommandTarget::Leader =>
+                if harmful.len() == 1 && change.asked == CommandTarget::Leader =>
             {
                 let named = fault.named();
                 // The nodes of a change at an isolated leader are those of its partition.
@@ -104,7 +113,7 @@ pub(super) fn must_serve(
         .any(|edge| [edge.from, edge.to].contains(&Endpoint::Clients));
     let up = Vec::from_iter(Node::first(topology.count()).filter(|node| !down.contains(node)));
     let is_clean = is_clean(&up, &cut);
-    if cuts_clients || demand == Demand::CleanPartitions && !is_clean {
+    if cuts_clients || (limits.demand == Demand::CleanPartitions && !is_clean) {
         return false;
     }
     let unserved = up.iter().filter(|node| !served.contains(node));
@@ -112,12 +121,22 @@ pub(super) fn must_serve(
     if is_clean {
         return topology.is_available(&down, &cut);
     }
-    // A node that alone reaches a quorum cannot win an election if its log is too old, so only
-    // nodes that all reach each other count.
+    has_connected_quorum(topology, &up, &down, &cut)
+}
+
+/// Returns true if enough of the nodes `up` all reach each other. A node that alone reaches a
+/// quorum cannot win an election if its log is too old.
+fn has_connected_quorum(
+    topology: &Topology,
+    up: &[Node],
+    down: &BTreeSet<Node>,
+    cut: &BTreeSet<Edge>,
+) -> bool {
     let is_cut =
         |a: Node, b: Node| cut.contains(&Edge::new(a, b)) || cut.contains(&Edge::new(b, a));
     up.iter().any(|first| {
-        let (mut side, mut absent) = (vec![*first], down.clone());
+        let mut side = vec![*first];
+        let mut absent = down.clone();
         for &node in up.iter().filter(|node| *node != first) {
             if side.iter().any(|member| is_cut(*member, node)) {
                 absent.insert(node);
@@ -125,7 +144,7 @@ pub(super) fn must_serve(
                 side.push(node);
             }
         }
-        topology.is_available(&absent, &cut)
+        topology.is_available(&absent, cut)
     })
 }
 
@@ -146,21 +165,30 @@ mod tests {
     use super::*;
 
     fn demands(faults: &[&str], demand: Demand, served: u16) -> bool {
-        let faults = Vec::from_iter(faults.iter().map(|it| it.parse::<FaultSpec>().unwrap()));
+        let faults = Vec::from_iter(faults.iter().map(|text| text.parse::<FaultSpec>().unwrap()));
         let active = faults.iter().map(|fault| {
             let grudge = match &fault.action {
                 FaultAction::Partition(shape) => shape.grudge(5, &[]).unwrap(),
                 _ => crate::Grudge::default(),
             };
             let nodes = Vec::from_iter(fault.possible_targets(5));
-            (fault, nodes, grudge.edges().collect())
+            ActiveFault {
+                fault,
+                nodes,
+                edges: grudge.edges().collect(),
+            }
         });
-        let (active, served) = (Vec::from_iter(active), Vec::from_iter(Node::first(served)));
+        let limits = Limits {
+            demand,
+            delay_max: Duration::from_millis(50),
+            served: Node::first(served).collect(),
+            ..Limits::default()
+        };
         must_serve(
             &Topology::uniform(5),
-            (demand, Duration::from_millis(50)),
-            &active,
-            (&served, BTreeSet::new()),
+            &limits,
+            &Vec::from_iter(active),
+            BTreeSet::new(),
         )
     }
 

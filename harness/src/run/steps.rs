@@ -1,0 +1,130 @@
+//! Executes the steps of a plan. The nemesis's engine makes all decisions, and this module supplies
+//! the clock, the observations and the threads of the faults.
+
+mod live_cluster;
+mod running_fault;
+
+use self::live_cluster::LiveCluster;
+use super::fault_states::FaultStates;
+use super::injection_context::InjectionContext;
+use crate::checks::unexcused_outage;
+use crate::finding::anomaly_kind::AnomalyKind;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{
+    Engine, EngineSettings, Episode, EpisodeListener, EpisodeRecord, FaultDriver, FaultReport,
+    Limits, ListedSteps, Passes, Traffic, play,
+};
+use ordeal_nemesis::network::Network;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// The longest packet delay under which a cluster must still serve: that of a continent.
+const DELAY_MAX: Duration = Duration::from_millis(50);
+/// The number of requests that each worker gets to send before a cluster is considered silent.
+const ATTEMPTS: u32 = 10;
+
+/// The environment in which steps run.
+pub(super) struct StepRunner<'a> {
+    pub(super) context: &'a InjectionContext,
+    pub(super) fault_states: &'a FaultStates,
+    pub(super) injector: &'a FaultDriver<'a>,
+    /// The time at which the first step started.
+    pub(super) start: Instant,
+}
+
+impl StepRunner<'_> {
+    /// Executes the plan's steps until they finish or a stop is requested, then heals all faults
+    /// and resumes the workers. Calls `ended` once there are no more steps.
+    pub(super) fn run(&self, ended: impl FnOnce()) -> Vec<FaultReport> {
+        let plan = &self.context.plan;
+        let settings = self.engine_settings();
+        let passes = if plan.faults.policy().is_timed {
+            Passes::Endless
+        } else {
+            Passes::OnceWithin(plan.phases.time.0)
+        };
+        let mut reports = std::thread::scope(|scope| {
+            let mut cluster = LiveCluster::new(self, scope, settings.policy.successes);
+            let mut engine = Engine::new(&settings, &mut cluster);
+            engine.run(&mut ListedSteps::new(plan.faults.steps(), 1));
+            play(&mut engine, plan.faults.episodes(), passes, self);
+            cluster.release();
+            ended();
+            cluster.into_reports()
+        });
+        self.injector.retry_failed_heals(&mut reports);
+        reports
+    }
+
+    fn engine_settings(&self) -> EngineSettings {
+        let mut model = self.injector.model.clone();
+        for role in &mut model.topology.roles {
+            role.reports_leader &= self.context.cluster.reports_leader();
+        }
+        EngineSettings {
+            model,
+            policy: self.context.plan.faults.policy().steps,
+            limits: self.limits(),
+            seed: self.context.plan.seed,
+        }
+    }
+
+    fn limits(&self) -> Limits {
+        let plan = &self.context.plan;
+        let election = self.context.times.elect;
+        let op_timeout = plan.clients.op_timeout.0;
+        let writers = plan.each_worker().filter(|worker| !worker.is_reader());
+        let served = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
+
+        let mut bound = plan.phases.recovery_bound.0.max(election);
+        let network = self.injector.backends.network.as_deref();
+        if !network.is_some_and(Network::bounds_tcp_backoff) {
+            // A connection then stays silent for as long as it was cut.
+            bound *= 2;
+        }
+        // A client first has to give up its last request, and to send others.
+        let requests = ATTEMPTS * plan.workers();
+        bound += op_timeout + Duration::from_secs(requests.into()) / plan.clients.rate;
+
+        Limits {
+            election,
+            bound,
+            demand: plan.faults.availability().unwrap_or_default(),
+            // A request crosses several links before its client gives up.
+            delay_max: DELAY_MAX.min(op_timeout / 20),
+            served: BTreeSet::from_iter(served).into_iter().map(Node).collect(),
+        }
+    }
+}
+
+impl EpisodeListener for StepRunner<'_> {
+    fn begin(&self, episode: &Episode) {
+        let workloads = episode
+            .workloads
+            .iter()
+            .filter_map(|name| name.parse().ok());
+        let favors_reads = episode.traffic == Traffic::Reads;
+        self.context.workload.renew_keys();
+        let traffic = &self.context.control.traffic;
+        traffic.focus(workloads.collect(), favors_reads);
+    }
+
+    fn end(&self, record: EpisodeRecord) {
+        let InjectionContext {
+            plan,
+            live,
+            known,
+            violation,
+            episodes,
+            ..
+        } = self.context;
+        live.announce_episode(&record, plan.faults.episodes().len());
+        let is_violation =
+            unexcused_outage(&record).is_some() && plan.faults.availability().is_some();
+        let is_known = known.iter().any(|entry| entry.kind == AnomalyKind::Outage);
+        if is_violation && !is_known && plan.phases.stop_on_violation {
+            drop(violation.set(format!("an outage in {}", record.theme)));
+        }
+        episodes.lock().push(record);
+    }
+}

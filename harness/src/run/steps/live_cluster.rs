@@ -1,0 +1,229 @@
+//! The running cluster, as the engine sees it.
+
+use super::StepRunner;
+use super::running_fault::RunningFault;
+use crate::checks::Symptom;
+use crate::evidence::FaultLine;
+use crate::run::injection_context::InjectionContext;
+use crate::time::clock::{millis, nanos};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{
+    Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Successes,
+};
+use ordeal_nemesis::process::{Lifecycle, State};
+use ordeal_nemesis::scenario::{NodeObservation, Observation, StepEvent, Workload};
+use std::thread::Scope;
+use std::time::{Duration, Instant};
+
+/// The interval at which conditions are checked.
+const TICK: Duration = Duration::from_millis(10);
+/// The time that counts as one answered write on a target that drives itself and reports none.
+const SELF_DRIVEN_WRITE: Duration = Duration::from_millis(50);
+
+/// The nodes, the workers and the faults of a run.
+pub(super) struct LiveCluster<'scope, 'env> {
+    runner: &'env StepRunner<'env>,
+    context: &'env InjectionContext,
+    scope: &'scope Scope<'scope, 'env>,
+    running: Vec<RunningFault<'scope>>,
+    finished: Vec<FaultReport>,
+    /// The time at which the faults last changed.
+    marked: Instant,
+    /// The time after which a status must have been polled to be fresh.
+    fresh_from: Instant,
+    successes: Successes,
+    /// Whether the workers report answers.
+    has_history: bool,
+}
+
+impl<'scope, 'env> LiveCluster<'scope, 'env> {
+    pub(super) fn new(
+        runner: &'env StepRunner<'env>,
+        scope: &'scope Scope<'scope, 'env>,
+        successes: Successes,
+    ) -> Self {
+        let now = Instant::now();
+        LiveCluster {
+            runner,
+            context: runner.context,
+            scope,
+            running: Vec::new(),
+            finished: Vec::new(),
+            marked: now,
+            fresh_from: now,
+            successes,
+            has_history: runner.context.plan.capabilities().has_history,
+        }
+    }
+
+    /// Begins to heal all faults, and returns the workers to their usual traffic.
+    pub(super) fn release(&self) {
+        self.running.iter().for_each(RunningFault::heal);
+        self.context.control.gate.open();
+        self.context.control.traffic.focus(Vec::new(), false);
+    }
+
+    /// Waits for all faults, and returns their reports in order of injection.
+    pub(super) fn into_reports(self) -> Vec<FaultReport> {
+        let mut reports = self.finished;
+        reports.extend(self.running.into_iter().map(RunningFault::join));
+        reports.sort_by_key(|report| report.planned.id);
+        reports
+    }
+
+    fn collect_finished(&mut self) {
+        let finished = self.running.extract_if(.., |fault| fault.is_finished());
+        self.finished.extend(finished.map(RunningFault::join));
+    }
+
+    fn observe_node(&self, node: Node, with_status: bool) -> NodeObservation {
+        let processes = self.runner.injector.backends.processes.as_deref();
+        let runs = processes.is_none_or(|processes| {
+            matches!(
+                processes.state(node),
+                State::Running { .. } | State::Paused { .. }
+            )
+        });
+        let mut observed = NodeObservation {
+            runs,
+            ..NodeObservation::default()
+        };
+        if (with_status || !self.has_history)
+            && let Some(status) = self.context.cluster.view(node)
+        {
+            observed.answers = true;
+            observed.term = status.term;
+            observed.applied = status.applied;
+            observed.installed = status.installed;
+        }
+        observed.ok = match self.successes {
+            Successes::Operations => self.context.counters.ok_at(node),
+            Successes::FreshWrites if self.has_history => {
+                self.context.control.traffic.answered(node)
+            }
+            Successes::FreshWrites if observed.answers => self.now_ns() / nanos(SELF_DRIVEN_WRITE),
+            Successes::FreshWrites => 0,
+        };
+        observed
+    }
+
+    /// Restarts `node` if it has exited because of a fault. Returns false if it has crashed.
+    fn revive_node(&self, node: Node) -> bool {
+        let InjectionContext {
+            nodes,
+            cluster,
+            clock,
+            ..
+        } = self.context;
+        let State::Died(exit) = nodes.state(node) else {
+            return true;
+        };
+        if cluster.revival.is_waiting(node) {
+            return true;
+        }
+        let time = cluster.mortality.lock().time_of(&exit);
+        let time = time.unwrap_or_else(|| clock.now());
+        if Symptom::Exit(&exit).is_excused(&self.finished, time) {
+            return nodes.start(node).is_ok();
+        }
+        // The report of a fault that has only just finished may yet explain the exit.
+        let mut unreported = self.running.iter();
+        unreported.any(|fault| self.fault(fault.id()).healed.is_some())
+    }
+}
+
+impl DeadlineClock for LiveCluster<'_, '_> {
+    fn now_ns(&self) -> u64 {
+        self.context.deadline_clock.now_ns()
+    }
+
+    fn worked_since(&self, start_ns: u64) -> Duration {
+        self.context.deadline_clock.worked_since(start_ns)
+    }
+}
+
+impl Cluster for LiveCluster<'_, '_> {
+    fn tick(&mut self) -> bool {
+        self.collect_finished();
+        let recovery_bound = self.context.plan.phases.recovery_bound.0;
+        if self.marked.elapsed() > recovery_bound.max(self.context.times.elect) {
+            self.context.control.traffic.relax();
+        }
+        !self.runner.injector.stop.wait_for(TICK)
+    }
+
+    fn observe(&self, with_status: bool) -> Observation {
+        let leaders = with_status.then(|| self.runner.injector.observer.leaders());
+        let nodes = Node::first(self.context.plan.cluster.nodes);
+        Observation {
+            now_ms: millis(self.runner.start.elapsed()),
+            leaders: leaders.unwrap_or_default(),
+            nodes: nodes
+                .map(|node| self.observe_node(node, with_status))
+                .collect(),
+            under_way: self.context.counters.in_flight(),
+            ..Observation::default()
+        }
+    }
+
+    fn inject(&mut self, request: FaultRequest) {
+        let fault = RunningFault::start(request, self.runner, self.scope);
+        self.running.push(fault);
+    }
+
+    fn heal(&mut self, ids: &[u32]) {
+        for fault in &self.running {
+            if ids.contains(&fault.id()) {
+                fault.heal();
+            }
+        }
+    }
+
+    fn fault(&self, id: u32) -> FaultStatus {
+        self.runner.fault_states.status(id)
+    }
+
+    fn set_workload(&mut self, change: Workload) {
+        match change {
+            Workload::Hold => self.context.control.gate.close(),
+            Workload::Resume => self.context.control.gate.open(),
+        }
+    }
+
+    fn report(&mut self, event: StepEvent) {
+        self.context.live.announce_step(&event);
+        self.context.lines.record(FaultLine::Step(event));
+    }
+
+    fn mark(&mut self) {
+        self.marked = Instant::now();
+        self.fresh_from = self.marked;
+        self.context.control.traffic.mark(self.context.clock.now());
+    }
+
+    fn poll_statuses(&mut self) {
+        self.fresh_from = Instant::now();
+        self.context.cluster.wake.notify_waiters();
+    }
+
+    fn is_status_fresh(&self) -> bool {
+        self.context.cluster.is_from_after(self.fresh_from)
+    }
+
+    fn want_answers(&mut self, are_wanted: bool) {
+        self.context.control.traffic.set_awaited(are_wanted);
+    }
+
+    fn revive(&mut self) -> bool {
+        self.collect_finished();
+        Node::first(self.context.plan.cluster.nodes).all(|node| self.revive_node(node))
+    }
+
+    fn stepped_back(&mut self, time_ns: u64) -> Vec<Node> {
+        let context = self.context;
+        let stepped_back = &context.cluster.stepped_back;
+        let nodes = stepped_back.select(&self.finished, time_ns, &context.plan, &*context.nodes);
+        context.live.announce_stepped_back(&nodes);
+        nodes
+    }
+}

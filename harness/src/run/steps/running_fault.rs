@@ -1,0 +1,95 @@
+//! The thread on which a step's fault runs until it is healed.
+
+use super::StepRunner;
+use crate::time::clock::millis;
+use ordeal_nemesis::injector::Stop;
+use ordeal_nemesis::internal::{FaultEffect, FaultReport, FaultRequest, ScheduledFault, Trigger};
+use std::thread::{Scope, ScopedJoinHandle};
+use std::time::{Duration, Instant};
+
+/// The longest wait for a fault to start watching for its event. It may have fired already.
+const ARMING_MAX: Duration = Duration::from_millis(200);
+
+/// A fault that runs on its own thread.
+pub(super) struct RunningFault<'scope> {
+    planned: ScheduledFault,
+    heal: Stop,
+    thread: ScopedJoinHandle<'scope, FaultReport>,
+}
+
+impl<'scope> RunningFault<'scope> {
+    /// Begins to inject the fault of `request`.
+    pub(super) fn start<'env>(
+        request: FaultRequest,
+        runner: &'env StepRunner<'env>,
+        scope: &'scope Scope<'scope, 'env>,
+    ) -> Self {
+        let at_ms = millis(runner.start.elapsed());
+        // A fault without a duration lasts at most until the end of the main phase.
+        let end_ms = runner.context.plan.phases.time.as_millis();
+        let left_ms = end_ms.saturating_sub(at_ms).max(1);
+        let planned = ScheduledFault {
+            id: request.id,
+            at_ms,
+            for_ms: request.lasts.map_or(left_ms, millis),
+            fault: request.fault,
+        };
+        runner.fault_states.add(&planned);
+        let heal = Stop::new();
+        let thread = scope.spawn({
+            let planned = planned.clone();
+            let heal = heal.clone();
+            move || {
+                let report = runner.injector.inject(&planned, &heal);
+                runner.fault_states.finish(&report);
+                report
+            }
+        });
+        // The next step may be what fires the trigger.
+        if matches!(planned.fault.trigger, Some(Trigger::Event(..))) {
+            let traps = &runner.context.cluster.traps;
+            let since = Instant::now();
+            while !traps.is_armed(planned.id) && since.elapsed() < ARMING_MAX {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
+        RunningFault {
+            planned,
+            heal,
+            thread,
+        }
+    }
+
+    pub(super) fn id(&self) -> u32 {
+        self.planned.id
+    }
+
+    /// Asks the thread to heal the fault.
+    pub(super) fn heal(&self) {
+        self.heal.request();
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.thread.is_finished()
+    }
+
+    /// Waits for the thread and returns its report, with the planned duration replaced by the
+    /// actual one.
+    pub(super) fn join(self) -> FaultReport {
+        // The injector catches panics of the fault backends, so this fallback is a last resort.
+        let mut report = self.thread.join().unwrap_or_else(|_| FaultReport {
+            planned: self.planned,
+            nodes: Vec::new(),
+            window_ns: None,
+            effect: FaultEffect::Indeterminate("the fault's thread panicked".to_owned()),
+            healed: false,
+            met_by: Vec::new(),
+            began_ns: None,
+            clock_usage: Default::default(),
+        });
+        if let Some((from, to)) = report.window_ns {
+            report.planned.for_ms = (to.saturating_sub(from) / 1_000_000).max(1);
+        }
+        report
+    }
+}

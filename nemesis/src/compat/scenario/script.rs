@@ -1,0 +1,73 @@
+//! The released `Script`, for a cluster of identical nodes.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::step::Step;
+use crate::{
+    compat::Schedule,
+    fault::ClusterModel,
+    scenario::script::{ScriptError, StepList, StepPair},
+    topology::Topology,
+};
+
+/// The ordered steps of a scenario.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Script {
+    /// The steps. Events and errors number them from 1.
+    pub steps: Vec<Step>,
+}
+
+impl Script {
+    pub(super) fn current(&self) -> StepList {
+        StepList::new(self.steps.iter().map(Step::current).collect())
+    }
+
+    /// Validates the script for a cluster of `count` nodes. Returns the faults that it may inject,
+    /// with placeholder nodes for those that are known only at run time.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the first invalid step.
+    pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
+        Ok(self.current().check_in(&uniform(count))?.released())
+    }
+
+    /// Returns two steps whose faults are too close by the [atlas](crate::planner::atlas). The
+    /// first makes a node lose stored data, and the second may prevent other nodes from having a
+    /// copy of that data.
+    pub fn too_close(&self, count: u16) -> Option<StepPair> {
+        self.current().too_close_in(&uniform(count))
+    }
+
+    /// Returns the step number and the maximum number of destroyed disks for each step that may
+    /// destroy any. Each fault is counted separately, because the nodes behind a `$name` are not
+    /// known in advance.
+    pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
+        self.current()
+            .destroys_in(&uniform(count), Topology::DEFAULT_ROLE)
+    }
+
+    /// Returns the maximum total time of the script's `wait` and `expect` steps.
+    pub fn longest(&self) -> Duration {
+        // Released steps have no times in elections.
+        self.current().longest(Duration::ZERO)
+    }
+}
+
+pub(super) fn uniform(count: u16) -> ClusterModel {
+    ClusterModel::new(Topology::uniform(count))
+}
+
+#[cfg(test)]
+impl Script {
+    /// Parses steps in their one-line notation, separated by semicolons.
+    pub(crate) fn of(lines: &str) -> Self {
+        let parse = |line: &str| Step::released(line.parse().unwrap()).unwrap();
+        Self {
+            steps: lines.split(';').map(parse).collect(),
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! The engine, which executes steps on a cluster, whatever produced them.
+//!
+//! ```text
+//!  StepSource ──step──▶ Engine ──inject, heal, hold──▶ Cluster
+//!      ▲                 │  ▲                             │
+//!      └─────outcome─────┘  └────time, observations───────┘
+//! ```
+//!
+//! The engine only decides, and does no I/O. The same steps, seed and observations give the same
+//! actions.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `nodes`, `injection`, `healing`, `conditions` | one family of steps each |
+//! | `waiting` | the passing of time |
+//! | `demand`, `service` | when a cluster owes service, and the wait for it |
+//! | `rounds` | the ends of an episode's rounds, and the recovery after the last |
+
+mod cluster;
+mod conditions;
+mod demand;
+mod healing;
+mod injection;
+mod nodes;
+mod outcome;
+mod policy;
+mod rounds;
+mod service;
+mod source;
+mod waiting;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use rand::{SeedableRng, rngs::ChaCha8Rng};
+
+pub(crate) use self::injection::ACTION_TIMEOUT;
+use self::outcome::Flow;
+pub use self::{
+    cluster::{Cluster, FaultRequest, FaultStatus},
+    demand::Demand,
+    outcome::{Break, Halt, Outage, Outcome, RoundRecord, StepEvent, StepStatus},
+    policy::{Limits, Policy, Successes, Tempo},
+    source::{ListedSteps, NumberedStep, StepSource},
+};
+use crate::{
+    fault::{ClusterModel, FaultSpec},
+    node::Node,
+    step::{Step, Workload},
+};
+
+/// Everything that stays the same while an engine runs.
+#[derive(Debug, Clone)]
+pub struct EngineSettings {
+    /// The cluster's roles and declared faults.
+    pub model: ClusterModel,
+    /// The meaning of counts and timeouts.
+    pub policy: Policy,
+    /// The target's promises.
+    pub limits: Limits,
+    /// The seed of the random choices of nodes.
+    pub seed: u64,
+}
+
+/// A fault that steps can still refer to.
+struct OpenFault {
+    id: u32,
+    fault: FaultSpec,
+    name: Option<String>,
+    round: usize,
+    /// Whether it ends by itself.
+    is_timed: bool,
+}
+
+/// The interpreter of the step language.
+pub struct Engine<'a> {
+    cluster: &'a mut dyn Cluster,
+    model: &'a ClusterModel,
+    limits: &'a Limits,
+    tempo: Tempo,
+    rng: ChaCha8Rng,
+    /// The nodes that `let` steps have bound, by name.
+    bound: BTreeMap<String, Vec<Node>>,
+    open: Vec<OpenFault>,
+    last_fault_id: u32,
+    /// The current round, from 1. Steps outside of rounds belong to round 0.
+    round: usize,
+    round_record: RoundRecord,
+    is_workload_held: bool,
+    /// Whether the previous step changed the cluster or its clients.
+    has_acted: bool,
+    /// Whether a wait has ended without service since the faults last changed.
+    has_given_up: bool,
+    /// The number of writes that had been answered when the faults last changed.
+    answered_at_mark: u64,
+    /// Whether the cluster has recovered only after a restart for a clock's backward step.
+    has_restarted: bool,
+    /// The substitute leader of each group that reports no leader.
+    substitute_leaders: BTreeMap<&'a str, Node>,
+    /// The times for which elections have paused the service, in ascending order.
+    elections: Vec<Duration>,
+}
+
+impl<'a> Engine<'a> {
+    /// Creates an engine for `cluster`.
+    pub fn new(settings: &'a EngineSettings, cluster: &'a mut dyn Cluster) -> Self {
+        Self {
+            cluster,
+            model: &settings.model,
+            limits: &settings.limits,
+            tempo: settings.policy.tempo,
+            rng: ChaCha8Rng::seed_from_u64(settings.seed),
+            bound: BTreeMap::new(),
+            open: Vec::new(),
+            last_fault_id: 0,
+            round: 0,
+            round_record: RoundRecord::default(),
+            is_workload_held: false,
+            has_acted: false,
+            has_given_up: false,
+            answered_at_mark: 0,
+            has_restarted: false,
+            substitute_leaders: BTreeMap::new(),
+            elections: Vec::new(),
+        }
+    }
+
+    /// Executes the steps of `source` until it has no more, or until the run halts. Returns the
+    /// outcome of the last step. Faults that no step has healed stay active.
+    pub fn run(&mut self, source: &mut dyn StepSource) -> Option<Outcome> {
+        let mut last = None;
+        while let Some(numbered) = source.next_step(last.as_ref()) {
+            let outcome = self
+                .begin(&numbered)
+                .and_then(|()| self.execute(&numbered.step));
+            self.finish(&numbered, &outcome);
+            if matches!(outcome, Err(Break::Halt(_))) {
+                return Some(outcome);
+            }
+            last = Some(outcome);
+        }
+        last
+    }
+
+    fn begin(&mut self, numbered: &NumberedStep) -> Flow {
+        // The effect of an action is visible only in the next observation.
+        if std::mem::take(&mut self.has_acted) && self.tempo == Tempo::Verified {
+            self.tick()?;
+        }
+        self.report(numbered, StepStatus::Begun, "");
+        Ok(())
+    }
+
+    fn execute(&mut self, step: &Step) -> Outcome {
+        match step {
+            Step::Let { name, nodes } => self.bind(name, nodes),
+            Step::Inject { fault, name, lasts } => self.inject(fault, name.clone(), *lasts),
+            Step::Admin(command) => self.send_command(command),
+            Step::Await(name) => self.await_fault(name),
+            Step::Heal(heal) => self.heal(heal),
+            Step::Sleep(time) => self.sleep(*time),
+            Step::Wait { until, limit } => self.wait(until, *limit),
+            Step::Expect {
+                that,
+                within,
+                lasts,
+            } => self.expect(that, *within, *lasts),
+            Step::Workload(Workload::Hold) => self.hold_workload(),
+            Step::Workload(Workload::Resume) => {
+                self.set_workload(Workload::Resume);
+                Ok(String::new())
+            }
+        }
+    }
+
+    fn finish(&mut self, numbered: &NumberedStep, outcome: &Outcome) {
+        let (status, message) = match outcome {
+            Ok(message) => (StepStatus::Met, message.as_str()),
+            Err(Break::Failed(message)) => (StepStatus::Failed, message.as_str()),
+            Err(Break::Missed(message)) => (StepStatus::Missed, message.as_str()),
+            Err(Break::Outage(_)) => (StepStatus::Missed, "the cluster did not serve"),
+            Err(Break::Halt(_)) => (
+                StepStatus::Missed,
+                "the run ended before the step completed",
+            ),
+        };
+        self.expire_statuses();
+        self.report(numbered, status, message);
+    }
+
+    fn report(&mut self, numbered: &NumberedStep, status: StepStatus, message: &str) {
+        // Only a step that verifies something has a result that is worth recording.
+        if self.tempo == Tempo::Verified || matches!(numbered.step, Step::Expect { .. }) {
+            let event = StepEvent {
+                time_ns: self.now_ns(),
+                step: numbered.number,
+                what: status,
+                text: numbered.step.to_string(),
+                message: message.to_owned(),
+            };
+            self.cluster.report(event);
+        }
+    }
+}

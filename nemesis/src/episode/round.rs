@@ -1,0 +1,88 @@
+//! Episodes and their rounds, as a plan stores them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    fault::{ClusterModel, FaultSpec},
+    step::{Condition, Step, WaitLimit},
+};
+
+/// Several rounds of one theme, and the requests that clients send meanwhile.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Episode {
+    /// The name of the theme.
+    pub theme: String,
+    /// Whether the run is undecided unless one of the rounds counts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub required: bool,
+    /// The components of a mixed workload that clients use. If it is empty, they use all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub workloads: Vec<String>,
+    /// The kind of operation that matters most.
+    #[serde(default)]
+    pub traffic: Traffic,
+    /// The steps before the first round. Their faults last for the whole episode.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<Step>,
+    /// The rounds. Names that `let` binds, and faults, carry over from one to the next.
+    #[serde(rename = "round")]
+    pub rounds: Vec<Round>,
+}
+
+/// The kind of operation that exposes the bugs of a theme.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Traffic {
+    /// Writes that could be lost.
+    #[default]
+    Writes,
+    /// Frequent reads, which could miss those writes.
+    Reads,
+}
+
+/// One attempt at a theme's situation.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Round {
+    /// The steps, in order.
+    pub steps: Vec<Step>,
+}
+
+impl Episode {
+    /// Returns the steps of the setup and of all rounds, in order.
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        let of_rounds = self.rounds.iter().flat_map(|round| &round.steps);
+        self.setup.iter().chain(of_rounds)
+    }
+}
+
+impl Round {
+    /// Returns the number of the round's faults and admin commands.
+    pub fn fault_count(&self) -> usize {
+        self.steps.iter().filter_map(Step::fault).count()
+    }
+
+    /// Returns the round's faults, with invented nodes for their placeholders.
+    pub fn faults(&self, model: &ClusterModel) -> impl Iterator<Item = FaultSpec> {
+        self.steps
+            .iter()
+            .filter_map(|step| step.example_fault(model).ok()?)
+    }
+}
+
+/// Returns true if `steps` end by demanding a leader, so that the next round can remove it before
+/// it has acknowledged a write. That round, or the end of the episode, then demands the service.
+pub(super) fn hands_on_leader(steps: &[Step]) -> bool {
+    use Condition::{Leader, LeaderIs, LeaderIsNot};
+    let last = steps
+        .iter()
+        .rfind(|step| step.condition().is_some() || step.fault().is_some());
+    matches!(
+        last,
+        Some(Step::Wait {
+            until: Leader | LeaderIs(_) | LeaderIsNot(_),
+            limit: WaitLimit::System
+        })
+    )
+}

@@ -1,0 +1,200 @@
+//! The step language, which scenarios and themes share. `docs/steps.md` is its manual.
+//!
+//! ```text
+//!  "wait leader or 1s" ─────────────┐
+//!                                   ├─▶ StepDraft ──validated──▶ Step
+//!  { wait = "leader", or = "1s" } ──┘
+//! ```
+
+mod condition;
+mod draft;
+mod error;
+mod evaluation;
+mod example;
+mod fixed_nodes;
+mod line;
+mod names;
+mod observation;
+mod repetition;
+mod template;
+mod time;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    condition::{Condition, ConditionError},
+    draft::StepDraft,
+    error::StepError,
+    line::WrittenStep,
+    observation::{FaultState, NodeObservation, Observation},
+    template::{Template, TemplateError},
+    time::StepTime,
+};
+pub(crate) use self::{
+    evaluation::Evaluation,
+    fixed_nodes::{FIXED_NAMES, fixed_nodes},
+    names::{BoundNames, require_command},
+    template::{Bindings, Unbound, is_name},
+};
+use crate::text::stored_as_text;
+
+/// The name by which `heal` refers to the faults of an episode's earlier rounds.
+pub(crate) const EARLIER: &str = "earlier";
+/// The most operations for which a step may wait.
+const OPERATIONS_MAX: u64 = 1_000_000;
+
+/// One step. It is serialized as a line.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub enum Step {
+    /// Binds `$name` to a set of nodes for the following steps.
+    Let {
+        /// The name, without the `$`.
+        name: String,
+        /// The nodes, resolved when the step runs.
+        nodes: Template,
+    },
+    /// Injects a fault.
+    Inject {
+        /// The fault's notation, which may contain `$names`.
+        fault: Template,
+        /// The name by which `await` and `heal` can refer to the fault.
+        name: Option<String>,
+        /// The time after which the fault heals automatically, if it does.
+        lasts: Option<StepTime>,
+    },
+    /// Sends an admin command.
+    Admin(Template),
+    /// Waits until the fault with this name is confirmed or has finished.
+    Await(String),
+    /// Heals faults that earlier steps injected.
+    Heal(Heal),
+    /// Waits for a time.
+    Sleep(StepTime),
+    /// Waits until a condition holds.
+    Wait {
+        /// The condition to wait for.
+        until: Condition,
+        /// The end of the wait if the condition does not hold.
+        limit: WaitLimit,
+    },
+    /// Asserts that a condition holds. A failure is reported as a finding.
+    Expect {
+        /// The expected condition.
+        that: Condition,
+        /// The time allowed for the condition to become true. If `None`, it must hold immediately.
+        within: Option<StepTime>,
+        /// The time for which the condition must keep holding.
+        lasts: Option<StepTime>,
+    },
+    /// Pauses or resumes the clients.
+    Workload(Workload),
+}
+
+/// The end of a wait whose condition does not hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WaitLimit {
+    /// The wait lasts as long as the system needs. A script replaces this by a fixed time.
+    System,
+    /// After this time, the step is missed.
+    Within(StepTime),
+    /// After this time, the next step follows.
+    Or(StepTime),
+}
+
+/// The faults that a `heal` step heals.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Heal {
+    /// All active faults.
+    All,
+    /// The fault that was given this name with `as`.
+    Named(String),
+}
+
+/// An instruction to pause or resume the client workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Workload {
+    /// Clients start no new operations.
+    Hold,
+    /// Clients continue with new operations.
+    Resume,
+}
+
+impl Step {
+    /// Returns the notation of the step's fault or admin command, if it has one.
+    pub(crate) fn fault(&self) -> Option<&Template> {
+        match self {
+            Self::Inject { fault, .. } | Self::Admin(fault) => Some(fault),
+            _ => None,
+        }
+    }
+
+    /// Returns the condition that the step waits for or expects, if it has one.
+    pub(crate) fn condition(&self) -> Option<&Condition> {
+        match self {
+            Self::Wait { until, .. } => Some(until),
+            Self::Expect { that, .. } => Some(that),
+            _ => None,
+        }
+    }
+
+    /// Checks the count of a step that is about to run. Stored runs may have any count.
+    pub(crate) fn check_count(&self) -> Result<(), String> {
+        match self.condition() {
+            Some(Condition::Ok(count, _)) if *count > OPERATIONS_MAX => Err(format!(
+                "`ok` takes a count from 1 to {OPERATIONS_MAX}, got {count}"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Let { name, nodes } => write!(f, "let ${name} = {nodes}"),
+            Self::Inject { fault, name, lasts } => {
+                write!(f, "inject {fault}")?;
+                write_clause(f, "for", *lasts)?;
+                write_clause(f, "as", name.as_ref())
+            }
+            Self::Admin(command) => write!(f, "admin {command}"),
+            Self::Await(name) => write!(f, "await {name}"),
+            Self::Heal(Heal::All) => f.write_str("heal all"),
+            Self::Heal(Heal::Named(name)) => write!(f, "heal {name}"),
+            Self::Sleep(time) => write!(f, "wait {time}"),
+            Self::Wait { until, limit } => match limit {
+                WaitLimit::System => write!(f, "wait {until}"),
+                WaitLimit::Within(time) => write!(f, "wait until {until} within {time}"),
+                WaitLimit::Or(time) => write!(f, "wait {until} or {time}"),
+            },
+            Self::Expect {
+                that,
+                within,
+                lasts,
+            } => {
+                write!(f, "expect {that}")?;
+                write_clause(f, "within", *within)?;
+                write_clause(f, "for", *lasts)
+            }
+            Self::Workload(Workload::Hold) => f.write_str("hold the workload"),
+            Self::Workload(Workload::Resume) => f.write_str("resume the workload"),
+        }
+    }
+}
+
+fn write_clause(
+    f: &mut fmt::Formatter<'_>,
+    keyword: &str,
+    value: Option<impl fmt::Display>,
+) -> fmt::Result {
+    match value {
+        Some(value) => write!(f, " {keyword} {value}"),
+        None => Ok(()),
+    }
+}
+
+stored_as_text!(Step);

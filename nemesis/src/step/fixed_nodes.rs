@@ -1,0 +1,54 @@
+//! The placeholders whose nodes are known before a run, and which its plan therefore names.
+
+use super::Step;
+use crate::{node::Node, text::spaced, topology::Topology};
+
+/// The names of these placeholders, without the `$`.
+pub(crate) const FIXED_NAMES: [&str; 3] = ["spare", "spares", "expendable"];
+
+/// Returns the nodes of the placeholder `name` in `group`, or `None` if it has no fixed nodes.
+pub(crate) fn fixed_nodes(
+    name: &str,
+    topology: &Topology,
+    group: &str,
+) -> Result<Option<String>, String> {
+    let spare = topology.count() + 1;
+    let nodes = match name {
+        "spare" => vec![Node(spare)],
+        "spares" => vec![Node(spare), Node(spare + 1)],
+        "expendable" if topology.size(group) > 2 => vec![topology.members(Some(group))[0]],
+        "expendable" => return Err("the cluster cannot afford to lose a disk".to_owned()),
+        _ => return Ok(None),
+    };
+    Ok(Some(spaced(nodes)))
+}
+
+impl Step {
+    /// Replaces the placeholders for fixed nodes, unless `is_defined` gives them another meaning.
+    pub(crate) fn fix_nodes(
+        &mut self,
+        topology: &Topology,
+        is_defined: impl Fn(&str) -> bool,
+    ) -> Result<(), String> {
+        let line = self.to_string();
+        let mut words = Vec::new();
+        for word in line.split(' ') {
+            let placeholder = word.trim_end_matches([':', ',']);
+            let nodes = match placeholder.strip_prefix('$') {
+                Some(name) if !is_defined(name) => {
+                    fixed_nodes(name, topology, topology.group(None))?
+                }
+                _ => None,
+            };
+            words.push(match nodes {
+                Some(nodes) => nodes + &word[placeholder.len()..],
+                None => word.to_owned(),
+            });
+        }
+        let fixed = spaced(words);
+        if fixed != line {
+            *self = fixed.parse()?;
+        }
+        Ok(())
+    }
+}

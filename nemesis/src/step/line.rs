@@ -1,0 +1,195 @@
+//! Parses a step that is written on one line, as its `Display` form prints it.
+
+use std::{fmt, str::FromStr};
+
+use serde::{Deserialize, Serialize, de};
+
+use super::{
+    Step, Workload,
+    draft::StepDraft,
+    error::StepError,
+    time::{StepTime, is_election_unit},
+};
+use crate::text::{expected_one_of, spaced};
+
+/// The words with which a line can begin.
+const ACTIONS: &[&str] = &[
+    "let", "inject", "admin", "await", "heal", "wait", "expect", "hold", "resume",
+];
+/// The words that begin a clause at the end of a line.
+const KEYWORDS: [&str; 4] = ["as", "for", "within", "or"];
+
+impl FromStr for Step {
+    type Err = String;
+
+    fn from_str(line: &str) -> Result<Self, String> {
+        let step = StepDraft::from_line(line).and_then(Self::try_from);
+        step.map_err(|why| format!("invalid step `{line}`: {why}"))
+    }
+}
+
+impl StepDraft {
+    /// Parses a step such as `inject kill $old for 2s as crash`.
+    fn from_line(line: &str) -> Result<Self, StepError> {
+        let mut words = line.split_whitespace();
+        let action = words.next().unwrap_or_default();
+        let mut draft = Self::default();
+        let rest = spaced(draft.take_clauses(words.collect())?);
+        match action {
+            "let" => {
+                let Some((name, nodes)) = rest.split_once('=') else {
+                    return Err(expected("a form like `let $old = $leader`"));
+                };
+                draft.bind = Some(name.trim().trim_start_matches('$').to_owned());
+                draft.is = Some(nodes.parse()?);
+            }
+            "inject" => draft.inject = Some(rest.parse()?),
+            "admin" => draft.admin = Some(rest.parse()?),
+            "await" => draft.awaited = Some(rest),
+            "heal" => draft.heal = Some(rest),
+            "wait" => draft.wait = Some(rest.trim_start_matches("until ").to_owned()),
+            "expect" => draft.expect = Some(rest.parse()?),
+            "hold" | "resume" if rest != "the workload" => {
+                return Err(expected(&format!("`{action} the workload`")));
+            }
+            "hold" => draft.workload = Some(Workload::Hold),
+            "resume" => draft.workload = Some(Workload::Resume),
+            _ => {
+                let advice = expected_one_of(action, ACTIONS);
+                return Err(StepError::Condition(format!(
+                    "unknown action `{action}`; {advice}"
+                )));
+            }
+        }
+        Ok(draft)
+    }
+
+    /// Moves the clauses at the end of `words` into the draft, and returns the other words.
+    fn take_clauses<'a>(&mut self, mut words: Vec<&'a str>) -> Result<Vec<&'a str>, StepError> {
+        let has_log_text = words.windows(2).any(|pair| pair == ["on", "log"]);
+        // A keyword needs a value, and the last word may be a name that looks like a keyword.
+        while let Some((_, candidates)) = words.split_last()
+            && let Some(start) = candidates.iter().rposition(|word| KEYWORDS.contains(word))
+        {
+            let keyword = words[start];
+            let value = &words[start + 1..];
+            if has_log_text && !self.is_clause_after_log_text(keyword, value) {
+                break;
+            }
+            let clause = match keyword {
+                "as" => &mut self.name,
+                "for" => &mut self.lasts,
+                "within" => &mut self.within,
+                _ => &mut self.or,
+            };
+            if clause.replace(spaced(value)).is_some() {
+                return Err(expected(&format!("only one `{keyword}`")));
+            }
+            words.truncate(start);
+        }
+        Ok(words)
+    }
+
+    /// Returns true if these words are not part of the text after `on log`, which may contain
+    /// keywords. Only `for TIME` and then `as NAME` can follow that text.
+    fn is_clause_after_log_text(&self, keyword: &str, value: &[&str]) -> bool {
+        let is_time = match value {
+            [_] => true,
+            [_, unit] => is_election_unit(unit) || matches!(*unit, "ms" | "s" | "m"),
+            _ => false,
+        };
+        match keyword {
+            _ if self.lasts.is_some() => false,
+            "as" => self.name.is_none() && value.len() == 1,
+            "for" => is_time && StepTime::parse("for", &spaced(value)).is_ok(),
+            _ => false,
+        }
+    }
+}
+
+fn expected(form: &str) -> StepError {
+    StepError::Condition(format!("expected {form}"))
+}
+
+/// A step that is written as a table or as a line.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(transparent)]
+pub struct WrittenStep(pub(super) StepDraft);
+
+impl<'de> Deserialize<'de> for WrittenStep {
+    fn deserialize<D: de::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(TableOrLine).map(Self)
+    }
+}
+
+struct TableOrLine;
+
+impl<'de> de::Visitor<'de> for TableOrLine {
+    type Value = StepDraft;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a step, as a table or a line")
+    }
+
+    fn visit_str<E: de::Error>(self, line: &str) -> Result<StepDraft, E> {
+        StepDraft::from_line(line).map_err(E::custom)
+    }
+
+    fn visit_map<M: de::MapAccess<'de>>(self, map: M) -> Result<StepDraft, M::Error> {
+        StepDraft::deserialize(de::value::MapAccessDeserializer::new(map))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_round_trip_as_lines_and_as_tables() {
+        for line in [
+            "let $old = $one except $leader",
+            "inject kill $old for 2s as crash",
+            "inject pause n1 for 0.5 elections",
+            "inject pause that on log waiting for peers or for 5 seconds",
+            "inject pause that on log acting as leader for 2s",
+            "admin transfer $follower",
+            "await crash",
+            "heal crash",
+            "wait 20ms",
+            "wait 0.5 elections",
+            "wait leader is not $old",
+            "wait ok 3 at $old or 300ms",
+            "wait until leader is not $old within 5s",
+            "expect no ok at $old within 1s for 2s",
+            "hold the workload",
+        ] {
+            let step: Step = line.parse().unwrap();
+            assert_eq!(step.to_string(), line);
+            assert_eq!(StepDraft::from(step.clone()).try_into(), Ok(step));
+        }
+    }
+
+    #[test]
+    fn errors_point_at_the_word() {
+        let errors = [
+            "",
+            "kill n1",
+            "injcet kill n1",
+            "let $old",
+            "heal",
+            "hold on",
+            "heal all for 2s",
+            "inject kill n1 for 2",
+            "inject kill n1 for ever",
+            "inject kill n1 for 1s for 2s",
+            "wait leadre",
+            "wait ok many",
+            "wait 2h",
+            "wait 1.25 elections",
+            "wait leader or soon",
+            "wait leader within 1s or 2s",
+        ]
+        .map(|line| line.parse::<Step>().unwrap_err());
+        insta::assert_snapshot!(errors.join("\n"));
+    }
+}
