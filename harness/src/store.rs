@@ -274,7 +274,10 @@ const NODE_OWNED: [&str; 3] = ["data", "trace", "tmp"];
 /// Returns the directories that the nodes write in `run`. Symbolic links are skipped,
 /// because the run did not create their targets.
 pub(crate) fn node_data(run: &Path) -> Vec<PathBuf> {
-    let is_directory = |path: &PathBuf| path.symlink_metadata().is_ok_and(|it| it.is_dir());
+    let is_directory = |path: &PathBuf| {
+        path.symlink_metadata()
+            .is_ok_and(|metadata| metadata.is_dir())
+    };
     let nodes = Some(run.join("nodes")).filter(is_directory);
     let nodes = nodes.into_iter().flat_map(fs::read_dir).flatten().flatten();
     let nodes = nodes.map(|node| node.path()).filter(is_directory);
@@ -354,7 +357,8 @@ mod tests {
 
     #[test]
     fn node_data_skips_symbolic_links() {
-        let (run, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let run = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
         fs::create_dir_all(outside.path().join("n1/data")).unwrap();
         let nodes = run.path().join("nodes");
         symlink(outside.path(), &nodes).unwrap();

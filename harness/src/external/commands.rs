@@ -69,7 +69,9 @@ pub(crate) fn concurrently<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R
     thread::scope(|scope| {
         let threads = Vec::from_iter(items.iter().map(|item| scope.spawn(|| work(item))));
         let results = threads.into_iter().map(thread::ScopedJoinHandle::join);
-        results.map(|it| it.expect("work does not panic")).collect()
+        results
+            .map(|result| result.expect("work does not panic"))
+            .collect()
     })
 }
 
@@ -77,6 +79,6 @@ pub(crate) fn concurrently<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R
 pub(super) fn numbers<T: std::str::FromStr>(output: &str) -> Option<Vec<T>> {
     output
         .split_whitespace()
-        .map(|it| it.parse().ok())
+        .map(|word| word.parse().ok())
         .collect()
 }

@@ -125,7 +125,8 @@ impl Leases {
         if let Err(error) = result {
             return Err(self.roll_back(lease, error));
         }
-        let (leases, own) = (self.clone(), lease.clone());
+        let leases = self.clone();
+        let own = lease.clone();
         std::thread::spawn(move || leases.keep_renewing(&own));
         Ok(lease)
     }
@@ -182,7 +183,7 @@ impl Leases {
     fn matching(&self, node: Node, is_wanted: &dyn Fn(&NodeFault) -> bool) -> Vec<Arc<Lease>> {
         let all = self.all.lock();
         let leases = all.iter().flatten();
-        let leases = leases.filter(|it| it.undo.node == node && is_wanted(&it.undo.fault));
+        let leases = leases.filter(|lease| lease.undo.node == node && is_wanted(&lease.undo.fault));
         leases.cloned().collect()
     }
 

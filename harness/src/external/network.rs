@@ -124,7 +124,7 @@ impl Network for ExternalNetwork {
         for edge in grudge.edges() {
             let ends = edge.from.node().zip(edge.to.node());
             let (from, to) = ends.ok_or_else(|| unsupported("a partition of the clients"))?;
-            if let Some(node) = [from, to].into_iter().find(|it| it.0 > self.nodes()) {
+            if let Some(node) = [from, to].into_iter().find(|node| node.0 > self.nodes()) {
                 return Err(NetworkError::NoSuchNode(node));
             }
             sources.entry(to).or_default().push(from);
@@ -133,7 +133,8 @@ impl Network for ExternalNetwork {
             let fault = NodeFault::Partition(sources.clone());
             (*node, self.leases.inject(*node, fault))
         };
-        let (mut leases, mut failure) = (Vec::new(), None);
+        let mut leases = Vec::new();
+        let mut failure = None;
         for (node, result) in concurrently(&Vec::from_iter(sources), inject) {
             match result {
                 Ok(lease) => leases.push(lease),

@@ -57,7 +57,8 @@ impl ExternalProcesses {
         fault: NodeFault,
         verb: &'static str,
     ) -> Result<([u32; 3], u64), ProcessError> {
-        let (started, old) = (Instant::now(), self.get(node));
+        let started = Instant::now();
+        let old = self.get(node);
         let lease = self.leases.inject(node, fault);
         let confirmed = lease.and_then(|lease| self.await_confirmation(lease));
         let (lease, result) = match confirmed {
@@ -141,7 +142,8 @@ fn failed(node: Node, verb: &'static str, error: TaskError) -> ProcessError {
         let is = format!("refused: {reason}");
         return ProcessError::State { verb, node, is };
     }
-    let (call, source) = (verb, io::Error::other(error));
+    let call = verb;
+    let source = io::Error::other(error);
     ProcessError::Call { node, call, source }
 }
 

@@ -119,7 +119,8 @@ impl UndoLog {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };
-        let (mut faults, mut invalid_lines) = (Vec::new(), Vec::new());
+        let mut faults = Vec::new();
+        let mut invalid_lines = Vec::new();
         for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
             // A crash of the machine can leave zeros in place of lines that were not synced.
             let line = line.split(|byte| *byte == 0).next().unwrap_or_default();

@@ -64,7 +64,8 @@ impl Draft {
 
     /// Returns the warm-up. By default, a crash of the first start does not wait for one.
     pub(super) fn warm_up(&self) -> Span {
-        let default_s = u64::from(self.crash_first_start != Some(true));
+        let crashes_first_start = self.crash_first_start == Some(true);
+        let default_s = if crashes_first_start { 0 } else { 1 };
         self.warm_up.unwrap_or(Span::from_secs(default_s))
     }
 }

@@ -42,7 +42,10 @@ impl Draft {
         checked.map_err(|reason| invalid("[guarantees]", reason))?;
         if !is_stored {
             let options = self.options.clone().unwrap_or_default();
-            let declared = self.system.as_ref().map(|it| it.guarantees_with(&options));
+            let declared = self
+                .system
+                .as_ref()
+                .map(|system| system.guarantees_with(&options));
             guarantees = declared.unwrap_or_default().replaced_by(&[&guarantees]);
             guarantees.select(&workloads);
         }
@@ -72,8 +75,10 @@ impl Plan {
     /// Returns the monitor of `workload` at the plan's levels. A plan with a loss window has none,
     /// because only a later fault can show that a loss is permitted.
     pub(crate) fn monitor(&self, workload: &dyn Workload) -> Option<Box<dyn Monitor>> {
-        let monitor = monitor_at(workload, &self.checks.guarantees.levels);
-        monitor.filter(|_| self.checks.guarantees.loss_window.is_none())
+        if self.checks.guarantees.loss_window.is_some() {
+            return None;
+        }
+        monitor_at(workload, &self.checks.guarantees.levels)
     }
 }
 

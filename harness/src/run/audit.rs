@@ -42,7 +42,7 @@ impl Audit {
             let mut auditor = auditor?;
             while stopped.recv_timeout(READ_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 auditor.read_on();
-                if let Some(description) = stops.then(|| auditor.first_violation()).flatten() {
+                if stops && let Some(description) = auditor.first_violation() {
                     // An auditor does not say which node it was.
                     stream.publish(Node(1), NodeEventKind::TraceViolation { description });
                     stops = false;
@@ -61,7 +61,7 @@ impl Audit {
     pub(super) async fn end(self, plan: &Plan) -> Result<Option<Finding>, JoinError> {
         drop(self.stop);
         let finding = self.task.await?;
-        Ok(finding.filter(|_| is_auditable(plan)))
+        Ok(if is_auditable(plan) { finding } else { None })
     }
 }
 

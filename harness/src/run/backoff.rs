@@ -19,7 +19,7 @@ pub(super) fn bound_for(plan: &Plan) -> Duration {
 
 /// Returns the longest continuous period with an active fault, in milliseconds.
 fn longest_overlap_ms(faults: &[ScheduledFault]) -> u64 {
-    let periods = Intervals::merged(faults.iter().map(|one| (one.at_ms, one.heal_ms())));
+    let periods = Intervals::merged(faults.iter().map(|fault| (fault.at_ms, fault.heal_ms())));
     let lengths = periods.0.iter().map(|(start, end)| end - start);
     lengths.max().unwrap_or(0)
 }

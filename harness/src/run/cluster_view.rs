@@ -91,7 +91,8 @@ impl ClusterView {
     /// Creates a view of the nodes of `plan`, with a substitute leader if `target` does not report
     /// one.
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
-        let (topology, reports_leader) = (plan.topology(), target.tells_leader());
+        let topology = plan.topology();
+        let reports_leader = target.tells_leader();
         let groups = topology.groups().into_iter();
         let groups = groups.filter(|group| !reports_leader || !topology.reports_leader(group));
         let substitutes = groups.map(|group| {
@@ -334,7 +335,8 @@ mod tests {
 
     fn status(leads: bool, term: u64) -> Status {
         let mut status = Status::default();
-        (status.report.leads, status.report.term) = (leads, term);
+        status.report.leads = leads;
+        status.report.term = term;
         status
     }
 
@@ -395,7 +397,8 @@ mod tests {
     fn orphaned_majority_promotes_the_longest_log() {
         let view = |silent_ms: Option<u64>, last| {
             let mut status = status(silent_ms.is_none(), 1);
-            (status.report.silent_ms, status.report.last) = (silent_ms, last);
+            status.report.silent_ms = silent_ms;
+            status.report.last = last;
             Some(status)
         };
         for (first, second, expected) in [

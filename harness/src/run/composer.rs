@@ -61,7 +61,7 @@ impl Execution {
         };
         let code = status
             .code()
-            .or(status.signal().map(|it| 128 + it))
+            .or(status.signal().map(|signal| 128 + signal))
             .unwrap_or(1);
         let since = self.exited.get_or_insert_with(Instant::now).elapsed();
         Ok(match code {
@@ -75,7 +75,8 @@ impl Execution {
     }
 
     fn tail(&mut self) -> io::Result<String> {
-        let (length, mut bytes) = (self.output.metadata()?.len(), Vec::new());
+        let length = self.output.metadata()?.len();
+        let mut bytes = Vec::new();
         self.output
             .seek(SeekFrom::Start(length.saturating_sub(OUTPUT_BYTES_MAX)))?;
         (&self.output)
@@ -123,7 +124,8 @@ impl Composer {
     ) -> io::Result<Self> {
         while !stop.is_cancelled() {
             self.reap()?;
-            let running = Vec::from_iter(self.running.iter().map(|it| it.command.kind));
+            let running =
+                Vec::from_iter(self.running.iter().map(|execution| execution.command.kind));
             let is_up = |command: &TestCommand| Running::of(&command.home).is_some();
             if let Some(command) = self.template.next(&running, parallel, &is_up) {
                 self.start(command)?;
@@ -199,10 +201,14 @@ impl Composer {
             outcome,
             CommandOutcome::Interrupted | CommandOutcome::TimedOut
         );
-        let (output, command) = (execution.tail()?, &execution.command);
-        let last = output.lines().map(str::trim).rfind(|line| !line.is_empty());
-        let last = last.filter(|_| matches!(outcome, CommandOutcome::Failed { .. }));
-        publish(&self.stream, command, outcome, last.unwrap_or_default());
+        let output = execution.tail()?;
+        let command = &execution.command;
+        let last_line = output.lines().map(str::trim).rfind(|line| !line.is_empty());
+        let reason = match outcome {
+            CommandOutcome::Failed { .. } => last_line.unwrap_or_default(),
+            _ => "",
+        };
+        publish(&self.stream, command, outcome, reason);
         let entry = format!(
             "--- {} on {} {outcome}\n{output}",
             command.name, command.node

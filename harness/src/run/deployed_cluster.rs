@@ -58,10 +58,17 @@ impl DeployedCluster {
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
         let parts = &setting.parts;
-        let (deaths, roster) = (Deaths::default(), Arc::new(Roster::new(cluster.clone())));
-        let records = (deaths.clone(), roster.clone());
+        let deaths = Deaths::default();
+        let roster = Arc::new(Roster::new(cluster.clone()));
         let watchers = Watchers {
-            on_exit: exit_handler(plan, setting, live.clone(), records, cluster),
+            on_exit: exit_handler(
+                plan,
+                setting,
+                live.clone(),
+                deaths.clone(),
+                roster.clone(),
+                cluster,
+            ),
             cluster: cluster.clone(),
             live,
         };
@@ -210,7 +217,8 @@ fn exit_handler(
     plan: &Plan,
     setting: &RunSetting,
     live: Arc<Live>,
-    (deaths, roster): (Deaths, Arc<Roster>),
+    deaths: Deaths,
+    roster: Arc<Roster>,
     cluster: &Arc<ClusterView>,
 ) -> ExitHandler {
     let clock = setting.clock;
@@ -218,10 +226,12 @@ fn exit_handler(
         .phases
         .stop_on_violation
         .then(|| setting.violation.clone());
-    let (cluster, topology) = (cluster.clone(), plan.topology());
+    let cluster = cluster.clone();
+    let topology = plan.topology();
     Box::new(move |death| {
         if roster.get(death.node).is_none() {
-            let (time, node) = (clock.now(), death.node);
+            let time = clock.now();
+            let node = death.node;
             let death = NodeDeath { time, death };
             deaths.lock().push(death.clone());
             let is_crash = cluster.record_exit(&death, &topology);

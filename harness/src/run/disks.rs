@@ -55,8 +55,8 @@ impl DiskKind {
         let mut containers = BTreeMap::new();
         for (node, role) in plan.containers() {
             let sources = role.mounts.values();
-            let shared = sources.filter_map(|it| it.strip_prefix("{shared}"));
-            let shared = shared.map(|it| directory.file(&format!("shared{it}")));
+            let shared = sources.filter_map(|source| source.strip_prefix("{shared}"));
+            let shared = shared.map(|suffix| directory.file(&format!("shared{suffix}")));
             let watched = Watched {
                 home: directory.node(node)?,
                 shared: shared.collect(),

@@ -66,10 +66,11 @@ pub(super) fn disk_full_error(
             .is_some_and(|free_space| free_space < LOW_SPACE_BYTES),
         None => true,
     };
+    if !is_real {
+        return None;
+    }
     let mut lines = death.panic.iter().chain(&death.log_tail);
-    let text = lines
-        .find(|line| mentions_full_disk(line))
-        .filter(|_| is_real)?;
+    let text = lines.find(|line| mentions_full_disk(line))?;
     let node = directory.file("nodes").join(death.node.to_string());
     let error = io::Error::new(io::ErrorKind::StorageFull, text.trim().to_owned());
     Some(directory

@@ -51,7 +51,8 @@ impl InjectionContext {
 
     /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
-        let (plan, fault_states) = (&self.plan, &FaultStates::of(self.plan.faults.scheduled()));
+        let plan = &self.plan;
+        let fault_states = &FaultStates::of(self.plan.faults.scheduled());
         let sink = |event: FaultUpdate| {
             // The verdict counts the faults for which no time was left.
             if event.what != FaultPhase::Skipped || !stop.is_requested() {
@@ -122,7 +123,8 @@ impl InjectionContext {
 impl Injection {
     /// Starts the nemesis thread. The times in the schedule are relative to this call.
     pub(super) fn start(context: InjectionContext) -> Result<Self, RunError> {
-        let (stop, ended) = (Stop::new(), CancellationToken::new());
+        let stop = Stop::new();
+        let ended = CancellationToken::new();
         let (sender, records) = oneshot::channel();
         let (in_progress, awaited) = mpsc::channel();
         let injection = Injection {

@@ -50,30 +50,27 @@ pub(crate) async fn inspect(
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
-    let (start, requests) = (
-        setting.clock.now(),
-        (plan.capabilities().has_cas, plan.request_settings()),
-    );
+    let start = setting.clock.now();
+    let has_cas = plan.capabilities().has_cas;
+    let requests = plan.request_settings();
     let has_declared = !plan.faults.scheduled().is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);
     }
     let ms = setting.clock.now().0.saturating_sub(start.0) / 1_000_000;
-    let (node, network) = (
-        runner.deployed().client_addresses[0],
-        runner.deployed().network.clone(),
-    );
+    let node = runner.deployed().client_addresses[0];
+    let network = runner.deployed().network.clone();
     report(InspectionResult {
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
-    run_examples(&*setting.parts.target, node, requests, report).await?;
+    run_examples(&*setting.parts.target, node, has_cas, requests, report).await?;
     let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
     report(status_result(&*setting.parts.target, status.as_ref()));
     if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
-        broken::inspect(target, node, requests, &*network, report).await?;
+        broken::inspect(target, node, has_cas, requests, &*network, report).await?;
     } else {
         let (name, reason) = if setting.site.has_local_nodes() {
             ("broken connections", "that needs namespaces")
@@ -102,13 +99,16 @@ pub(crate) async fn inspect(
 async fn run_examples(
     target: &dyn Target,
     node: SocketAddr,
-    (has_cas, settings): (bool, RequestSettings),
+    has_cas: bool,
+    settings: RequestSettings,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let served = target.serves().into_iter();
     let examples = served.flat_map(|name| examples(name, settings));
-    for (request, context, expected) in examples.filter(|(it, ..)| has_cas || it.f != "cas") {
-        let result = run_example(target, node, (&request, context), &expected).await?;
+    for (request, context, expected) in
+        examples.filter(|(request, ..)| has_cas || request.f != "cas")
+    {
+        let result = run_example(target, node, &request, context, &expected).await?;
         let name = request.to_string();
         report(InspectionResult { name, result });
     }
@@ -159,7 +159,8 @@ fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
 async fn run_example(
     target: &dyn Target,
     node: SocketAddr,
-    (request, context): (&Request, RequestContext),
+    request: &Request,
+    context: RequestContext,
     expected: &Value,
 ) -> Result<Result<String, String>, ClientError> {
     let mut client = target.connect(node, REQUEST_TIMEOUT).await?;
@@ -204,7 +205,7 @@ fn is_expected(result: &Value, expected: &Value) -> bool {
     match (result, expected) {
         (result, Value::String(any)) if any == "*" => !result.is_null(),
         (Value::Array(all), Value::Array(expected)) => {
-            let is_listed = |one| all.iter().any(|element| is_expected(element, one));
+            let is_listed = |wanted| all.iter().any(|element| is_expected(element, wanted));
             expected.iter().all(is_listed)
         }
         (Value::Array(all), Value::Object(_)) if expected.get("without").is_some() => {
@@ -240,7 +241,8 @@ mod tests {
     #[test]
     fn only_a_mismatched_cas_may_fail() {
         let [cas, release] = ["cas", "release"].map(|f| Request::of(f, Key(1), json!([1, 2])));
-        let (fail, info) = (Reply::fail("FAIL", "no"), Reply::info("INFO", "late"));
+        let fail = Reply::fail("FAIL", "no");
+        let info = Reply::info("INFO", "late");
         assert!(is_correct(&cas, &fail.outcome, &json!(false)));
         assert!(!is_correct(&cas, &fail.outcome, &json!(true)));
         assert!(!is_correct(&cas, &info.outcome, &json!(false)));

@@ -49,7 +49,8 @@ impl Interrupt {
 /// If a signal handler cannot be installed.
 pub(crate) fn on_signals(handler: impl Fn(Signal) + Clone + Send + 'static) -> io::Result<()> {
     for kind in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
-        let (mut signals, handler) = (signal(SignalKind::from_raw(kind as i32))?, handler.clone());
+        let mut signals = signal(SignalKind::from_raw(kind as i32))?;
+        let handler = handler.clone();
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
                 handler(kind);

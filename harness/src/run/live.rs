@@ -98,7 +98,8 @@ impl Live {
         } else {
             PLAIN_INTERVAL
         };
-        let (live, start) = (self.clone(), Instant::now());
+        let live = self.clone();
+        let start = Instant::now();
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(interval).await;
@@ -133,8 +134,8 @@ impl Live {
                 .insert(event.fault, fault.to_owned()),
             _ => self.state.lock().faults.remove(&event.fault),
         };
-        if let Some(line) = fault_line(event, fault, self.is_detailed)
-            .filter(|_| self.is_detailed || self.lists_faults)
+        if (self.is_detailed || self.lists_faults)
+            && let Some(line) = fault_line(event, fault, self.is_detailed)
         {
             self.print(line);
         }
@@ -149,9 +150,11 @@ impl Live {
 
     /// Logs the end of an episode of a plan that has `count`.
     pub(super) fn announce_episode(&self, record: &EpisodeRecord, count: usize) {
-        let (number, theme, rounds) = (record.number, &record.theme, &record.rounds);
+        let number = record.number;
+        let theme = &record.theme;
+        let rounds = &record.rounds;
         let faults = counted(
-            rounds.iter().map(|it| it.faults.len()).sum::<usize>(),
+            rounds.iter().map(|round| round.faults.len()).sum::<usize>(),
             "fault",
         );
         let result = match record.halt {
@@ -239,7 +242,8 @@ impl Live {
         if state.ended {
             return None;
         }
-        let (now, counts) = (Instant::now(), self.counters.read());
+        let now = Instant::now();
+        let counts = self.counters.read();
         let (before, last) = std::mem::replace(&mut state.last, (now, counts));
         let seconds = (now - before).as_secs_f64().max(0.001);
         #[allow(clippy::cast_precision_loss, reason = "the rates are for display only")]
@@ -330,7 +334,9 @@ fn step_line(event: &StepEvent) -> Option<String> {
 }
 
 fn death_line(death: &UnexpectedExit, is_crash: bool) -> String {
-    let (node, status, output) = (death.node, &death.status, NodeOutput::from(death));
+    let node = death.node;
+    let status = &death.status;
+    let output = NodeOutput::from(death);
     let (label, how) = if is_crash {
         ("CRASH", "unexpectedly")
     } else {

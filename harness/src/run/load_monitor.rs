@@ -143,7 +143,8 @@ fn pid_of(path: &Path) -> Option<i32> {
 fn parse(schedstat: &str) -> Option<CpuTime> {
     let mut numbers = schedstat.split_whitespace().map(str::parse);
     let mut next = || Some(Duration::from_nanos(numbers.next()?.ok()?));
-    let (ran, waited) = (next()?, next()?);
+    let ran = next()?;
+    let waited = next()?;
     Some(CpuTime { ran, waited })
 }
 

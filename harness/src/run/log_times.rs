@@ -29,7 +29,8 @@ struct Log {
 
 impl Log {
     fn new(node: Node, path: PathBuf) -> Self {
-        let (file, bytes) = (None, 0);
+        let file = None;
+        let bytes = 0;
         Log {
             node,
             path,
@@ -57,7 +58,8 @@ impl LogTimes {
         if !setting.site.has_local_nodes() {
             return Ok(None);
         }
-        let (directory, clock) = (setting.directory.clone(), setting.clock);
+        let directory = setting.directory.clone();
+        let clock = setting.clock;
         let path = directory.file(LOG_TIMES_FILE);
         let mut file = File::create(&path).map_err(directory.error_context("create", &path))?;
         let nodes = Node::first(plan.processes());
@@ -69,7 +71,8 @@ impl LogTimes {
             let is_last = stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout);
             for log in &mut logs {
                 if let Some(bytes) = log.new_length() {
-                    let (time, node) = (clock.now(), log.node);
+                    let time = clock.now();
+                    let node = log.node;
                     marks.push(LogMark::Length { time, node, bytes });
                 }
             }

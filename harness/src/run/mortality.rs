@@ -27,7 +27,10 @@ impl Mortality {
         if !fault.may_stop_nodes() {
             return;
         }
-        let earlier = self.faults.get(&update.fault).and_then(|it| it.window_ns);
+        let earlier = self
+            .faults
+            .get(&update.fault)
+            .and_then(|fault| fault.window_ns);
         let from = earlier.map_or(update.time_ns, |(from, _)| from);
         let report = FaultReport {
             planned: ScheduledFault {
@@ -91,7 +94,8 @@ mod tests {
 
     #[test]
     fn only_a_plausible_exit_near_its_fault_is_not_final() {
-        let (error, segfault) = ("exit status: 1", "signal: 11 (SIGSEGV)");
+        let error = "exit status: 1";
+        let segfault = "signal: 11 (SIGSEGV)";
         for (fault, phase, status, seconds, is_final) in [
             ("disk n2: write-error", "installed", error, 60, false),
             ("disk n2: write-error", "healed", error, 11, false),
@@ -101,7 +105,8 @@ mod tests {
             ("memory n2: 64mb", "installed", error, 2, true),
             ("pause n2", "installed", error, 2, true),
         ] {
-            let (mut mortality, second) = (Mortality::default(), 1_000_000_000_u64);
+            let mut mortality = Mortality::default();
+            let second = 1_000_000_000_u64;
             let update = json!({
                 "time_ns": second, "fault": 1, "class": "disk", "what": phase, "nodes": ["n2"],
                 "message": "",

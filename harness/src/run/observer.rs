@@ -62,8 +62,10 @@ impl ClusterObservers {
         recordings: &Recordings,
         stream: &EventStream,
     ) -> Result<Self, RunError> {
-        let (stop, times) = (CancellationToken::new(), setting.parts.target.times());
-        let (mut threads, topology) = (Vec::new(), plan.topology());
+        let stop = CancellationToken::new();
+        let times = setting.parts.target.times();
+        let mut threads = Vec::new();
+        let topology = plan.topology();
         let digests = Arc::<Mutex<Digests>>::default();
         for node in Node::first(deployed.network.nodes()) {
             let index = usize::from(node.0) - 1;
@@ -89,7 +91,8 @@ impl ClusterObservers {
                 last_digest: None,
                 clocks: deployed.clocks.clone().zip(readings),
             };
-            let (name, stop) = (format!("observer {node}"), stop.clone());
+            let name = format!("observer {node}");
+            let stop = stop.clone();
             let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
             threads.push(thread.map_err(|source| RunError::Thread { name, source })?);
         }
@@ -139,7 +142,8 @@ struct NodeObserver {
 impl NodeObserver {
     async fn run(mut self, stop: &CancellationToken) {
         let index = usize::from(self.node.0) - 1;
-        let (mut last, mut entered) = (None, self.namespace.renewals());
+        let mut last = None;
+        let mut entered = self.namespace.renewals();
         let cluster = self.cluster.clone();
         while !stop.is_cancelled() {
             // A power loss replaces the namespace. If entering it fails, the next poll retries.
@@ -147,8 +151,10 @@ impl NodeObserver {
             if renewals != entered && self.namespace.enter().is_ok() {
                 entered = renewals;
             }
-            let (polled_at, requested_at) = (Instant::now(), self.clock.now());
-            let (nodes, node) = (self.nodes.clone(), self.node);
+            let polled_at = Instant::now();
+            let requested_at = self.clock.now();
+            let nodes = self.nodes.clone();
+            let node = self.node;
             // A paused node cannot respond, so there is no need to wait for the timeout.
             let paused = async {
                 while !matches!(nodes.state(node), State::Paused { .. }) {
@@ -222,7 +228,8 @@ impl NodeObserver {
 
     /// Returns the node's status, if it is ready and responds. Compares its digest with others.
     async fn poll(&mut self) -> Option<Status> {
-        let (node, tasks) = (self.node, &self.nodes.tasks);
+        let node = self.node;
+        let tasks = &self.nodes.tasks;
         let pid = match self.nodes.state(node) {
             State::Absent => return None,
             State::Running { pid } | State::Paused { pid } => Some(pid),
@@ -243,11 +250,13 @@ impl NodeObserver {
         };
         let status = self.probe.poll().await.map_err(invalid).ok()??;
         let digest = status.report.applied.zip(status.digest.clone());
-        if let Some((index, text)) = digest.as_ref().filter(|_| digest != self.last_digest) {
+        if digest != self.last_digest
+            && let Some((index, text)) = &digest
+        {
             let conflict = self.digests.lock().record(&self.group, node, *index, text);
-            conflict
-                .into_iter()
-                .for_each(|event| self.stream.publish(node, event));
+            if let Some(event) = conflict {
+                self.stream.publish(node, event);
+            }
         }
         self.last_digest = digest;
         Some(status)

@@ -106,7 +106,8 @@ fn write_lines<T: Serialize, K: Default>(
     keep: fn(&mut K, T),
 ) -> io::Result<K> {
     let mut out = BufWriter::new(file);
-    let (mut written, mut kept) = (0, K::default());
+    let mut written = 0;
+    let mut kept = K::default();
     let mut flushed = Instant::now();
     loop {
         if flushed.elapsed() >= FLUSH_INTERVAL {
@@ -288,7 +289,8 @@ mod tests {
 
     #[test]
     fn overtaken_event_reaches_the_live_checker_in_time_order() {
-        let ((lines, stored), (watch, watched)) = (channel(), channel());
+        let (lines, stored) = channel();
+        let (watch, watched) = channel();
         let mut recorder = HistoryRecorder::new(Recorder { lines }, OperationKinds::default());
         recorder.watch = Some(watch);
         for time in [5, 3, 7].map(Time) {
@@ -298,7 +300,7 @@ mod tests {
             });
         }
         for events in [stored, watched] {
-            assert!(events.try_iter().map(|it| it.time.0).eq([5, 5, 7]));
+            assert!(events.try_iter().map(|event| event.time.0).eq([5, 5, 7]));
         }
     }
 

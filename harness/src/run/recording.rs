@@ -45,10 +45,8 @@ impl Recordings {
 
     /// Returns a subscriber that writes each event to its file.
     pub(super) fn subscriber(&self) -> Subscriber {
-        let (cluster, events) = (
-            self.cluster.recorder(),
-            self.events.as_ref().map(Recording::recorder),
-        );
+        let cluster = self.cluster.recorder();
+        let events = self.events.as_ref().map(Recording::recorder);
         Box::new(move |event| match event.kind.clone() {
             NodeEventKind::Status { role, term } => cluster.record(Observation {
                 time: event.time,

@@ -57,7 +57,8 @@ impl RunSetting {
 
     /// Returns a function that reports whether the limit leaves no time for another request.
     pub(super) fn is_out_of_time(&self) -> impl Fn() -> bool + Copy + Send + Sync + 'static {
-        let (limit, clock) = (self.limit, self.clock);
+        let limit = self.limit;
+        let clock = self.clock;
         move || limit.is_some_and(|limit| clock.elapsed() >= limit.requests_end())
     }
 }

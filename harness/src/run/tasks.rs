@@ -52,7 +52,12 @@ impl Tasks {
     pub(super) fn observe(&self, update: &FaultUpdate) {
         let mut state = self.state.lock();
         match update.what {
-            FaultPhase::Injecting => state.started += u64::from(state.active.insert(update.fault)),
+            FaultPhase::Injecting => {
+                let is_new = state.active.insert(update.fault);
+                if is_new {
+                    state.started += 1;
+                }
+            }
             FaultPhase::Installed | FaultPhase::Healing => {}
             _ => drop(state.active.remove(&update.fault)),
         }
@@ -68,11 +73,9 @@ impl Tasks {
     pub(super) fn run(&self, node: Node, task: &Task) -> Option<Result<String, TaskError>> {
         let key = self.driver.declares(node, task)?;
         let before = self.calm(node);
-        let (driver, ip, own) = (
-            self.driver.clone(),
-            self.network.address(node),
-            task.clone(),
-        );
+        let driver = self.driver.clone();
+        let ip = self.network.address(node);
+        let own = task.clone();
         let result = self.inside(node, async move || driver.perform((node, ip), &own).await);
         let result = result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)));
         let Err(TaskError::Broken(reason)) = result else {
@@ -131,7 +134,8 @@ impl Tasks {
 
     /// See [`Driver::replication`].
     pub(super) fn replication(&self, node: Node) -> Option<Result<NodeStatus, String>> {
-        let (driver, ip) = (self.driver.clone(), self.network.address(node));
+        let driver = self.driver.clone();
+        let ip = self.network.address(node);
         let status = self.inside(node, async move || driver.replication(ip).await);
         status.unwrap_or_else(|reason| Some(Err(reason)))
     }

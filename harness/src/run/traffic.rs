@@ -37,7 +37,8 @@ impl Traffic {
     /// Limits a mixed workload to `workloads`, unless that is empty.
     pub(super) fn focus(&self, workloads: Vec<WorkloadName>, favors_reads: bool) {
         let mut state = self.state.lock();
-        (state.workloads, state.favors_reads) = (workloads, favors_reads);
+        state.workloads = workloads;
+        state.favors_reads = favors_reads;
         state.is_relaxed = false;
         self.changed.notify_waiters();
     }
@@ -91,7 +92,8 @@ impl Traffic {
     /// From now on, counts only operations that were sent after `time`.
     pub(super) fn mark(&self, time: Time) {
         let mut state = self.state.lock();
-        (state.since, state.is_serving) = (time, false);
+        state.since = time;
+        state.is_serving = false;
         if std::mem::take(&mut state.is_relaxed) {
             self.changed.notify_waiters();
         }

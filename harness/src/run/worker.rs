@@ -215,7 +215,8 @@ impl ClientSession {
         if let Some(error) = self.context.workload.0.error() {
             return Err(ClientError::new(error));
         }
-        let (clock, deadline) = (self.context.clock, self.context.deadline(request));
+        let clock = self.context.clock;
+        let deadline = self.context.deadline(request);
         let mut client = self.client_for(request).await?;
         self.record(request, clock.now(), phase, self.node, None);
         let grace = TAKEN_GRACE * request.takes_one().into();
@@ -329,7 +330,8 @@ pub(super) async fn work(
     mut pace: WorkerPace,
     control: WorkerControl,
 ) -> Result<FinishedWorker, ClientError> {
-    let (mut used_keys, traffic) = (BTreeSet::new(), &control.traffic);
+    let mut used_keys = BTreeSet::new();
+    let traffic = &control.traffic;
     let has_writes = session.context.has_writes;
     loop {
         tokio::select! {
@@ -346,7 +348,8 @@ pub(super) async fn work(
             RunPhase::WarmUp
         };
         requests.focus(&traffic.workloads());
-        let (request, sent) = (requests.next_request(), session.context.clock.now());
+        let request = requests.next_request();
+        let sent = session.context.clock.now();
         used_keys.extend(request.keys());
         let outcome = session.invoke(&request, phase).await?;
         let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;

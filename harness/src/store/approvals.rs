@@ -77,7 +77,8 @@ mod tests {
     fn equal_checksums_do_not_approve_another_text() {
         let directory = tempfile::tempdir().unwrap();
         let record = Approvals(Some(directory.path().join("approved")));
-        let (one, other) = ("plumless", "buckeroo");
+        let one = "plumless";
+        let other = "buckeroo";
         assert_eq!(record.file(one), record.file(other));
         record.add(one).unwrap();
         assert!(record.contains(one) && !record.contains(other));

@@ -38,7 +38,8 @@ impl From<UnsafePath> for io::Error {
 /// # Errors
 /// If accessing the path could leave `root`, or would open a special file.
 pub(crate) fn inside(root: &Path, name: impl AsRef<Path>) -> Result<PathBuf, UnsafePath> {
-    let (name, mut path) = (name.as_ref(), root.to_owned());
+    let name = name.as_ref();
+    let mut path = root.to_owned();
     for part in name.components() {
         // `join` also turns an empty path into the current directory.
         let holder = path.join(".");

@@ -18,7 +18,8 @@ pub(crate) struct StoredFile {
 /// Lists all files under `directory` recursively. Unreadable entries are skipped, and a file with
 /// several hard links is listed once.
 pub(crate) fn files(directory: &Path) -> Vec<StoredFile> {
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
     let mut pending = vec![directory.to_owned()];
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {

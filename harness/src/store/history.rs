@@ -59,7 +59,8 @@ impl HistoryFile {
     pub(crate) fn events(
         &self,
     ) -> Result<impl Iterator<Item = Result<Event, HistoryError>> + use<>, HistoryError> {
-        let (path, written) = (printable::path(&self.path), self.len);
+        let path = printable::path(&self.path);
+        let written = self.len;
         let file = confined::open(&self.path).map_err(|source| HistoryError::Open {
             path: path.clone(),
             source,

@@ -9,7 +9,8 @@ use std::{fs, io};
 /// # Errors
 /// If the file cannot be written or mounted.
 pub(crate) fn add_host_names(run_dir: &Path, lines: &str) -> io::Result<()> {
-    let (hosts, path) = ("/etc/hosts", run_dir.join("hosts"));
+    let hosts = "/etc/hosts";
+    let path = run_dir.join("hosts");
     let is_mounted = path.exists();
     fs::write(&path, [lines.as_bytes(), &fs::read(hosts)?].concat())?;
     // A second mount would make the file a mount point, which cannot be removed with its directory.

@@ -11,7 +11,8 @@ const LINE_MAX: usize = 1000;
 
 /// Reads the last `bytes_max` bytes of `file`. Also returns true if it has more.
 pub(crate) fn tail(mut file: File, bytes_max: u64) -> io::Result<(Vec<u8>, bool)> {
-    let (from, mut bytes) = (file.metadata()?.len().saturating_sub(bytes_max), Vec::new());
+    let from = file.metadata()?.len().saturating_sub(bytes_max);
+    let mut bytes = Vec::new();
     file.seek(SeekFrom::Start(from))?;
     file.take(bytes_max).read_to_end(&mut bytes)?;
     Ok((bytes, from > 0))

@@ -84,7 +84,7 @@ impl NodeLogs {
             }
         }
         for node in Node::first(NODES_MAX) {
-            let Ok(length) = logs.log(node).and_then(|it| Ok(it.metadata()?.len())) else {
+            let Ok(length) = logs.log(node).and_then(|log| Ok(log.metadata()?.len())) else {
                 continue;
             };
             let mut marks = recorded.remove(&node).unwrap_or_default();
@@ -260,11 +260,16 @@ mod tests {
         let logs = NodeLogs::open(run.path());
         let read = |from, to| {
             let lines = logs.lines(&(Time(from)..Time(to))).into_iter();
-            Vec::from_iter(lines.map(|it| format!("{} {} {:.4}", it.time.0, it.node, it.text)))
+            Vec::from_iter(
+                lines.map(|line| format!("{} {} {:.4}", line.time.0, line.node, line.text)),
+            )
         };
         let all = ["2 n1 one", "3 n2 a", "4 n1 two", "5 n1 xxxx", "5 n1 last"];
         assert_eq!(read(0, 9), all);
-        assert_eq!(Vec::from_iter((0..9).flat_map(|it| read(it, it + 1))), all);
+        assert_eq!(
+            Vec::from_iter((0..9).flat_map(|time| read(time, time + 1))),
+            all
+        );
         assert_eq!(logs.bytes(Node(1), &(Time(2)..Time(4))), 6);
     }
 }

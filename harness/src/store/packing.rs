@@ -37,7 +37,8 @@ fn pack_one(path: &Path) -> io::Result<()> {
     let file = options.custom_flags(flags.bits()).open(path)?;
     let length = file.metadata()?.len();
     let mut buffer = vec![0; CHUNK];
-    let (mut at, mut zeros_from) = (0, 0);
+    let mut at = 0;
+    let mut zeros_from = 0;
     while let Some(from) = next_written(&file, at)?.filter(|from| *from < length) {
         // Align the read to a block boundary.
         at = from - from % BLOCK as u64;
@@ -70,7 +71,8 @@ fn make_hole(file: &File, from: u64, to: u64) -> io::Result<()> {
         return Ok(());
     }
     let signed = |offset| i64::try_from(offset).map_err(io::Error::other);
-    let (from, length) = (signed(from)?, signed(to - from)?);
+    let length = signed(to - from)?;
+    let from = signed(from)?;
     let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
     Ok(fallocate(file, flags, from, length)?)
 }
@@ -115,7 +117,8 @@ mod tests {
 
     #[test]
     fn symbolic_links_are_not_followed() {
-        let (directory, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let outside = tempfile::tempdir().unwrap();
         let path = outside.path().join("zeros");
         fs::write(&path, vec![0; CHUNK]).unwrap();
         let before = fs::metadata(&path).unwrap().blocks();

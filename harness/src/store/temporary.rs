@@ -43,7 +43,7 @@ impl TemporaryDirectory {
             for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
                 let flags = MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW;
                 while umount2(&entry.path(), flags).is_ok() {}
-                if entry.file_type().is_ok_and(|it| it.is_dir()) {
+                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     pending.push(entry.path());
                 }
             }
@@ -65,7 +65,8 @@ pub(crate) fn abandoned() -> Vec<PathBuf> {
     let entries = entries.flatten().filter(|entry| {
         let is_named = entry.file_name().to_string_lossy().starts_with(PREFIX);
         // `DirEntry::metadata` does not follow symbolic links.
-        let is_own = |it: fs::Metadata| it.is_dir() && it.uid() == getuid().as_raw();
+        let is_own =
+            |metadata: fs::Metadata| metadata.is_dir() && metadata.uid() == getuid().as_raw();
         is_named && entry.metadata().is_ok_and(is_own)
     });
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();

@@ -57,25 +57,33 @@ impl Template {
         wanted: Option<&str>,
         mut rng: ChaCha8Rng,
     ) -> Result<(Self, BTreeSet<String>), String> {
-        let (mut templates, mut unknown) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        let mut templates = BTreeMap::<_, Vec<_>>::new();
+        let mut unknown = BTreeSet::new();
         for (node, home) in nodes {
             for (template, file, is_executable) in Running::of(home).map_or(Vec::new(), files) {
-                let (name, node, home) = (format!("{template}/{file}"), *node, home.clone());
+                let name = format!("{template}/{file}");
                 match PREFIXES.iter().find(|(prefix, _)| file.starts_with(prefix)) {
                     Some(&(_, kind)) if is_executable => {
                         let command = TestCommand {
                             name,
                             kind,
-                            node,
-                            home,
+                            node: *node,
+                            home: home.clone(),
                         };
                         templates.entry(template).or_default().push(command);
                     }
-                    _ => unknown.extend((!file.starts_with("helper_")).then_some(name)),
+                    _ if file.starts_with("helper_") => {}
+                    _ => {
+                        unknown.insert(name);
+                    }
                 }
             }
         }
-        templates.retain(|_, commands| commands.iter().any(|it| it.kind.runs_under_faults()));
+        templates.retain(|_, commands| {
+            commands
+                .iter()
+                .any(|command| command.kind.runs_under_faults())
+        });
         let names = Vec::from_iter(templates.keys().cloned());
         let name = wanted.or(names.choose(&mut rng).map(String::as_str));
         match name.and_then(|name| templates.remove(name)) {
@@ -97,13 +105,19 @@ impl Template {
             Vec::from_iter(
                 commands
                     .iter()
-                    .filter(|it| kinds.contains(&it.kind))
+                    .filter(|command| kinds.contains(&command.kind))
                     .cloned(),
             )
         };
-        let singletons = of(&[Kind::Singleton]).into_iter().map(|it| vec![it]);
-        let others = Some(of(&[Kind::Parallel, Kind::Serial])).filter(|it| !it.is_empty());
-        let alternatives = Vec::from_iter(singletons.chain(others));
+        // The drivers are either one singleton, or all parallel and serial commands.
+        let singletons = of(&[Kind::Singleton])
+            .into_iter()
+            .map(|command| vec![command]);
+        let mut alternatives = Vec::from_iter(singletons);
+        let others = of(&[Kind::Parallel, Kind::Serial]);
+        if !others.is_empty() {
+            alternatives.push(others);
+        }
         Template {
             drivers: alternatives.choose(&mut rng).cloned().unwrap_or_default(),
             waiting: None,
@@ -118,8 +132,14 @@ impl Template {
 
     /// Returns a random command of one of the `kinds`.
     pub(super) fn choose(&mut self, kinds: &[Kind]) -> Option<TestCommand> {
-        let candidates = Vec::from_iter(self.commands.iter().filter(|it| kinds.contains(&it.kind)));
-        candidates.choose(&mut self.rng).map(|it| (*it).clone())
+        let candidates = Vec::from_iter(
+            self.commands
+                .iter()
+                .filter(|command| kinds.contains(&command.kind)),
+        );
+        candidates
+            .choose(&mut self.rng)
+            .map(|command| (*command).clone())
     }
 
     /// Returns a command that may start beside those of the kinds `running`, and whose container
@@ -130,7 +150,7 @@ impl Template {
         parallel: usize,
         is_up: &dyn Fn(&TestCommand) -> bool,
     ) -> Option<TestCommand> {
-        let drivers = Vec::from_iter(running.iter().filter(|it| **it != Kind::Anytime));
+        let drivers = Vec::from_iter(running.iter().filter(|kind| **kind != Kind::Anytime));
         let waiting = self.waiting.take().filter(is_up);
         self.waiting = waiting.or_else(|| self.drivers.choose(&mut self.rng).cloned());
         let can_start = |driver: &TestCommand| {
@@ -140,13 +160,17 @@ impl Template {
         };
         let driver = self.waiting.clone().filter(can_start);
         let anytime = self.choose(&[Kind::Anytime]).filter(is_up);
-        let anytime = anytime.filter(|_| !running.contains(&Kind::Anytime));
-        let next = Vec::from_iter(driver.into_iter().chain(anytime))
-            .choose(&mut self.rng)?
-            .clone();
+        let mut candidates = Vec::from_iter(driver);
+        if !running.contains(&Kind::Anytime) {
+            candidates.extend(anytime);
+        }
+        let next = candidates.choose(&mut self.rng)?.clone();
         match next.kind {
             Kind::Anytime => {}
-            Kind::Singleton => (self.drivers, self.waiting) = (Vec::new(), None),
+            Kind::Singleton => {
+                self.drivers.clear();
+                self.waiting = None;
+            }
             _ => self.waiting = None,
         }
         Some(next)
@@ -157,9 +181,9 @@ impl Template {
 /// executable.
 fn files(container: Running) -> Vec<(String, String, bool)> {
     let names = |path: &Path| {
-        let entries = container.path(path).and_then(|it| it.read_dir());
+        let entries = container.path(path).and_then(|path| path.read_dir());
         let entries = entries.into_iter().flatten().flatten();
-        BTreeSet::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()))
+        BTreeSet::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()))
     };
     let mut found = Vec::new();
     for template in names(TEST_COMMANDS.as_ref()) {
@@ -167,11 +191,11 @@ fn files(container: Running) -> Vec<(String, String, bool)> {
         for name in names(&directory) {
             match container
                 .path(&directory.join(&name))
-                .and_then(|it| it.metadata())
+                .and_then(|path| path.metadata())
             {
                 Ok(metadata) if metadata.is_dir() => {}
                 metadata => {
-                    let mode = metadata.map_or(0, |it| it.permissions().mode());
+                    let mode = metadata.map_or(0, |metadata| metadata.permissions().mode());
                     found.push((template.clone(), name, mode & 0o111 != 0));
                 }
             }
@@ -198,18 +222,24 @@ mod tests {
         for seed in 0..20 {
             let rng = || ChaCha8Rng::seed_from_u64(seed);
             let mut template = Template::new(PREFIXES.map(command).into(), rng());
-            let (mut running, mut started, mut rng) = (Vec::new(), Vec::new(), rng());
-            let count = |kinds: &[Kind], kind| kinds.iter().filter(|it| **it == kind).count();
+            let mut running = Vec::new();
+            let mut started = Vec::new();
+            let mut rng = rng();
+            let count = |kinds: &[Kind], kind| kinds.iter().filter(|other| **other == kind).count();
             for _ in 0..300 {
                 running.retain(|_| rng.random_bool(0.8));
-                let next = template.next(&running, 2, &|_| true).map(|it| it.kind);
+                let next = template
+                    .next(&running, 2, &|_| true)
+                    .map(|command| command.kind);
                 running.extend(next);
                 started.extend(next);
                 let alone = count(&running, Serial) + count(&running, Singleton);
                 assert!(2 * alone + count(&running, Parallel) <= 2, "{running:?}");
                 assert!(count(&running, Anytime) <= 1, "{running:?}");
             }
-            assert!(started.iter().all(|it| it.runs_under_faults()) && started.contains(&Anytime));
+            assert!(
+                started.iter().all(|kind| kind.runs_under_faults()) && started.contains(&Anytime)
+            );
             let counts = [Singleton, Serial, Parallel].map(|kind| count(&started, kind));
             assert!(
                 matches!(counts, [1, 0, 0] | [0, (1..), (1..)]),

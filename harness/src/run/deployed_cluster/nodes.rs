@@ -146,14 +146,12 @@ impl Lifecycle for Nodes {
             source,
         };
         let group = &self.topology.role_of(node).group;
-        let (members, mut founder) = (
-            self.topology.members(Some(group)),
-            self.founders[group].lock(),
-        );
+        let members = self.topology.members(Some(group));
+        let mut founder = self.founders[group].lock();
         let has_responded = |since| {
             members
                 .iter()
-                .any(|it| self.tasks.cluster.has_responded_since(*it, since))
+                .any(|member| self.tasks.cluster.has_responded_since(*member, since))
         };
         founder.take_if(|(_, since)| has_responded(*since));
         let is_down =
@@ -199,7 +197,7 @@ impl DeclaredFaults for Nodes {
             Some(
                 self.tasks
                     .run(node, &task(step))?
-                    .map_err(|it| it.to_string()),
+                    .map_err(|error| error.to_string()),
             )
         };
         match &self.undo_recorder {

@@ -60,21 +60,22 @@ impl AssertionReader {
     /// cannot be read is an error only if this call `is_last`.
     pub(super) fn read(&mut self, is_last: bool) -> Vec<Result<NodeEventKind, String>> {
         let records = &mut self.records;
-        for (writer, bytes) in self.output.iter().flat_map(|it| it.writes.try_iter()) {
-            let source = format!("the output of thread {}", writer.1);
-            let lines = self.unfinished.entry(writer).or_default();
-            lines.push(&bytes, |line| records.add(&source, line));
+        if let Some(output) = &self.output {
+            for (writer, bytes) in output.writes.try_iter() {
+                let source = format!("the output of thread {}", writer.1);
+                let lines = self.unfinished.entry(writer).or_default();
+                lines.push(&bytes, |line| records.add(&source, line));
+            }
         }
         self.unfinished.retain(|(_, thread), lines| {
-            let last = lines.take_json();
-            last.inspect(|it| records.add(&format!("the output of thread {thread}"), it));
+            if let Some(last) = lines.take_json() {
+                records.add(&format!("the output of thread {thread}"), &last);
+            }
             !lines.is_empty()
         });
         for path in files(&self.directory) {
-            let (name, source) = (
-                path.file_name().unwrap_or_default(),
-                path.display().to_string(),
-            );
+            let name = path.file_name().unwrap_or_default();
+            let source = path.display().to_string();
             let is_pid = name.as_encoded_bytes().iter().all(u8::is_ascii_digit);
             let has_only_records = is_pid || source.ends_with(".jsonl");
             let mut visit = |line: &str| {
@@ -84,8 +85,10 @@ impl AssertionReader {
             };
             let tail = self.files.entry(path.clone()).or_default();
             let result = tail.read(&path, &mut visit);
-            tail.lines.take_json().inspect(|last| visit(last));
-            if let Some(error) = result.err().filter(|_| is_last) {
+            if let Some(last) = tail.lines.take_json() {
+                visit(&last);
+            }
+            if is_last && let Err(error) = result {
                 records
                     .new
                     .push(Err(format!("cannot read {source}: {error}")));
@@ -97,7 +100,8 @@ impl AssertionReader {
 
 /// Lists the regular files under `directory`, except for the [`SdkOutput`].
 fn files(directory: &Path) -> Vec<PathBuf> {
-    let (mut found, mut pending) = (Vec::new(), vec![directory.to_owned()]);
+    let mut found = Vec::new();
+    let mut pending = vec![directory.to_owned()];
     while let Some(directory) = pending.pop() {
         let entries = directory.read_dir().into_iter().flatten().flatten();
         for entry in entries.filter(|entry| entry.file_name() != SDK_OUTPUT) {
@@ -117,7 +121,7 @@ impl Records {
         let record = match line.trim_start_matches('\0').trim() {
             "" => return,
             _ if line.len() >= LINE_BYTES_MAX => Err("the record exceeds 1 MiB".to_owned()),
-            record => serde_json::from_str::<SdkRecord>(record).map_err(|it| it.to_string()),
+            record => serde_json::from_str::<SdkRecord>(record).map_err(|error| error.to_string()),
         };
         let record = match record {
             Ok(record) => record,

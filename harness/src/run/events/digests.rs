@@ -35,7 +35,9 @@ impl Digests {
         let (other, other_digest) = first
             .entry(index)
             .or_insert_with(|| (node, digest.to_owned()));
-        self.compared += u64::from(*other != node);
+        if *other != node {
+            self.compared += 1;
+        }
         (other_digest != digest && self.diverged.insert(node)).then(|| NodeEventKind::Divergence {
             index,
             digest: digest.to_owned(),

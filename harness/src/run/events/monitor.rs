@@ -57,7 +57,8 @@ impl OutputMonitor {
         live: &Arc<Live>,
     ) -> Result<Self, RunError> {
         let patterns = plan.log_patterns().map(Patterns::of);
-        let (cluster, error) = (cluster.clone(), setting.declaration_error.clone());
+        let cluster = cluster.clone();
+        let error = setting.declaration_error.clone();
         let has_trigger = has_log_trigger(plan);
         let interval = if has_trigger {
             TRIGGER_INTERVAL
@@ -80,7 +81,7 @@ impl OutputMonitor {
             && setting.site.has_private_namespaces()
             && let Err(error) = readers
                 .iter_mut()
-                .try_for_each(|it| it.assertions.mount_output())
+                .try_for_each(|reader| reader.assertions.mount_output())
         {
             let risk = "programs of one command can overwrite each other's SDK assertions";
             live.log(
@@ -93,7 +94,7 @@ impl OutputMonitor {
             let is_last = stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout);
             for reader in &mut readers {
                 let traps = has_trigger.then_some(&cluster.traps);
-                reader.read_log(patterns.as_ref(), (&stream, traps), is_last);
+                reader.read_log(patterns.as_ref(), &stream, traps, is_last);
                 for record in reader.assertions.read(is_last) {
                     match record {
                         Ok(event) => stream.publish(reader.node, event),
@@ -126,9 +127,10 @@ impl Drop for OutputMonitor {
 }
 
 fn has_log_trigger(plan: &Plan) -> bool {
-    plan.possible_faults().faults.iter().any(
-        |one| matches!(&one.fault.trigger, Some(Trigger::Event(wanted, _)) if wanted.is_logged()),
-    )
+    plan.possible_faults().faults.iter().any(|scheduled| {
+        let trigger = &scheduled.fault.trigger;
+        matches!(trigger, Some(Trigger::Event(wanted, _)) if wanted.is_logged())
+    })
 }
 
 /// The compiled form of [`Logs`].
@@ -142,14 +144,14 @@ struct Patterns {
 impl Patterns {
     fn of(logs: &Logs) -> Self {
         let compile = |pattern: &str| Regex::new(pattern).expect("the patterns were validated");
-        let all = |patterns: &[String]| patterns.iter().map(|it| compile(it)).collect();
+        let all = |patterns: &[String]| patterns.iter().map(|pattern| compile(pattern)).collect();
         let events = logs.events.iter();
         Patterns {
             sanitizer: compile(SANITIZER),
             fail: all(&logs.fail),
             ignore: all(&logs.ignore),
             events: events
-                .map(|(name, it)| (name.clone(), compile(it)))
+                .map(|(name, pattern)| (name.clone(), compile(pattern)))
                 .collect(),
         }
     }
@@ -201,18 +203,19 @@ impl NodeReader {
     fn read_log(
         &mut self,
         patterns: Option<&Patterns>,
-        (stream, traps): (&EventStream, Option<&EventTraps>),
+        stream: &EventStream,
+        traps: Option<&EventTraps>,
         is_last: bool,
     ) {
         let mut has_failed = false;
         let mut visit = |line: &str| {
-            self.echo
-                .iter()
-                .for_each(|it| it.print_output(self.node, line));
+            if let Some(live) = &self.echo {
+                live.print_output(self.node, line);
+            }
             if let Some(traps) = traps {
                 traps.publish(self.node, &Occurrence::Log(line.to_owned()));
             }
-            for (pattern, event) in patterns.map_or(Vec::new(), |it| it.matches(line)) {
+            for (pattern, event) in patterns.map_or(Vec::new(), |patterns| patterns.matches(line)) {
                 if let (Some(traps), NodeEventKind::LogEvent { name, .. }) = (traps, &event) {
                     traps.publish(self.node, &Occurrence::Event(name.clone()));
                 }

@@ -52,7 +52,8 @@ fn link_to_pid(path: &Path) -> io::Result<()> {
     options.read(true).custom_flags(O_PATH | O_NOFOLLOW);
     let links = [options.open("/proc/self")?, options.open(path)?];
     let name = |link: &File| format!("/proc/self/fd/{}", link.as_raw_fd());
-    let ([source, target], none) = (links.each_ref().map(name), None::<&str>);
+    let [source, target] = links.each_ref().map(name);
+    let none = None::<&str>;
     Ok(mount(
         Some(&*source),
         &*target,

@@ -68,7 +68,8 @@ impl Tail {
         if (metadata.len(), modified) == (self.offset, self.modified) {
             return Ok(());
         }
-        let (file, mut buffer) = (File::open(path)?, vec![0; 64 << 10]);
+        let file = File::open(path)?;
+        let mut buffer = vec![0; 64 << 10];
         let before = &mut buffer[..self.last.len()];
         let read = file.read_exact_at(before, self.offset - self.last.len() as u64);
         if read.is_err() || *before != self.last {
@@ -93,7 +94,8 @@ mod tests {
 
     #[test]
     fn partial_lines_wait_and_rewriting_starts_over() {
-        let (file, mut tail) = (tempfile::NamedTempFile::new().unwrap(), Tail::default());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut tail = Tail::default();
         let mut lines = Vec::new();
         for contents in ["one\ntw", "one\ntwo\nth", "new\n", "longer\n"] {
             std::fs::write(&file, contents).unwrap();

@@ -50,16 +50,15 @@ const PARTS_MAX: usize = 32;
 pub(super) async fn inspect(
     target: Arc<dyn Target>,
     node: SocketAddr,
-    requests: (bool, RequestSettings),
+    has_cas: bool,
+    settings: RequestSettings,
     network: &dyn Network,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
-    let (client_namespace, nodes) = (
-        Namespace::with_all_addresses()?,
-        listening_addresses(network)?,
-    );
+    let client_namespace = Namespace::with_all_addresses()?;
+    let nodes = listening_addresses(network)?;
     let (sender, mut results) = mpsc::unbounded_channel();
-    let operations = DisruptedOperation::all(&*target, requests);
+    let operations = DisruptedOperation::all(&*target, has_cas, settings);
     let clients = DisruptedClients {
         target,
         node,
@@ -90,8 +89,9 @@ struct DisruptedOperation {
 
 impl DisruptedOperation {
     /// Returns each distinct kind of write in the workloads that `target` supports.
-    fn all(target: &dyn Target, (has_cas, settings): (bool, RequestSettings)) -> Vec<Self> {
-        let (mut names, mut all) = (BTreeSet::new(), Vec::new());
+    fn all(target: &dyn Target, has_cas: bool, settings: RequestSettings) -> Vec<Self> {
+        let mut names = BTreeSet::new();
+        let mut all = Vec::new();
         for workload in target.serves() {
             let load: Arc<dyn Workload> = workload.build_with(WORKERS, settings).into();
             for (index, write) in load.observable_writes(0).into_iter().enumerate() {
@@ -279,10 +279,8 @@ impl DisruptedClients {
         // If the client keeps its connection, a first request completes any handshake.
         invoke_within(&mut *client, &self.next(operation).request, within).await;
         let write = self.next(operation);
-        let (request, before) = (
-            write.request.clone(),
-            self.undisturbed(&write.before).await?,
-        );
+        let request = write.request.clone();
+        let before = self.undisturbed(&write.before).await?;
         relay.disrupt(disruption);
         let mut reply = pin!(invoke_within(&mut *client, &request, within));
         let early = tokio::select! {
@@ -303,7 +301,7 @@ impl DisruptedClients {
                 (&reply.outcome, has_happened),
                 (Outcome::Ok(_), Some(false))
             )
-            && connection.is_some_and(|it| !it.is_retried)
+            && connection.is_some_and(|connection| !connection.is_retried)
             && self.has_happened(&write, before).await? != Some(false)
         {
             has_happened = None;
@@ -339,7 +337,9 @@ impl DisruptedClients {
     /// Returns the results of `requests` over a direct connection, or `None` if one does not
     /// succeed.
     async fn undisturbed(&self, requests: &[Request]) -> Result<Option<Vec<Value>>, ClientError> {
-        let (target, node, requests) = (self.target.clone(), self.node, requests.to_vec());
+        let target = self.target.clone();
+        let node = self.node;
+        let requests = requests.to_vec();
         let context = self.context;
         let task = self.outside.spawn(async move {
             let mut client = target.connect(node, REQUEST_TIMEOUT).await?;

@@ -63,7 +63,8 @@ impl Contradiction {
                 Some(Self::Unacknowledged { request })
             }
             (Outcome::Info(_), true) => {
-                let (reported, actual) = (reply.taken.clone()?, write.taken.clone()?);
+                let reported = reply.taken.clone()?;
+                let actual = write.taken.clone()?;
                 (reported != actual).then_some(Self::WrongElement {
                     request,
                     reported,
@@ -103,14 +104,15 @@ mod tests {
 
     #[test]
     fn detects_outcomes_that_contradict_the_observations() {
-        let (fail, info) = (Reply::fail("FAIL", "x"), Reply::info("INFO", "x"));
+        let fail = Reply::fail("FAIL", "x");
+        let info = Reply::info("INFO", "x");
         let ok = Reply::ok(Value::Null);
         for operation in ["write", "txn of append", "release"] {
             let find = |reply, effect, traffic| find(operation, reply, effect, traffic);
             let silent = [false; 2];
             assert!(matches!(find(&fail, true, silent), Some(FalseFail { .. })));
             assert!(matches!(find(&ok, false, silent), Some(FalseOk { .. })));
-            let [retried, unanswered] = [[false, true], silent].map(|it| find(&ok, true, it));
+            let [retried, unanswered] = [[false, true], silent].map(|flags| find(&ok, true, flags));
             assert!(matches!(retried, Some(Retried { .. })));
             assert!(matches!(unanswered, Some(Unacknowledged { .. })));
             for (reply, took_effect, traffic) in [

@@ -91,7 +91,10 @@ impl RelayState {
             (RelayAction::Forward, Direction::Request) => {
                 self.connection.is_retried |= self.disruption == Disruption::Triggered;
             }
-            _ => (self.disruption, self.is_paused) = (Disruption::Triggered, true),
+            _ => {
+                self.disruption = Disruption::Triggered;
+                self.is_paused = true;
+            }
         }
         action
     }
@@ -113,7 +116,8 @@ impl Relay {
         let mut tasks = JoinSet::new();
         for listener in listeners {
             listener.set_nonblocking(true)?;
-            let (listener, state) = (TcpListener::from_std(listener)?, state.clone());
+            let listener = TcpListener::from_std(listener)?;
+            let state = state.clone();
             let node = listener.local_addr()?;
             tasks.spawn(async move {
                 while let Ok((client, _)) = listener.accept().await {
@@ -165,10 +169,13 @@ async fn forward(
     let mut server = TcpStream::connect(node).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let (mut request, mut response) = ([0; 16 << 10], [0; 16 << 10]);
+    let mut request = [0; 16 << 10];
+    let mut response = [0; 16 << 10];
     // Whether each side has closed its half of the connection, and whether responses are being
     // dropped.
-    let (mut has_requested, mut has_responded, mut is_held) = (false, false, false);
+    let mut has_requested = false;
+    let mut has_responded = false;
+    let mut is_held = false;
     while !(has_requested && has_responded) {
         let (direction, count) = tokio::select! {
             count = client.read(&mut request), if !has_requested => (Direction::Request, count?),
@@ -216,11 +223,12 @@ async fn forward(
 pub(super) fn listening_addresses(network: &dyn Network) -> io::Result<BTreeSet<SocketAddr>> {
     let mut all = BTreeSet::new();
     for node in Node::first(network.nodes()) {
-        let (address, listeners) = (network.address(node), network.namespace(node).listeners()?);
+        let address = network.address(node);
+        let listeners = network.namespace(node).listeners()?;
         all.extend(
             listeners
                 .iter()
-                .map(|it| SocketAddr::from((address, it.port()))),
+                .map(|listener| SocketAddr::from((address, listener.port()))),
         );
     }
     Ok(all)
@@ -250,7 +258,7 @@ mod tests {
             ..RelayState::default()
         };
         let parts = [[Direction::Request, Direction::Response]; 2].concat();
-        let actions = Vec::from_iter(parts.iter().map(|it| state.action_for(*it)));
+        let actions = Vec::from_iter(parts.iter().map(|direction| state.action_for(*direction)));
         assert_eq!(actions[..3], [RelayAction::Forward; 3]);
         assert_eq!(actions[3], RelayAction::Cut);
         assert!(state.connection.has_responded && state.is_paused && !state.connection.is_retried);
@@ -263,6 +271,6 @@ mod tests {
         let socket = net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = socket.local_addr().unwrap().port();
         let listeners = Namespace::of_this_process().unwrap().listeners().unwrap();
-        assert!(listeners.iter().any(|it| it.port() == port));
+        assert!(listeners.iter().any(|listener| listener.port() == port));
     }
 }

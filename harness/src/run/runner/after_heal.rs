@@ -44,7 +44,8 @@ impl Runner<'_> {
         {
             return Ok(());
         }
-        let (stepped_back, start) = (&self.cluster.stepped_back, record.phases.last_heal);
+        let stepped_back = &self.cluster.stepped_back;
+        let start = record.phases.last_heal;
         let nodes = stepped_back.select(&record.faults, start.0, &self.plan, &*self.deployed.nodes);
         if nodes.is_empty() {
             return Ok(());
@@ -82,7 +83,8 @@ impl Runner<'_> {
             && !self.record.has_died_out
             && let Some(admin) = self.deployed.fault_backends().admin
         {
-            let (faults, topology) = (self.record.faults.clone(), self.plan.topology());
+            let faults = self.record.faults.clone();
+            let topology = self.plan.topology();
             let nodes = topology.members(Some(topology.admin_group()));
             let all = Node::first(self.plan.processes());
             let all = all.filter(move |node| topology.contains(topology.admin_group(), *node));
@@ -201,7 +203,8 @@ impl Runner<'_> {
         let silence_max = self.plan.phases.recovery_bound.0;
         let end = Instant::now() + silence_max + self.plan.phases.time.0;
         let is_done = self.on_every_node(move |mut session, has_died| {
-            let (reads, cleanup) = (reads.clone(), cleanup.clone());
+            let reads = reads.clone();
+            let cleanup = cleanup.clone();
             async move {
                 let should_give_up = |served: Instant| {
                     has_died() || served.elapsed() >= silence_max || Instant::now() >= end
@@ -232,10 +235,12 @@ impl Runner<'_> {
     pub(super) async fn read_through(&mut self, leader: Node) -> Result<(), RunError> {
         let mut reads = self.setting.workload.final_requests(&self.used_keys);
         reads.retain(Request::is_read);
-        let index = Some(usize::from(leader.0) - 1).filter(|index| *index < self.probers.len());
+        let leader_index = usize::from(leader.0) - 1;
+        let has_prober = leader_index < self.probers.len();
+        let index = if has_prober { leader_index } else { 0 };
         let end = Instant::now() + self.plan.phases.recovery_bound.0;
         let should_give_up = |_| Instant::now() >= end;
-        let session = &mut self.probers[index.unwrap_or(0)];
+        let session = &mut self.probers[index];
         read_all(session, &reads, RunPhase::Recovery, should_give_up).await?;
         Ok(())
     }
@@ -255,7 +260,8 @@ impl Runner<'_> {
         let tasks: Vec<_> = nodes
             .zip(self.probers.drain(..))
             .map(|(node, session)| {
-                let (processes, cluster) = (processes.clone(), self.cluster.clone());
+                let processes = processes.clone();
+                let cluster = self.cluster.clone();
                 let is_out_of_time = self.setting.is_out_of_time();
                 let has_died =
                     move || processes.has_died(node) || cluster.is_dead() || is_out_of_time();

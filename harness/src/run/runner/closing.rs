@@ -24,13 +24,15 @@ impl Runner<'_> {
     /// Makes the replicas lead in turn and restarts all nodes, as far as the plan says so. Does
     /// nothing if the run has already failed or was interrupted.
     pub(in crate::run) async fn close(&mut self) -> Result<(), RunError> {
-        let (record, steps) = (&self.record, self.plan.phases.closing);
+        let record = &self.record;
+        let steps = self.plan.phases.closing;
         let has_recovered = !record.served.is_empty() && !record.served.contains(&None);
         let is_sound = has_recovered && record.stalled_groups.is_empty();
         if !is_sound || record.interrupted.is_some() || steps.is_empty() {
             return Ok(());
         }
-        let (mut closing, mut reports) = (Closing::default(), Vec::new());
+        let mut closing = Closing::default();
+        let mut reports = Vec::new();
         if self.setting.time_for_faults() == Some(Duration::ZERO) {
             self.record.limit = self.setting.limit.map(|limit| limit.total);
             return Ok(());
@@ -108,8 +110,10 @@ impl Runner<'_> {
                 self.read_through(leader).await?;
             }
             untried.retain(|node| !led.contains(node));
-            let is_over = round == members.len() || !self.has_time_for_step();
-            let step = match untried.pop().filter(|_| !is_over) {
+            if round == members.len() || !self.has_time_for_step() {
+                break;
+            }
+            let step = match untried.pop() {
                 None => break,
                 Some(next) if can_transfer => format!("transfer {next}"),
                 Some(_) => "isolate leader".to_owned(),
@@ -145,9 +149,12 @@ impl Runner<'_> {
     ) -> Result<bool, RunError> {
         let model = self.plan.model();
         let mut fault = model.parse(text).expect("the notation is valid");
-        fault.scope = group
-            .filter(|_| model.topology.roles.len() > 1)
-            .map(str::to_owned);
+        let has_several_roles = model.topology.roles.len() > 1;
+        fault.scope = if has_several_roles {
+            group.map(str::to_owned)
+        } else {
+            None
+        };
         let earlier = self.record.faults.iter().chain(&*reports);
         let id = earlier.map(|report| report.planned.id).max().unwrap_or(0);
         let planned = ScheduledFault {

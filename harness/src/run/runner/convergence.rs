@@ -42,7 +42,8 @@ impl Runner<'_> {
         let end = progress + self.plan.phases.recovery_bound.0 + self.plan.phases.time.0;
         loop {
             let results = self.on_every_node(|mut session, has_died| {
-                let (reads, index) = (pending.clone(), usize::from(session.node().0) - 1);
+                let reads = pending.clone();
+                let index = usize::from(session.node().0) - 1;
                 let is_asked = serving.get(index) == Some(&true) && !has_died();
                 async move {
                     if !is_asked {
@@ -86,7 +87,9 @@ async fn read_until_failure(
             break;
         };
         // The elements of a set have no order.
-        if let Some(elements) = result.as_array_mut().filter(|_| read.f == "read-set") {
+        if read.f == "read-set"
+            && let Some(elements) = result.as_array_mut()
+        {
             elements.sort_by_key(Value::as_i64);
         }
         results.push(result);

@@ -17,11 +17,13 @@ const LOOKS_MAX: usize = 5;
 impl Runner<'_> {
     /// Runs the workloads of a mix until their consistency checks are conclusive.
     pub(super) async fn use_each_workload(&self) {
-        let (plan, traffic) = (&self.plan, &self.control.traffic);
+        let plan = &self.plan;
+        let traffic = &self.control.traffic;
         if !plan.is_paced_by_faults() {
             return;
         }
-        let (mut count, mut answers) = (plan.clients.mix.iter().flat_map(Mix::parts).count(), 0);
+        let mut count = plan.clients.mix.iter().flat_map(Mix::parts).count();
+        let mut answers = 0;
         let use_them = async {
             for _ in 0..LOOKS_MAX {
                 if count == 0 {

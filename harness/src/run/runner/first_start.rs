@@ -32,7 +32,11 @@ impl Runner<'_> {
         error: RunError,
     ) -> Result<(), RunError> {
         use RunError::{DiedAtStart, NeverServed, NotSetUp};
-        let has_crashed = self.record.faults.iter().any(|it| it.effect.is_installed());
+        let has_crashed = self
+            .record
+            .faults
+            .iter()
+            .any(|fault| fault.effect.is_installed());
         if !has_crashed
             || !matches!(
                 error,
@@ -44,8 +48,11 @@ impl Runner<'_> {
         let reason = "the cluster did not serve after crashes during its first start";
         self.live.log("warning", reason);
         self.record.interrupted = Some(reason.to_owned());
-        let (now, at) = (self.setting.clock.now(), &mut self.record.phases);
-        (at.stopped, at.healed, at.last_heal) = (now, now, now);
+        let now = self.setting.clock.now();
+        let at = &mut self.record.phases;
+        at.stopped = now;
+        at.healed = now;
+        at.last_heal = now;
         self.recover().await
     }
 }

@@ -22,10 +22,8 @@ const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
 impl Runner<'_> {
     /// Starts and sets up the cluster, and waits for the first acknowledged write.
     pub(in crate::run) async fn first_write(&mut self) -> Result<(), RunError> {
-        let (start, within) = (
-            self.setting.clock.now(),
-            self.setting.parts.target.times().start,
-        );
+        let start = self.setting.clock.now();
+        let within = self.setting.parts.target.times().start;
         self.start_roles(start).await?;
         self.set_up(start, within).await?;
         self.require_empty_keys(start).await?;
@@ -73,15 +71,20 @@ impl Runner<'_> {
         if self.plan.phases.crash_first_start {
             return Ok(());
         }
-        let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
-        let (cluster, interrupt) = (self.cluster.clone(), self.setting.interrupt.clone());
+        let workload = self.setting.workload.clone();
+        let probes = self.probes.clone();
+        let cluster = self.cluster.clone();
+        let interrupt = self.setting.interrupt.clone();
         let deadline = Instant::now() + self.setting.parts.target.times().serve;
-        let (nodes, count) = (self.deployed.nodes.clone(), self.plan.cluster.nodes);
+        let nodes = self.deployed.nodes.clone();
+        let count = self.plan.cluster.nodes;
         let joined = self.on_every_node(move |mut session, _| {
             let nodes = nodes.clone();
             let has_died = move || Node::first(count).any(|node| nodes.has_died(node));
-            let (workload, probes) = (workload.clone(), probes.clone());
-            let (cluster, interrupt) = (cluster.clone(), interrupt.clone());
+            let workload = workload.clone();
+            let probes = probes.clone();
+            let cluster = cluster.clone();
+            let interrupt = interrupt.clone();
             async move {
                 let mut joined = Ok(false);
                 while matches!(joined, Ok(false))
@@ -110,7 +113,8 @@ impl Runner<'_> {
 
     /// Sends the setup request to each node in turn until one succeeds.
     async fn set_up(&self, start: Time, within: Duration) -> Result<(), RunError> {
-        let (target, deadline) = (&self.setting.parts.target, self.plan.clients.op_timeout.0);
+        let target = &self.setting.parts.target;
+        let deadline = self.plan.clients.op_timeout.0;
         for node in self.context.nodes[..self.probers.len()].iter().cycle() {
             self.check_startup()?;
             let Err(last) = target.set_up(*node, deadline).await else {

@@ -24,7 +24,8 @@ impl Runner<'_> {
     /// Starts each role once those that it comes after are bootstrapped, and then bootstraps the
     /// cluster. The startup timeout runs from `start`.
     pub(super) async fn start_roles(&self, start: Time) -> Result<(), RunError> {
-        let (topology, nodes) = (self.plan.topology(), &self.deployed.nodes);
+        let topology = self.plan.topology();
+        let nodes = &self.deployed.nodes;
         let roles = topology.roles.iter().map(|role| {
             let members = topology.members(Some(&role.name));
             let members = members
@@ -34,11 +35,15 @@ impl Runner<'_> {
         });
         let mut waiting: Vec<(String, Vec<Node>)> = roles.collect();
         let after = |members: &[Node]| nodes.lifecycle(members[0]).after;
-        let awaited: BTreeSet<String> = waiting.iter().flat_map(|(_, it)| after(it)).collect();
-        let (mut started, mut done) = (Vec::new(), BTreeSet::new());
+        let awaited: BTreeSet<String> = waiting
+            .iter()
+            .flat_map(|(_, members)| after(members))
+            .collect();
+        let mut started = Vec::new();
+        let mut done = BTreeSet::new();
         loop {
             let can_start = |(_, members): &mut (_, Vec<Node>)| {
-                after(members).iter().all(|it| done.contains(it))
+                after(members).iter().all(|role| done.contains(role))
             };
             for (name, members) in waiting.extract_if(.., can_start) {
                 self.start_members(&members)?;
@@ -55,7 +60,7 @@ impl Runner<'_> {
             let is_awaited = |(name, members): &(String, Vec<Node>)| {
                 awaited.contains(name)
                     || nodes.lifecycle(members[0]).starts_in_order
-                    || steps.iter().any(|it| nodes.tasks.has(members[0], it))
+                    || steps.iter().any(|step| nodes.tasks.has(members[0], step))
             };
             let index = match started.iter().position(|role| !is_awaited(role)) {
                 Some(index) => index,
@@ -100,7 +105,10 @@ impl Runner<'_> {
                 if self.deployed.nodes.lifecycle(members[0]).starts_in_order {
                     self.start_members(members)?;
                 }
-                match members.iter().find(|it| self.cluster.view(**it).is_none()) {
+                match members
+                    .iter()
+                    .find(|member| self.cluster.view(**member).is_none())
+                {
                     Some(&node) => unready.push(node),
                     None => return Ok(index),
                 }
@@ -173,9 +181,9 @@ impl Runner<'_> {
         loop {
             let found: Vec<StalledGroup> =
                 groups.iter().filter_map(|group| stalled(group)).collect();
-            groups.retain(|group| found.iter().any(|one| one.group == *group));
+            groups.retain(|group| found.iter().any(|stall| stall.group == *group));
             let has_died = |node: &Node| self.deployed.nodes.has_died(*node);
-            let is_final = |one: &StalledGroup| one.silent.iter().any(has_died);
+            let is_final = |stall: &StalledGroup| stall.silent.iter().any(has_died);
             let is_late =
                 deadline.has_passed(&self.load_monitor.clock) || self.setting.is_out_of_time()();
             if found.iter().all(is_final) || self.cluster.is_dead() || is_late {

@@ -30,7 +30,8 @@ impl Runner<'_> {
             .system
             .clone()
             .expect("the target has a description");
-        let (setting, timeout) = (self.setting, system.command_timeout());
+        let setting = self.setting;
+        let timeout = system.command_timeout();
         self.probers.clear();
         let mut containers = Vec::new();
         for (node, _) in self.plan.containers() {
@@ -44,10 +45,8 @@ impl Runner<'_> {
             let warning = format!("{name} is not executable or has no known prefix; ignoring it");
             self.live.log("warning", warning);
         }
-        let (programs, log) = (
-            setting.parts.programs.clone(),
-            setting.directory.file("commands.log"),
-        );
+        let programs = setting.parts.programs.clone();
+        let log = setting.directory.file("commands.log");
         let mut composer = Composer::new(template, programs, self.stream.clone(), log);
         let failed = async {
             while self.check_startup().is_ok() {
@@ -102,7 +101,8 @@ impl Runner<'_> {
             if self.is_start_overdue(start) {
                 let last = "no container sent `setup_complete`, through an SDK or in \
                             $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
-                let (last, logs) = (last.to_owned(), self.logs());
+                let last = last.to_owned();
+                let logs = self.logs();
                 return Err(RunError::NotSetUp { within, last, logs });
             }
             sleep(POLL_INTERVAL).await;

@@ -68,7 +68,8 @@ impl Attachment {
     ) -> Result<Self, RunError> {
         let described = plan.cluster.system.as_ref().zip(plan.external());
         let (system, external) = described.expect("the plan describes an external cluster");
-        let (parts, directory) = (&setting.parts, &setting.directory);
+        let parts = &setting.parts;
+        let directory = &setting.directory;
         let unfit = |message| RunError::Unfit(ClientError::new(message));
         let addresses = external.resolve().map_err(unfit)?;
         let begun = (parts.programs).begin(directory.path(), &addresses, plan.cluster.nodes);

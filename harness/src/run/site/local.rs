@@ -61,11 +61,15 @@ impl Site for LocalSite {
         setting: &RunSetting,
         watchers: Watchers,
     ) -> Result<Box<dyn Deployment>, RunError> {
-        let (nodes, kind, directory) = (plan.processes(), self.disks, setting.directory.clone());
+        let nodes = plan.processes();
+        let kind = self.disks;
+        let directory = setting.directory.clone();
         // Without clock faults, no code is injected into the nodes.
         let clocks = || Arc::new(VdsoClocks::new(Node::first(nodes)));
         let clocks = plan.sets_clocks().then(clocks);
-        let (mut disks, mut prepare, mut relay) = (None, None, None);
+        let mut disks = None;
+        let mut prepare = None;
+        let mut relay = None;
         let network: Arc<dyn Network> = match &self.isolation {
             Isolation::Namespaces(sandbox, backend) => backend
                 .create(sandbox, nodes, plan.backends.tcp_backoff)?
@@ -73,7 +77,7 @@ impl Site for LocalSite {
             Isolation::Unprivileged(mark) => {
                 let seccomp = kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
                 let seccomp = seccomp.transpose()?;
-                disks = seccomp.clone().map(|it| it as Arc<dyn Disks>);
+                disks = seccomp.clone().map(|seccomp| seccomp as Arc<dyn Disks>);
                 let created = create_relay(*mark, nodes, seccomp, clocks.clone())?;
                 relay.insert(Arc::new(created)).clone()
             }
@@ -96,7 +100,10 @@ impl Site for LocalSite {
             clocks: clocks.clone(),
         };
         let on_exit = move |mut exit: UnexpectedExit| {
-            exit.panic = relay.as_ref().and_then(|it| it.denial()).or(exit.panic);
+            exit.panic = relay
+                .as_ref()
+                .and_then(|relay| relay.denial())
+                .or(exit.panic);
             if let Some(full) = disk_full_error(&exit, kind, &directory) {
                 directory.alarm().raise(full);
             }

@@ -85,7 +85,8 @@ impl Site for ProvidedSite {
         setting: &RunSetting,
         watchers: Watchers,
     ) -> Result<Box<dyn Deployment>, RunError> {
-        let (topology, interrupt) = (plan.topology(), setting.interrupt.clone());
+        let topology = plan.topology();
+        let interrupt = setting.interrupt.clone();
         let groups = topology.groups().into_iter();
         let addresses = Vec::from_iter(Node::first(plan.processes()).map(address));
         let begun = (setting.parts.programs).begin(

@@ -128,10 +128,8 @@ impl WorkerPace {
     }
 
     async fn turn_in_episode(&mut self, traffic: &Traffic) {
-        let (gap, is_reader) = (
-            self.mean.mul_f64(self.rng.random_range(0.0..2.0)),
-            self.skips,
-        );
+        let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
+        let is_reader = self.skips;
         // The turn also needs the urgency to last, which halves its chance.
         let urgent_gap = gap / 2;
         let urgent_turn = async {
