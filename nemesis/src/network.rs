@@ -339,7 +339,9 @@ mod tests {
 
     #[test]
     fn error_messages() {
-        let (of, id, source) = (Endpoint::Node(Node(2)), 7, || io::Error::other("cause"));
+        let of = Endpoint::Node(Node(2));
+        let id = 7;
+        let source = || io::Error::other("cause");
         let tc = || "tc".to_owned();
         let tool = |stderr: &str| NetworkError::Tool {
             program: tc(),

@@ -31,7 +31,8 @@ impl fmt::Display for Skew {
         match self {
             Self::Offset { ns } => signed(f, *ns),
             Self::Rate { millionths } => {
-                let (whole, part) = (millionths / 1_000_000, millionths % 1_000_000);
+                let whole = millionths / 1_000_000;
+                let part = millionths % 1_000_000;
                 let part = format!("{part:06}");
                 match part.trim_end_matches('0') {
                     "" => write!(f, "rate {whole}"),

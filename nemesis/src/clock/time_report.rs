@@ -68,13 +68,13 @@ impl TimeReports {
 fn classify(report: &ClockReport, skew: Skew, set_ns: (u64, u64)) -> TimeVerdict {
     let error = i128::from(report.within_ns) + SLACK_NS;
     let ahead = i128::from(report.ahead_ns);
-    let since = (
-        i128::from(report.asked_ns.saturating_sub(set_ns.1)),
-        i128::from(report.answered_ns.saturating_sub(set_ns.0)),
-    );
-    let fits =
-        |one: RangeInclusive<i128>| (one.start() - error..=one.end() + error).contains(&ahead);
-    if !expected(skew, since).into_iter().any(fits) {
+    let least_elapsed = i128::from(report.asked_ns.saturating_sub(set_ns.1));
+    let most_elapsed = i128::from(report.answered_ns.saturating_sub(set_ns.0));
+    let possible = expected(skew, least_elapsed, most_elapsed);
+    let fits = |offsets: RangeInclusive<i128>| {
+        (offsets.start() - error..=offsets.end() + error).contains(&ahead)
+    };
+    if !possible.into_iter().any(fits) {
         TimeVerdict::Contradictory
     } else if ahead.abs() > error {
         TimeVerdict::Skewed
@@ -85,17 +85,19 @@ fn classify(report: &ClockReport, skew: Skew, set_ns: (u64, u64)) -> TimeVerdict
 
 /// Returns the possible offsets of a clock to which `skew` was applied between `least` and `most`
 /// nanoseconds ago.
-fn expected(skew: Skew, (least, most): (i128, i128)) -> Vec<RangeInclusive<i128>> {
+fn expected(skew: Skew, least: i128, most: i128) -> Vec<RangeInclusive<i128>> {
     match skew {
         Skew::Offset { ns } => vec![i128::from(ns)..=i128::from(ns)],
         Skew::Rate { millionths } => {
             let ahead = |since: i128| since * (i128::from(millionths) - 1_000_000) / 1_000_000;
-            let (one, other) = (ahead(least), ahead(most));
+            let one = ahead(least);
+            let other = ahead(most);
             vec![one.min(other)..=one.max(other)]
         }
         Skew::Strobe { ns, period_ns } => {
             let turn = |since: i128| since.div_euclid(i128::from(period_ns));
-            let (first, last) = (turn(least - SLACK_NS), turn(most + SLACK_NS));
+            let first = turn(least - SLACK_NS);
+            let last = turn(most + SLACK_NS);
             let turns = first..=last.min(first + 1);
             let ahead = |turn: i128| if turn % 2 == 0 { i128::from(ns) } else { 0 };
             turns.map(|turn| ahead(turn)..=ahead(turn)).collect()

@@ -74,7 +74,8 @@ fn use_of(call: &Syscall) -> Option<(TimeInterface, i64)> {
 }
 
 fn timer_use(call: &Syscall) -> Option<(TimeInterface, i64)> {
-    let (thread, id) = (call.thread, call.int(0));
+    let thread = call.thread;
+    let id = call.int(0);
     let read = |name: &str| fs::read_to_string(format!("/proc/{thread}/{name}")).ok();
     let (interface, clock) = if call.number == libc::SYS_timerfd_settime {
         let description = read(&format!("fdinfo/{id}"))?;
@@ -91,7 +92,8 @@ fn timer_use(call: &Syscall) -> Option<(TimeInterface, i64)> {
         return None;
     }
     // A `struct itimerspec` has the interval, and then the first expiration.
-    let (memory, setting) = (call.memory().ok()?, call.args[2]);
+    let memory = call.memory().ok()?;
+    let setting = call.args[2];
     let interval_ns = read_ns(&memory, setting)?;
     let first_ns = read_ns(&memory, setting.wrapping_add(16))?;
     let until_ns = if interval_ns > 0 { FOREVER } else { first_ns };

@@ -74,7 +74,11 @@ impl<'a> Vdso<'a> {
     /// Returns the exported functions.
     pub(super) fn functions(&self) -> Result<Vec<Symbol>, VdsoError> {
         let mut functions = Vec::new();
-        for section in self.sections.iter().filter(|it| it.kind == DYNSYM) {
+        for section in self
+            .sections
+            .iter()
+            .filter(|section| section.kind == DYNSYM)
+        {
             let strings = self.sections.get(section.link);
             let strings = strings.ok_or(VdsoError::Missing("string table"))?.offset;
             let symbols = part(self.bytes, section.offset, section.size, "symbol table")?;
@@ -199,7 +203,8 @@ mod tests {
         assert!(bytes[free_space..].iter().all(|byte| *byte == 0) && free_space.is_multiple_of(16));
         let most = bytes.len() - free_space;
         assert!(vdso.free_space(most).is_ok());
-        let (free, needed) = (most, most + 1);
+        let free = most;
+        let needed = most + 1;
         assert_eq!(
             vdso.free_space(needed),
             Err(VdsoError::NoSpace { free, needed })

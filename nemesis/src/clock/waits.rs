@@ -74,7 +74,8 @@ impl HeldWait {
             _ => (call.int(0), call.args[2]),
         };
         real_ns(clock)?;
-        let (memory, now) = (call.memory().ok()?, Instant::now());
+        let memory = call.memory().ok()?;
+        let now = Instant::now();
         Some(Self {
             call: *call,
             deadline_ns: read_ns(&memory, deadline_at)?,

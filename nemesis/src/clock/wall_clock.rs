@@ -78,7 +78,8 @@ impl WallClock {
 
     /// Notes that all earlier processes of the node have exited, and that `pid` is its new root.
     pub(super) fn begin_incarnation(&self, pid: u32) {
-        let (mut state, now_ns) = (lock(&self.0), now_ns());
+        let mut state = lock(&self.0);
+        let now_ns = now_ns();
         state.pid = Some(pid);
         state.kernel_waits.clear();
         state.has_held_wait = false;
@@ -136,10 +137,10 @@ impl WallClock {
     /// Returns the observations since the active skew of `node` was applied.
     pub(super) fn usage(&self, node: Node) -> ClockUsage {
         let state = lock(&self.0);
-        let unobserved = state.pid.filter(|_| !state.has_listener);
+        let unobserved = if state.has_listener { None } else { state.pid };
         let unobserved = unobserved.map(|pid| (pid, TimeInterface::Unobserved));
         let uses = state.untranslated.keys().copied().chain(unobserved);
-        let waiter = state.pid.filter(|_| state.has_held_wait);
+        let waiter = if state.has_held_wait { state.pid } else { None };
         let of_node = |(pid, interface)| UntranslatedUse {
             node,
             pid,

@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn holes_need_whole_pages_and_appends_their_own_size() {
-        let (mut allocation, len) = (Allocation::default(), 3 * PAGE_BYTES + 10);
+        let mut allocation = Allocation::default();
+        let len = 3 * PAGE_BYTES + 10;
         assert_eq!(allocation.needed(&(5..6), len), PAGE_BYTES);
         assert_eq!(allocation.fitting(&(5..6), len, PAGE_BYTES - 1), 0);
         assert_eq!(

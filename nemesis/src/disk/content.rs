@@ -87,7 +87,8 @@ impl Content {
     /// Fills `range` with zeros, without extending the file.
     pub(super) fn zero(&mut self, range: Range<u64>) {
         let end = range.end.min(self.len);
-        let (first, last) = (range.start / PAGE as u64, end.div_ceil(PAGE as u64));
+        let first = range.start / PAGE as u64;
+        let last = end.div_ceil(PAGE as u64);
         if range.start >= end {
             return;
         }

@@ -137,8 +137,12 @@ impl CrashPoints {
         count: usize,
         timeout: Duration,
     ) -> Option<(CrashPoint, Vec<(Node, String)>)> {
-        let is_short =
-            |state: &mut State| state.traps.get(&id).is_some_and(|it| it.held.len() < count);
+        let is_short = |state: &mut State| {
+            state
+                .traps
+                .get(&id)
+                .is_some_and(|trap| trap.held.len() < count)
+        };
         let waited = self
             .changed
             .wait_timeout_while(lock(&self.state), timeout, is_short);

@@ -73,7 +73,8 @@ pub(super) fn damage_at(
     } else {
         cut(volume, path, *number, rng.random_range(range))
     };
-    let (files, region) = (Some(pattern), Some(region));
+    let files = Some(pattern);
+    let region = Some(region);
     Some((done, Aim { files, region }))
 }
 
@@ -134,7 +135,8 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
 
 /// Flips the bits of each place, which is a path, its inode number, an offset and a mask.
 fn flip_all(volume: &mut Volume, places: Vec<(String, u64, u64, u8)>) -> (Damaged, Undo) {
-    let (mut damaged, mut flipped) = (Damaged::default(), Vec::new());
+    let mut damaged = Damaged::default();
+    let mut flipped = Vec::new();
     for (path, number, at, mask) in places {
         let file = volume.file_mut(number).expect("the file was just listed");
         let original = file.current().read(at, 1)[0];

@@ -110,7 +110,8 @@ mod tests {
         let before = replies.epoch();
         replies.flush();
         for (name, epoch) in [("after", replies.epoch()), ("before", before)] {
-            let (sender, delay) = (sender.clone(), Duration::from_secs(3600));
+            let sender = sender.clone();
+            let delay = Duration::from_secs(3600);
             replies.send_after((delay, epoch), move || {
                 sender.send(name).expect("the receiver exists");
             });

@@ -27,7 +27,8 @@ impl Volume {
     /// Applies `change` to file `number`, without making it durable.
     pub(super) fn change(&mut self, number: u64, change: FileChange) -> Result<(), Errno> {
         let moment = self.tick();
-        let (is_journalled, is_submit) = (change.is_journalled(), change == FileChange::Submit);
+        let is_journalled = change.is_journalled();
+        let is_submit = change == FileChange::Submit;
         let file = self.file_mut(number)?;
         file.was_emptied |= change == FileChange::Resize(0);
         file.change(moment, change);
@@ -177,7 +178,8 @@ impl Volume {
             ..Lost::default()
         };
         for inode in self.inodes.values_mut() {
-            (inode.lookups, inode.links) = (0, 0);
+            inode.lookups = 0;
+            inode.links = 0;
         }
         self.persist(kept);
         let mut changed = BTreeSet::new();
@@ -187,7 +189,8 @@ impl Volume {
                     let own_end = || random_end(file.journalled().collect(), rng);
                     let end = shared_end.unwrap_or_else(own_end);
                     if let Some(bytes) = file.lose_power(keep, end, rng) {
-                        (lost.files, lost.bytes) = (lost.files + 1, lost.bytes + bytes);
+                        lost.files += 1;
+                        lost.bytes += bytes;
                         changed.insert(*number);
                     }
                 }

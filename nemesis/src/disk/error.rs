@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn error_messages() {
-        let (node, damage) = (Node(2), Damage::Truncate);
+        let node = Node(2);
+        let damage = Damage::Truncate;
         let fuse = |errno| {
             let source = io::Error::from_raw_os_error(errno);
             let advice = advice(&source);

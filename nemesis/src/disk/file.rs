@@ -119,7 +119,10 @@ impl File {
 
     /// Returns the moments of the pending changes that go through the journal, oldest first.
     pub(super) fn journalled(&self) -> impl Iterator<Item = Moment> {
-        let journalled = self.pending.iter().filter(|it| it.change.is_journalled());
+        let journalled = self
+            .pending
+            .iter()
+            .filter(|pending| pending.change.is_journalled());
         journalled.map(|pending| pending.moment)
     }
 
@@ -133,7 +136,7 @@ impl File {
 
     /// Makes all changes before `end` durable.
     pub(super) fn write_back(&mut self, end: Moment) {
-        let count = self.pending.partition_point(|it| it.moment < end);
+        let count = self.pending.partition_point(|pending| pending.moment < end);
         for pending in &self.pending[..count] {
             pending.change.apply(&mut self.durable);
         }
@@ -151,7 +154,7 @@ impl File {
     pub(super) fn fail_sync(&mut self, moment: Moment) {
         self.failed_syncs += 1;
         let mut pending = self.pending.iter();
-        let dirty = pending.rposition(|it| it.change.is_journalled());
+        let dirty = pending.rposition(|pending| pending.change.is_journalled());
         let failed = self.pending.split_off(dirty.map_or(0, |last| last + 1));
         for Pending { change, .. } in &failed {
             self.pending_bytes -= change.bytes();
@@ -182,7 +185,8 @@ impl File {
         let has_failed_writes = !self.unwritten.is_empty();
         self.pending.clear();
         self.unwritten.clear();
-        (self.pending_bytes, self.volatile_bytes) = (0, 0);
+        self.pending_bytes = 0;
+        self.volatile_bytes = 0;
         self.current = self.durable.clone();
         self.allocation.reset(&self.current);
         is_changed.then_some(if has_failed_writes { differ } else { dropped })

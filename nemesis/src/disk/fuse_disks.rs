@@ -140,7 +140,7 @@ impl FuseDisks {
         };
         let mut all = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
         all.push(Box::new(Arc::clone(&disk.sync_calls)));
-        crate::intercept::filter(all, false).map(|it| it.install_before_exec(command))
+        crate::intercept::filter(all, false).map(|filter| filter.install_before_exec(command))
     }
 
     fn disk(&self, node: Node) -> Result<&Disk, DiskError> {
@@ -238,7 +238,8 @@ impl Disks for FuseDisks {
         (damage, aim): (Damage, &Aim),
         seed: u64,
     ) -> Result<(Damaged, Aim), DiskError> {
-        let (disk, mut rng) = (self.disk(node)?, ChaCha8Rng::seed_from_u64(seed));
+        let disk = self.disk(node)?;
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let done = disk.power_cycle(|state| damage::damage_at(state, damage, aim, &mut rng))?;
         let ((damaged, undo), aim) = done.ok_or(DiskError::Nothing { node, damage })?;
         *lock(&disk.undo) = Some(undo);
@@ -306,11 +307,15 @@ impl Disk {
     fn invalidate_cache(&self) -> Result<(), DiskError> {
         let files: Vec<u64> = self.state().volume.inodes.keys().copied().collect();
         let mount = lock(&self.mount);
-        mount.iter().try_for_each(|it| it.invalidate_cache(&files))
+        match &*mount {
+            Some(mount) => mount.invalidate_cache(&files),
+            None => Ok(()),
+        }
     }
 
     fn remount(&self) -> Result<(), DiskError> {
-        let (power, points) = (self.state().power, self.points.clone());
+        let power = self.state().power;
+        let points = self.points.clone();
         let server = fuse_server::FuseServer::new(
             Arc::clone(&self.state),
             power,

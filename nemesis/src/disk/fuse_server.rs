@@ -135,9 +135,11 @@ impl FuseServer {
     fn make(
         &self,
         request: &Request,
-        (parent, name): (INodeNo, &OsStr),
+        parent: INodeNo,
+        name: &OsStr,
         new: NewInode<'_>,
-        (owner, mode): (Owner, u32),
+        owner: Owner,
+        mode: u32,
     ) -> Result<FileAttr, Errno> {
         let operation = match new {
             NewInode::Directory => DiskOperation::Mkdir,
@@ -232,13 +234,14 @@ impl FuseServer {
     /// open at the time.
     fn sync(
         &self,
-        (number, handle): (u64, FileHandle),
+        number: u64,
+        handle: FileHandle,
         caller: u32,
         reply: ReplyEmpty,
         make_durable: impl FnOnce(&mut Volume) -> Result<(), Errno> + Send + 'static,
     ) {
         let passage = self.passage(caller, DiskOperation::Fsync, (number, None));
-        let (passage, mut state) = match passage.and_then(|it| Ok((it, self.state()?))) {
+        let (passage, mut state) = match passage.and_then(|passage| Ok((passage, self.state()?))) {
             Ok(entered) => entered,
             Err(errno) => return reply_empty(Err(errno), reply),
         };
@@ -255,7 +258,8 @@ impl FuseServer {
             Some(std::mem::replace(handles.files.get_mut(&handle.0)?, failed))
         });
         let has_earlier_failure = known.is_some() && known != failed.ok();
-        let (state, power) = (Arc::clone(&self.state), self.power);
+        let state = Arc::clone(&self.state);
+        let power = self.power;
         self.delayed_replies.send_after(delay, move || {
             let result = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
                 Err(Errno::EIO)

@@ -29,12 +29,14 @@ pub(super) struct DirectoryEdit {
 
 impl DirectoryEdit {
     pub(super) fn put(parent: u64, name: &OsStr, number: u64) -> Self {
-        let (name, to) = (name.to_owned(), Some(number));
+        let name = name.to_owned();
+        let to = Some(number);
         Self { parent, name, to }
     }
 
     pub(super) fn remove(parent: u64, name: &OsStr) -> Self {
-        let (name, to) = (name.to_owned(), None);
+        let name = name.to_owned();
+        let to = None;
         Self { parent, name, to }
     }
 }

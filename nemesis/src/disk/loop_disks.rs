@@ -208,12 +208,14 @@ impl Disks for LoopDisks {
     }
 
     fn met(&self, id: DiskFaultId) -> Result<u64, DiskError> {
-        let hits = self.states().find_map(|it| Some(it.faults.get(&id)?.hits));
+        let hits = self
+            .states()
+            .find_map(|state| Some(state.faults.get(&id)?.hits));
         hits.ok_or(DiskError::NoSuchAilment(id))
     }
 
     fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
-        let fault = self.states().find_map(|mut it| it.faults.remove(&id));
+        let fault = self.states().find_map(|mut state| state.faults.remove(&id));
         Ok(fault.ok_or(DiskError::NoSuchAilment(id))?.hits)
     }
 
@@ -265,7 +267,8 @@ impl LoopDisk {
     }
 
     fn mount(&self) -> io::Result<()> {
-        let (source, name) = (&self.device.path, self.file_system.name());
+        let source = &self.device.path;
+        let name = self.file_system.name();
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some(source), &self.path, Some(name), flags, None::<&Path>)?;
         self.state().is_mounted = true;

@@ -119,7 +119,8 @@ impl Page {
         match &mut self.location {
             PageLocation::Memory(page) => page[from..from + bytes.len()].copy_from_slice(bytes),
             PageLocation::File(slot) => {
-                let (slot, at) = (*slot, offset(*slot) + from as u64);
+                let slot = *slot;
+                let at = offset(slot) + from as u64;
                 if self.store.file.write_all_at(bytes, at).is_err() {
                     let mut page = Box::new(self.bytes());
                     page[from..from + bytes.len()].copy_from_slice(bytes);

@@ -36,7 +36,8 @@ impl Ranges {
 
     /// Returns the parts of `range` that are not in the set, in ascending order.
     pub(super) fn gaps(&self, range: &Range<u64>) -> Vec<Range<u64>> {
-        let (mut gaps, mut start) = (Vec::new(), range.start);
+        let mut gaps = Vec::new();
+        let mut start = range.start;
         for present in self.overlapping(range) {
             gaps.push(start..present.start);
             start = present.end;
@@ -88,7 +89,8 @@ mod tests {
     #[test]
     fn agrees_with_a_set_of_single_offsets() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let (mut ranges, mut offsets) = (Ranges::default(), BTreeSet::new());
+        let mut ranges = Ranges::default();
+        let mut offsets = BTreeSet::new();
         for _ in 0..500 {
             let start = rng.next_u64() % 40;
             let range = start..start + rng.next_u64() % 8;

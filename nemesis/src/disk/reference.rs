@@ -30,7 +30,8 @@ fn parent_and_name<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr
 
 /// Applies one operation, which is written as its name, a path and further arguments.
 fn apply_op(volume: &mut Volume, op: &str) -> Result<(), Errno> {
-    let (by, now) = (Attributes::default(), Duration::ZERO);
+    let by = Attributes::default();
+    let now = Duration::ZERO;
     let words: Vec<&str> = op.split_whitespace().collect();
     let inode = number(volume, words[1]);
     let (parent, name) = parent_and_name(volume, words[1])?;
@@ -144,7 +145,8 @@ proptest! {
 #[test]
 fn unlinked_file_is_freed_when_closed() {
     let mut volume = empty(Directories::Journalled);
-    let (name, by) = (OsStr::new("a"), Attributes::default());
+    let name = OsStr::new("a");
+    let by = Attributes::default();
     let number = volume.make(ROOT, name, NewInode::File, by).unwrap();
     volume.look_up(number);
     volume.sync(number, false).unwrap();

@@ -68,7 +68,8 @@ impl Volume {
         other: (u64, &OsStr),
         now: Duration,
     ) -> Result<(), Errno> {
-        let (first, second) = (self.find(one.0, one.1)?, self.find(other.0, other.1)?);
+        let first = self.find(one.0, one.1)?;
+        let second = self.find(other.0, other.1)?;
         if self.is_within(other.0, first) || self.is_within(one.0, second) {
             return Err(Errno::EINVAL);
         }

@@ -129,16 +129,23 @@ impl SeccompDisks {
         let Some(disk) = self.interceptor(node) else {
             return Ok(());
         };
-        let clock = self.clocks.as_ref().and_then(|it| it.interceptor(node));
+        let clock = self
+            .clocks
+            .as_ref()
+            .and_then(|clocks| clocks.interceptor(node));
         let all = [disk].into_iter().chain(clock).collect();
-        filter(all, true).map(|it| it.install_before_exec(command))
+        filter(all, true).map(|filter| filter.install_before_exec(command))
     }
 
     /// Returns the handler for the disk calls of `node`.
     pub(crate) fn interceptor(&self, node: Node) -> Option<Box<dyn Interceptor>> {
         Some(Box::new(DiskCalls {
             disk: Arc::clone(self.disks.get(&node)?),
-            calls: self.operations.iter().flat_map(|it| it.calls()).collect(),
+            calls: self
+                .operations
+                .iter()
+                .flat_map(|operation| operation.calls())
+                .collect(),
             delayed: Vec::new(),
         }))
     }

@@ -44,7 +44,8 @@ pub(super) fn apply_survivors(
         Keep::Torn => split(pending, SECTOR),
     };
     // Each append is the index of a piece that extends the file, and the new length.
-    let (mut appends, mut len) = (Vec::new(), durable.len());
+    let mut appends = Vec::new();
+    let mut len = durable.len();
     let mut units: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (index, piece) in pieces.iter().enumerate() {
         units.entry(piece.unit).or_default().push(index);
@@ -56,7 +57,8 @@ pub(super) fn apply_survivors(
     }
     appends.truncate(rng.random_range(0..=appends.len()));
     let (last_append, len) = appends.last().copied().unzip();
-    let (old_len, len) = (durable.len(), len.unwrap_or(durable.len()));
+    let old_len = durable.len();
+    let len = len.unwrap_or(old_len);
     let mut kept = 0;
     for indexes in units.values() {
         // A piece beyond the old length was written before the length came to include it.

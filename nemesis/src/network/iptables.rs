@@ -188,7 +188,7 @@ impl Network for Iptables {
     fn cuts(&self) -> Vec<PartitionId> {
         lock(&self.faults)
             .cuts()
-            .map(|it| PartitionId(it.id))
+            .map(|fault| PartitionId(fault.id))
             .collect()
     }
 
@@ -220,7 +220,10 @@ impl Network for Iptables {
 
     fn shapings(&self) -> Vec<PacketFaultId> {
         let faults = lock(&self.faults);
-        faults.shapings().map(|it| PacketFaultId(it.id)).collect()
+        faults
+            .shapings()
+            .map(|fault| PacketFaultId(fault.id))
+            .collect()
     }
 }
 

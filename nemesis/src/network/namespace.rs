@@ -143,7 +143,8 @@ impl Namespace {
     /// Returns the namespace of the calling thread.
     pub(crate) fn of_this_thread() -> io::Result<Self> {
         let file = File::open("/proc/thread-self/ns/net")?;
-        let (fd, renewals) = (Arc::new(file.into()), 0);
+        let fd = Arc::new(file.into());
+        let renewals = 0;
         let handle = NamespaceHandle {
             fd,
             renewals,
@@ -171,12 +172,14 @@ impl Namespace {
 
     /// Returns the mark of the node's processes, if there is no real namespace to identify them.
     pub(crate) fn mark(&self) -> Option<Mark> {
-        self.handle().substitute.map(|it| it.mark())
+        self.handle().substitute.map(|substitute| substitute.mark())
     }
 
     /// Notifies a substitute that the node's sockets have changed, and returns those that listen.
     pub(crate) fn refresh(&self) -> Option<Vec<SocketAddrV4>> {
-        self.handle().substitute.map(|it| it.refresh())
+        self.handle()
+            .substitute
+            .map(|substitute| substitute.refresh())
     }
 
     /// Returns the listening TCP sockets. It lists them from inside, because `/proc/PID/net` is
@@ -275,7 +278,10 @@ impl Namespace {
     /// default disposition.
     pub fn contain(&self, command: &mut Command) {
         let handle = self.handle();
-        match handle.substitute.map(|it| it.contain(command)) {
+        match handle
+            .substitute
+            .map(|substitute| substitute.contain(command))
+        {
             None => sys::enter_before_exec(command, handle.fd),
             Some(Ok(())) => {}
             Some(Err(error)) => sys::fail_before_exec(command, &error),

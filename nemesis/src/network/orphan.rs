@@ -89,7 +89,8 @@ mod tests {
             ([0, 0, 0, 0], "0A", false),
         ] {
             for prefix in ["", &mapped] {
-                let (local, remote) = (word(own.octets()), word(remote));
+                let local = word(own.octets());
+                let remote = word(remote);
                 let line = format!("   0: {prefix}{local}:1F40 {prefix}{remote}:A1B2 {state} 0:0");
                 assert_eq!(is_open(&line, own), expected, "{line}");
             }

@@ -130,7 +130,8 @@ impl Relay {
 
     fn change<T>(&self, change: impl FnOnce(&mut FaultTable) -> T) -> Result<T, NetworkError> {
         let mut engine = lock(&self.engine);
-        let (changed, applied) = (change(&mut engine.faults), engine.apply_faults());
+        let changed = change(&mut engine.faults);
+        let applied = engine.apply_faults();
         applied.map_err(failed("apply the faults to its sockets"))?;
         Ok(changed)
     }
@@ -162,9 +163,11 @@ impl Relay {
             return Ok(None);
         }
         let mut direct = read_table("tcp", Some(ESTABLISHED))?;
-        direct.retain(|it| *it.local.ip() == Ipv4Addr::LOCALHOST);
-        direct.retain(|it| !engine.own_connections.contains(&it.inode));
-        let mut nodes = direct.iter().filter_map(|it| self.block.node_on(it.remote));
+        direct.retain(|row| *row.local.ip() == Ipv4Addr::LOCALHOST);
+        direct.retain(|row| !engine.own_connections.contains(&row.inode));
+        let mut nodes = direct
+            .iter()
+            .filter_map(|row| self.block.node_on(row.remote));
         let describe = |node| format!("a client is connected to the real address of {node}");
         Ok(nodes.find(is_cut_off).map(describe))
     }
@@ -221,7 +224,7 @@ impl Network for Relay {
         let engine = lock(&self.engine);
         let proxies = engine.datagrams.proxies.values();
         let overflowed = proxies
-            .filter_map(|it| it.0.upgrade())
+            .filter_map(|(proxy, ..)| proxy.upgrade())
             .map(sys::dropped_packets);
         Some(overflowed.map(u64::from).sum::<u64>() + engine.failures)
     }
@@ -255,7 +258,10 @@ impl Network for Relay {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Result<PacketFaultId, NetworkError> {
-        if let Some(effect) = shaping.effects().find(|it| !Self::EFFECTS.contains(it)) {
+        if let Some(effect) = shaping
+            .effects()
+            .find(|effect| !Self::EFFECTS.contains(effect))
+        {
             let source = io::Error::other(format!("`{effect}` needs namespaces"));
             return Err(failed("apply a packet fault")(source));
         }

@@ -27,8 +27,11 @@ impl Listeners {
         // Reading the TCP table takes milliseconds, but needs no kernel module.
         let tcp = query_listeners().or_else(|_| listening())?.into_iter();
         let udp = read_table("udp", None)?.into_iter();
-        let udp = udp.map(|it| (Protocol::Udp, it.local));
-        Ok(Self(udp.chain(tcp.map(|it| (Protocol::Tcp, it))).collect()))
+        let udp = udp.map(|row| (Protocol::Udp, row.local));
+        Ok(Self(
+            udp.chain(tcp.map(|address| (Protocol::Tcp, address)))
+                .collect(),
+        ))
     }
 
     /// Returns the first of `all` addresses that has a socket on `port`.
@@ -49,14 +52,14 @@ pub(super) struct Row {
 pub(super) fn read_table(protocol: &str, state: Option<&str>) -> io::Result<Vec<Row>> {
     Ok(table(protocol)?
         .lines()
-        .filter_map(|it| row(it, state))
+        .filter_map(|line| row(line, state))
         .collect())
 }
 
 /// Returns the addresses of the listening TCP sockets.
 pub(super) fn listening() -> io::Result<Vec<SocketAddrV4>> {
     let rows = read_table("tcp", Some(LISTENING))?;
-    Ok(rows.iter().map(|it| it.local).collect())
+    Ok(rows.iter().map(|row| row.local).collect())
 }
 
 /// Returns the sockets of `protocol`, one per line.
@@ -75,7 +78,7 @@ fn row(line: &str, state: Option<&str>) -> Option<Row> {
     let ip = |text| ipv4(text).unwrap_or(Ipv4Addr::UNSPECIFIED);
     let port = u16::from_str_radix(local.split_once(':')?.1, 16).ok()?;
     let inode = inode.parse().ok()?;
-    state.is_none_or(|it| it == actual).then(|| Row {
+    state.is_none_or(|wanted| wanted == actual).then(|| Row {
         local: SocketAddrV4::new(ip(local), port),
         remote: ip(remote),
         inode,
@@ -96,9 +99,11 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
     // The lengths of `nlmsghdr`, and of it with `inet_diag_req_v2`.
     const HEADER: usize = 16;
     const REQUEST: u8 = 72;
-    let (family, protocol) = (AddressFamily::Netlink, SockProtocol::NetlinkSockDiag);
+    let family = AddressFamily::Netlink;
+    let protocol = SockProtocol::NetlinkSockDiag;
     let socket = socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-    let (mut found, mut buffer) = (Vec::new(), vec![0; 1 << 15]);
+    let mut found = Vec::new();
+    let mut buffer = vec![0; 1 << 15];
     // `AF_INET` and `AF_INET6`.
     'families: for family in [2, 10] {
         let mut request = [0; REQUEST as usize];
@@ -143,7 +148,7 @@ mod tests {
     fn recognizes_listening_sockets_by_state() {
         let port = |start: &str| {
             let line = format!("{start} 00000000:00000000 00:00000000 00000000 0 0 1570");
-            row(&line, Some(LISTENING)).map(|it| it.local.port())
+            row(&line, Some(LISTENING)).map(|row| row.local.port())
         };
         let any = "0".repeat(32);
         assert_eq!(port("0: 0100007F:1F90 00000000:0000 0A"), Some(8080));

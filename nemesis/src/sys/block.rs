@@ -98,7 +98,8 @@ pub(crate) fn spawn_isolated(
 /// standard streams.
 fn isolate(keep: [i32; 2]) -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES | CloneFlags::CLONE_NEWNS)?;
-    let (low, high) = (keep[0].min(keep[1]), keep[0].max(keep[1]));
+    let low = keep[0].min(keep[1]);
+    let high = keep[0].max(keep[1]);
     for (first, last) in [(3, low - 1), (low + 1, high - 1), (high + 1, i32::MAX)] {
         if first <= last {
             // SAFETY: the table was just unshared, so this closes only copies that nothing owns.

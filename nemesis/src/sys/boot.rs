@@ -122,7 +122,8 @@ fn create_namespaces(id: u128) -> io::Result<[OwnedFd; 2]> {
 
 /// Formats `bits` as a random UUID: version 4, variant 1.
 fn uuid(bits: u128) -> String {
-    let (fixed, version_and_variant) = (0xf << 76 | 0x3 << 62, 0x4 << 76 | 0x2 << 62);
+    let fixed = 0xf << 76 | 0x3 << 62;
+    let version_and_variant = 0x4 << 76 | 0x2 << 62;
     let hex = format!("{:032x}", bits & !fixed | version_and_variant);
     [
         &hex[..8],
@@ -139,7 +140,8 @@ fn mount_empty(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     // This fails if nothing is mounted there yet.
     let _ = umount2(directory, MntFlags::MNT_DETACH);
-    let (tmpfs, flags) = (Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV);
+    let tmpfs = Some("tmpfs");
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     Ok(mount(tmpfs, directory, tmpfs, flags, None::<&str>)?)
 }
 
@@ -151,7 +153,8 @@ fn boot_id_bind(proc: &Path) -> io::Result<[CString; 2]> {
 }
 
 fn bind([source, target]: &[CString; 2]) -> io::Result<()> {
-    let (flags, none) = (MsFlags::MS_BIND | MsFlags::MS_REC, None::<&CStr>);
+    let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
+    let none = None::<&CStr>;
     Ok(mount(
         Some(source.as_c_str()),
         target.as_c_str(),

@@ -44,7 +44,8 @@ impl CallRule {
 
     /// Requires the bits `mask` of the argument `index` to be `value`.
     pub(crate) fn only_if_bits(mut self, index: u8, mask: i32, value: i32) -> Self {
-        let (mask, value) = (mask.cast_unsigned(), value.cast_unsigned());
+        let mask = mask.cast_unsigned();
+        let value = value.cast_unsigned();
         self.conditions
             .push(Condition::Equal { index, mask, value });
         self

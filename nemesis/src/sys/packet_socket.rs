@@ -46,7 +46,8 @@ pub(crate) fn overrun(socket: &impl AsFd) -> io::Result<u64> {
     let mut counts: libc::tpacket_stats = unsafe { std::mem::zeroed() };
     let mut size = libc::socklen_t::try_from(size_of_val(&counts)).expect("two integers are small");
     let socket = socket.as_fd().as_raw_fd();
-    let (level, option) = (libc::SOL_PACKET, libc::PACKET_STATISTICS);
+    let level = libc::SOL_PACKET;
+    let option = libc::PACKET_STATISTICS;
     // SAFETY: both pointers refer to live locals, and `size` is the length of `counts`.
     let got = unsafe {
         let value = (&raw mut counts).cast();

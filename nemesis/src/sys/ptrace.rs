@@ -183,7 +183,8 @@ pub(crate) fn restart_calls(calls: &[Syscall]) -> io::Result<()> {
 }
 
 fn interrupt_all(calls: &[Syscall]) -> io::Result<()> {
-    let (mut interrupted, mut result) = (Vec::new(), Ok(()));
+    let mut interrupted = Vec::new();
+    let mut result = Ok(());
     for call in calls {
         let thread = Pid::from_raw(call.thread.cast_signed());
         match ptrace::seize(thread, Options::empty()).and_then(|()| ptrace::interrupt(thread)) {

@@ -189,7 +189,8 @@ fn wake_on_this_cpu(listener: &OwnedFd) {
 /// Receives the listener from `socket`. Returns `None` if the command closed it without sending
 /// one.
 fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
-    let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); CONTROL_BYTES]);
+    let mut byte = [0];
+    let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let mut data = [IoSliceMut::new(&mut byte)];
     recvmsg(socket, &mut data, &mut control, RecvFlags::CMSG_CLOEXEC)?;

@@ -12,7 +12,8 @@ use std::{
 /// obvious, but recent kernels allow one on a TCP socket only with `CAP_NET_ADMIN`.
 pub(crate) fn drop_packets(socket: impl AsFd, is_dropping: bool) -> io::Result<()> {
     let least: libc::c_int = if is_dropping { 255 } else { 0 };
-    let (fd, value) = (socket.as_fd().as_raw_fd(), (&raw const least).cast());
+    let fd = socket.as_fd().as_raw_fd();
+    let value = (&raw const least).cast();
     // SAFETY: `value` points to a live integer of the given length, which the kernel only reads.
     let result =
         unsafe { libc::setsockopt(fd, libc::IPPROTO_IP, libc::IP_MINTTL, value, length(&least)) };
@@ -24,7 +25,8 @@ pub(crate) fn dropped_packets(socket: impl AsFd) -> u32 {
     /// `SO_MEMINFO` and `SK_MEMINFO_DROPS` in `linux/sock_diag.h`.
     const MEMORY_INFO: (i32, usize) = (55, 8);
     let mut values = [0_u32; MEMORY_INFO.1 + 1];
-    let (fd, mut size) = (socket.as_fd().as_raw_fd(), length(&values));
+    let fd = socket.as_fd().as_raw_fd();
+    let mut size = length(&values);
     let buffer = values.as_mut_ptr().cast();
     // SAFETY: the kernel writes at most `size` bytes to `values`. On failure, they stay zero.
     unsafe { libc::getsockopt(fd, libc::SOL_SOCKET, MEMORY_INFO.0, buffer, &raw mut size) };

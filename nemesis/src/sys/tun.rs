@@ -35,7 +35,8 @@ pub(crate) fn configure_interface(
 /// Assigns `address`/24 and `mtu` to interface `name` in the calling thread's namespace, and brings
 /// it up.
 pub(crate) fn assign(name: &str, address: Ipv4Addr, mtu: u16) -> Result<(), FailedCall> {
-    let (socket, netmask) = (socket()?, Ipv4Addr::new(255, 255, 255, 0));
+    let socket = socket()?;
+    let netmask = Ipv4Addr::new(255, 255, 255, 0);
     request(&socket, name, InterfaceIoctl::Address(address))?;
     request(&socket, name, InterfaceIoctl::Netmask(netmask))?;
     request(&socket, name, InterfaceIoctl::Mtu(mtu))?;

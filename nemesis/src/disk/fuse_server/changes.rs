@@ -65,7 +65,8 @@ impl FuseServer {
         &self,
         request: &Request,
         number: INodeNo,
-        (parent, name): (INodeNo, &OsStr),
+        parent: INodeNo,
+        name: &OsStr,
     ) -> Result<FileAttr, Errno> {
         let make = |state: &mut DiskState| {
             state.make()?;
@@ -82,7 +83,8 @@ impl FuseServer {
     pub(super) fn remove_entry(
         &self,
         request: &Request,
-        (parent, name): (INodeNo, &OsStr),
+        parent: INodeNo,
+        name: &OsStr,
         remove: fn(&mut Volume, u64, &OsStr, std::time::Duration) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         let remove = || {
@@ -106,8 +108,11 @@ impl FuseServer {
         // After a power loss, the lookup counts have already been reset.
         if let Ok(mut state) = self.state() {
             state.volume.forget(number, times);
-            let is_known = state.volume.inode(number).is_ok_and(|it| it.lookups > 0);
-            if let Some(points) = self.points.as_ref().filter(|_| !is_known) {
+            let is_known = state
+                .volume
+                .inode(number)
+                .is_ok_and(|inode| inode.lookups > 0);
+            if !is_known && let Some(points) = &self.points {
                 points.forget(number);
             }
         }

@@ -100,9 +100,9 @@ impl Passage {
 
     /// Passes the point after the operation, if it succeeded. Returns its `result`.
     pub(super) fn leave<T>(passage: Option<Self>, result: Result<T, Errno>) -> Result<T, Errno> {
-        match passage.filter(|_| result.is_ok()) {
-            Some(passage) => passage.pass(true).and(result),
-            None => result,
+        match passage {
+            Some(passage) if result.is_ok() => passage.pass(true).and(result),
+            _ => result,
         }
     }
 }

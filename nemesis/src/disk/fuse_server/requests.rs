@@ -108,7 +108,7 @@ impl Filesystem for FuseServer {
             // A mount from before a power loss must return its own error for every request.
             _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),
         };
-        let result = self.make(request, (parent, name), new, (owner, mode));
+        let result = self.make(request, parent, name, new, owner, mode);
         reply_entry(result, reply);
     }
 
@@ -122,7 +122,7 @@ impl Filesystem for FuseServer {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let result = self.make(request, (parent, name), NewInode::Directory, (owner, mode));
+        let result = self.make(request, parent, name, NewInode::Directory, owner, mode);
         reply_entry(result, reply);
     }
 
@@ -136,7 +136,7 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         let new = NewInode::Symlink(target);
-        let result = self.make(request, (parent, name), new, (owner, 0o777));
+        let result = self.make(request, parent, name, new, owner, 0o777);
         reply_entry(result, reply);
     }
 
@@ -148,16 +148,16 @@ impl Filesystem for FuseServer {
         name: &OsStr,
         reply: ReplyEntry,
     ) {
-        reply_entry(self.link_entry(request, number, (parent, name)), reply);
+        reply_entry(self.link_entry(request, number, parent, name), reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.remove_entry(request, (parent, name), Volume::unlink);
+        let removed = self.remove_entry(request, parent, name, Volume::unlink);
         reply_empty(removed, reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.remove_entry(request, (parent, name), Volume::rmdir);
+        let removed = self.remove_entry(request, parent, name, Volume::rmdir);
         reply_empty(removed, reply);
     }
 
@@ -172,7 +172,8 @@ impl Filesystem for FuseServer {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let (from, to) = ((parent.0, name), (to_parent.0, to_name));
+        let from = (parent.0, name);
+        let to = (to_parent.0, to_name);
         let rename = || self.move_entry(from, to, flags);
         let result = self.change(request, Rename, (parent, Some(name)), rename);
         reply_empty(result, reply);
@@ -190,7 +191,7 @@ impl Filesystem for FuseServer {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let result = self.make(request, (parent, name), NewInode::File, (owner, mode));
+        let result = self.make(request, parent, name, NewInode::File, owner, mode);
         self.reply_created(result, reply);
     }
 
@@ -289,7 +290,7 @@ impl Filesystem for FuseServer {
         data: bool,
         reply: ReplyEmpty,
     ) {
-        self.sync((number.0, handle), request.pid(), reply, move |volume| {
+        self.sync(number.0, handle, request.pid(), reply, move |volume| {
             volume.sync(number.0, data)
         });
     }
@@ -302,7 +303,7 @@ impl Filesystem for FuseServer {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.sync((number.0, handle), request.pid(), reply, move |volume| {
+        self.sync(number.0, handle, request.pid(), reply, move |volume| {
             volume.sync_directory(number.0)
         });
     }

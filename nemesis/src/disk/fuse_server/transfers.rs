@@ -87,7 +87,8 @@ impl FuseServer {
         bytes: &[u8],
         transfer: Transfer,
     ) -> Result<usize, Errno> {
-        let (mut state, mut count) = (self.state()?, bytes.len() as u64);
+        let mut state = self.state()?;
+        let mut count = bytes.len() as u64;
         transfer.check_alignment(at, count)?;
         state.write()?;
         let range = at..at.checked_add(count).ok_or(Errno::EFBIG)?;
@@ -126,7 +127,8 @@ impl FuseServer {
         }
         let now = state.now();
         let attributes = &mut state.volume.inode_mut(number)?.attributes;
-        (attributes.modified, attributes.changed) = (now, now);
+        attributes.modified = now;
+        attributes.changed = now;
         Ok(bytes.len())
     }
 
@@ -150,7 +152,8 @@ impl FuseServer {
             return state.volume.change(number, FileChange::Zero(range));
         }
         let file = state.volume.file(number)?;
-        let (file_length, needed) = (file.current().len(), file.allocation.missing(&range));
+        let file_length = file.current().len();
+        let needed = file.allocation.missing(&range);
         if state.space_for(needed) < needed {
             return Err(Errno::ENOSPC);
         }

@@ -62,23 +62,29 @@ impl DeviceState {
                     self.metadata.insert(block, 0);
                 }
             } else if let Some(known) = self.metadata.get_mut(&block) {
-                (*known, may_fail) = (hash(), false);
+                *known = hash();
+                may_fail = false;
             } else if may_fail {
                 // Directory blocks lie among the data, but a copy goes to the journal first.
                 let hash = hash();
                 may_fail = !self.metadata.values().any(|known| *known == hash);
             }
         }
-        for fault in self.faults.values_mut().filter(|it| may_fail && fails(it)) {
-            fault.hits += 1;
+        if may_fail {
+            for fault in self.faults.values_mut().filter(|fault| fails(fault)) {
+                fault.hits += 1;
+            }
         }
         !may_fail
     }
 
     /// Returns the delay of a flush.
     fn flush(&mut self) -> Duration {
+        if !self.is_mounted {
+            return Duration::ZERO;
+        }
         let mut total = Duration::ZERO;
-        for fault in self.faults.values_mut().filter(|_| self.is_mounted) {
+        for fault in self.faults.values_mut() {
             if let DiskFaultKind::SlowFsync(delay) = fault.kind {
                 fault.hits += 1;
                 total += delay;
@@ -128,7 +134,8 @@ impl Device {
         let state = Arc::<Mutex<DeviceState>>::default();
         let shared = Arc::clone(&state);
         let serve = move |[fuse, image]: [OwnedFd; 2]| {
-            let (image, state) = (File::from(image), shared);
+            let image = File::from(image);
+            let state = shared;
             let server = Server { image, size, state };
             // If the session fails, so does every request to the device.
             let _ = Session::from_fd(server, fuse, SessionACL::All, Config::default())

@@ -20,11 +20,13 @@ pub(super) struct Inventory(BTreeMap<PathBuf, (u64, Vec<u64>)>);
 
 impl Inventory {
     pub(super) fn take(root: &Path) -> io::Result<Self> {
-        let (mut directories, mut files) = (vec![PathBuf::new()], Vec::new());
+        let mut directories = vec![PathBuf::new()];
+        let mut files = Vec::new();
         while let Some(directory) = directories.pop() {
             for entry in fs::read_dir(root.join(&directory))? {
                 let entry = entry?;
-                let (path, metadata) = (directory.join(entry.file_name()), entry.metadata()?);
+                let path = directory.join(entry.file_name());
+                let metadata = entry.metadata()?;
                 if metadata.is_dir() {
                     directories.push(path);
                 } else if metadata.is_file() {
@@ -44,7 +46,8 @@ impl Inventory {
 
     /// Returns what is missing under `root` now, counting whole pages, and the affected files.
     pub(super) fn losses(self, root: &Path) -> (Lost, Vec<PathBuf>) {
-        let (mut lost, mut files) = (Lost::default(), Vec::new());
+        let mut lost = Lost::default();
+        let mut files = Vec::new();
         for (path, (len, before)) in self.0 {
             match pages(&root.join(&path)) {
                 Ok((new_len, after)) if (new_len, &after) == (len, &before) => continue,
@@ -67,8 +70,10 @@ impl Inventory {
 /// Returns the length of the file at `path` and the hash of each page.
 fn pages(path: &Path) -> io::Result<(u64, Vec<u64>)> {
     const CHUNK: u64 = 1 << 20;
-    let (file, mut chunk) = (File::open(path)?, Vec::new());
-    let (mut len, mut hashes) = (0, Vec::new());
+    let file = File::open(path)?;
+    let mut chunk = Vec::new();
+    let mut len = 0;
+    let mut hashes = Vec::new();
     while (&file).take(CHUNK).read_to_end(&mut chunk)? > 0 {
         // Preallocated files are mostly zeros, which are faster to compare than to hash.
         let hash = |page: &[u8]| if page == [0; PAGE] { 0 } else { hash(page) };

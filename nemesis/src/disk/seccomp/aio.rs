@@ -23,7 +23,8 @@ pub(super) fn requests(call: &Syscall) -> Vec<Syscall> {
 fn request(call: &Syscall, pointer: u64) -> Option<Syscall> {
     let word = |index: u64| number(call, pointer.wrapping_add(8 * index));
     let flags = word(1)? >> 32;
-    let (opcode, descriptor) = (word(2)? & 0xffff, word(2)? >> 32);
+    let opcode = word(2)? & 0xffff;
+    let descriptor = word(2)? >> 32;
     // The commands `IOCB_CMD_…` of `linux/aio_abi.h`.
     let number = match opcode {
         0 => libc::SYS_pread64,

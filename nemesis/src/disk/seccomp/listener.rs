@@ -59,18 +59,18 @@ impl Interceptor for DiskCalls {
     }
 
     fn resume(&mut self, listener: &OwnedFd) -> Option<Duration> {
-        self.delayed.retain(|one| {
+        self.delayed.retain(|delayed| {
             let faults = lock(&self.disk.faults);
-            let is_active = one.causes.iter().any(|id| faults.contains_key(id));
-            let waits = is_active && one.due > Instant::now();
+            let is_active = delayed.causes.iter().any(|id| faults.contains_key(id));
+            let waits = is_active && delayed.due > Instant::now();
             drop(faults);
             if !waits {
                 // The reply fails only if the caller has exited.
-                let _ = sys::reply_to_syscall(listener, one.call, SyscallReply::Continue);
+                let _ = sys::reply_to_syscall(listener, delayed.call, SyscallReply::Continue);
             }
             waits
         });
-        let due = self.delayed.iter().map(|one| one.due).min()?;
+        let due = self.delayed.iter().map(|delayed| delayed.due).min()?;
         Some(POLL_INTERVAL.min(due.saturating_duration_since(Instant::now())))
     }
 }

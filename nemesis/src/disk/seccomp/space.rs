@@ -95,7 +95,8 @@ fn written(path: &Path, metadata: &fs::Metadata, range: &Range<u64>) -> u64 {
     let Ok(file) = File::open(path) else {
         return all;
     };
-    let (mut at, mut total) = (range.start, 0);
+    let mut at = range.start;
+    let mut total = 0;
     // The search for data fails after the last of it.
     while at < end
         && let Ok(data) = seek(&file, SeekFrom::Data(at))

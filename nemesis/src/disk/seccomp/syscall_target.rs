@@ -41,7 +41,9 @@ pub(super) fn is_below(directory: &Path, call: &Syscall, target: SyscallTarget) 
 
 /// Returns the device and the inode of `path`.
 fn identity(path: &Path) -> Option<(u64, u64)> {
-    fs::metadata(path).ok().map(|it| (it.dev(), it.ino()))
+    fs::metadata(path)
+        .ok()
+        .map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
 /// Returns the caller's root directory if it is not this process's, as in a container.
@@ -62,9 +64,13 @@ fn is_in_volume(directory: &Path, call: &Syscall, path: &Path) -> bool {
         return false;
     };
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let volumes = entries.map(|it| it.path()).chain([directory.to_owned()]);
-    let volumes: Vec<_> = volumes.filter_map(|it| identity(&it)).collect();
-    let mut ancestors = below.ancestors().filter_map(|it| identity(&root.join(it)));
+    let volumes = entries
+        .map(|entry| entry.path())
+        .chain([directory.to_owned()]);
+    let volumes: Vec<_> = volumes.filter_map(|volume| identity(&volume)).collect();
+    let mut ancestors = below
+        .ancestors()
+        .filter_map(|ancestor| identity(&root.join(ancestor)));
     ancestors.any(|ancestor| volumes.contains(&ancestor))
 }
 
@@ -143,10 +149,8 @@ fn opened(call: &Syscall, arg: usize) -> Option<(u64, u64)> {
 
 /// Returns the files mapped in the memory range given by the arguments `from` and `length`.
 fn mapped(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
-    let (from, to) = (
-        call.args[from],
-        call.args[from].saturating_add(call.args[length]),
-    );
+    let from = call.args[from];
+    let to = from.saturating_add(call.args[length]);
     let maps = fs::read_to_string(format!("/proc/{}/maps", call.thread)).unwrap_or_default();
     let file = |line: &str| {
         // The format is `from-to rwxs offset device inode   path`.
@@ -155,7 +159,7 @@ fn mapped(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
         let address = |c_string| u64::from_str_radix(c_string, 16).ok();
         let overlaps = address(first)? < to && address(last)? > from;
         let path = line.find('/').map(|at| PathBuf::from(&line[at..]));
-        path.filter(|_| overlaps)
+        if overlaps { path } else { None }
     };
     maps.lines().filter_map(file).collect()
 }

@@ -49,11 +49,15 @@ pub(super) type QueueChanges = BTreeMap<Endpoint, QueueChange>;
 
 impl IptablesFaults {
     pub(super) fn cuts(&self) -> impl Iterator<Item = &InstalledFault> {
-        self.installed.values().filter(|it| it.shaping.is_none())
+        self.installed
+            .values()
+            .filter(|fault| fault.shaping.is_none())
     }
 
     pub(super) fn shapings(&self) -> impl Iterator<Item = &InstalledFault> {
-        self.installed.values().filter(|it| it.shaping.is_some())
+        self.installed
+            .values()
+            .filter(|fault| fault.shaping.is_some())
     }
 
     pub(super) fn cut(&self, id: PartitionId) -> Result<&InstalledFault, NetworkError> {
@@ -180,7 +184,11 @@ impl InstalledFault {
 fn egress<'a>(site: Endpoint, faults: impl Iterator<Item = &'a InstalledFault>) -> Egress {
     let mut egress = Egress::new();
     for fault in faults {
-        let Some(shaping) = fault.shaping.as_ref().filter(|it| rules::is_queued(it)) else {
+        let Some(shaping) = fault
+            .shaping
+            .as_ref()
+            .filter(|shaping| rules::is_queued(shaping))
+        else {
             continue;
         };
         for Edge { to, .. } in fault.edges.iter().filter(|edge| edge.from == site) {

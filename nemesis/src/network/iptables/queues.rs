@@ -127,13 +127,15 @@ impl EgressLink {
     }
 
     fn install(&self, text: &mut String) {
-        let (line, rate) = (self.class(), self.rate.unwrap_or(UNLIMITED));
+        let line = self.class();
+        let rate = self.rate.unwrap_or(UNLIMITED);
         text.push_str(&format!(
             "class replace dev {INTERFACE} parent 1: classid 1:{line:x} \
              htb rate {rate}bit ceil {rate}bit quantum 1514\n"
         ));
         for leaf in self.leaves() {
-            let (class, own) = (leaf.class, rate.min(8_000));
+            let class = leaf.class;
+            let own = rate.min(8_000);
             // Leaves have a negligible guaranteed rate and borrow from their parent class.
             text.push_str(&format!(
                 "class replace dev {INTERFACE} parent 1:{line:x} classid 1:{class:x} \

@@ -55,7 +55,8 @@ impl Removal {
     /// Parses the output of the batch. Returns `None` if it is incomplete or malformed.
     pub(super) fn read(&self, output: &str) -> Option<Removed> {
         let [_, listing_offsets, ends] = listing_offsets(output)?;
-        let (before, after) = (&output[..listing_offsets], &output[listing_offsets..ends]);
+        let before = &output[..listing_offsets];
+        let after = &output[listing_offsets..ends];
         let counts: Vec<RuleCount> = before.lines().filter_map(|line| self.count(line)).collect();
         let is_left = |line: &str| {
             let name = line.strip_prefix("-N ");

@@ -125,7 +125,8 @@ fn unhook(from: &str, chain: &str) -> String {
 /// Returns the lines that apply `shaping` in the namespace of `site`, for the `edges` that start or
 /// end there.
 pub(super) fn shape(id: u64, site: Endpoint, edges: &BTreeSet<Edge>, shaping: &Shaping) -> String {
-    let (into, out) = (chain(id), chain_out(id));
+    let into = chain(id);
+    let out = chain_out(id);
     let mut text = format!(":{into} - [0:0]\n:{out} - [0:0]\n");
     for edge in edges {
         if edge.to == site {
@@ -151,9 +152,11 @@ pub(super) fn unshape(id: u64) -> String {
 pub(super) fn classify(egress: &Egress) -> String {
     let mut text = String::from("-F ORDEAL-CLASS\n");
     for (to, line) in egress {
-        let (to, mask) = (address_of(*to), QUEUED | HELD | CORRUPTED);
+        let to = address_of(*to);
+        let mask = QUEUED | HELD | CORRUPTED;
         for leaf in line.leaves() {
-            let (mark, class) = (leaf.marks, leaf.class);
+            let mark = leaf.marks;
+            let class = leaf.class;
             text.push_str(&format!(
                 "-A ORDEAL-CLASS -d {to}/32 -m mark --mark {mark:#x}/{mask:#x} \
                  -j CLASSIFY --set-class 1:{class:x}\n"
@@ -261,7 +264,8 @@ fn chance(share: u32) -> String {
     if share == PPM_MAX {
         return String::new();
     }
-    let (whole, millionths) = (share / PPM_MAX, share % PPM_MAX);
+    let whole = share / PPM_MAX;
+    let millionths = share % PPM_MAX;
     format!("-m statistic --mode random --probability {whole}.{millionths:06}")
 }
 

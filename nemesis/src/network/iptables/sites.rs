@@ -36,7 +36,8 @@ impl Iptables {
 
     /// Returns the counters of all rules of `fault`, including rules that were already removed.
     pub(super) fn counts(&self, fault: &InstalledFault) -> Result<Vec<RuleCount>, NetworkError> {
-        let (id, mut all) = (fault.id, fault.counted.clone());
+        let id = fault.id;
+        let mut all = fault.counted.clone();
         for (site, saved) in self.at_each(&fault.sites, |namespace, _| self.tools.save(namespace)) {
             let counts = rules::counts(&saved?, id).ok_or(NetworkError::Gone { of: site, id })?;
             all.extend(counts);
@@ -57,7 +58,8 @@ impl Iptables {
         let removed = self.at_each(&fault.sites, |namespace, site| {
             self.remove_at(namespace, site, fault.id, &fault.removal(site, queues))
         });
-        let (mut unhooked, mut last_error) = (BTreeSet::new(), None);
+        let mut unhooked = BTreeSet::new();
+        let mut last_error = None;
         for (site, removed) in removed {
             match removed {
                 Ok(removed) => {

@@ -231,7 +231,7 @@ mod tests {
         let distinct = distinct.map(|text| bound(text).unwrap());
         assert_eq!(std::collections::BTreeSet::from(distinct).len(), 6);
         // A program may use its rewritten address again.
-        assert_eq!(distinct.map(|it| bound(&it.to_string()).unwrap()), distinct);
+        assert_eq!(distinct.map(|ip| bound(&ip.to_string()).unwrap()), distinct);
         let foreign = ["127.64.0.1", "192.0.2.1", "2001:db8::1", "127.64.64.2"];
         assert_eq!(foreign.map(bound), [None; 4]);
     }

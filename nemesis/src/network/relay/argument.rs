@@ -45,7 +45,10 @@ impl<'a> Argument<'a> {
             .read_exact_at(words.as_flattened_mut(), pointer)
             .ok()?;
         let [name, length] = words.map(u64::from_ne_bytes);
-        Self::read(memory, Some(name).filter(|it| *it != 0)?, length)
+        if name == 0 {
+            return None;
+        }
+        Self::read(memory, name, length)
     }
 
     /// Replaces the IP address, and lets the call continue.
@@ -72,7 +75,8 @@ pub(super) fn answer(memory: &File, pointers: [u64; 2], address: SocketAddr) -> 
         &rest,
     ]
     .concat();
-    let (mut capacity, length) = ([0; 4], u32::try_from(bytes.len()).expect("at most 28"));
+    let mut capacity = [0; 4];
+    let length = u32::try_from(bytes.len()).expect("at most 28");
     memory.read_exact_at(&mut capacity, pointers[1])?;
     bytes.truncate(u32::from_ne_bytes(capacity) as usize);
     memory.write_all_at(&bytes, pointers[0])?;

@@ -53,16 +53,20 @@ impl Connection {
     /// Forwards the direction `edge`, from the first of `ports` to the second.
     pub(super) async fn forward(
         &self,
-        (edge, ports): (Edge, [u16; 2]),
+        edge: Edge,
+        ports: [u16; 2],
         mut from: ReadHalf<'_>,
         to: &TcpStream,
     ) -> Result<((), ()), Closed> {
-        let (window, (queue, mut queued)) = (Semaphore::new(WINDOW), mpsc::unbounded_channel());
+        let window = Semaphore::new(WINDOW);
+        let (queue, mut queued) = mpsc::unbounded_channel();
         let receive = async {
-            let (mut changes, mut has_read_all) = (self.matrix.subscribe(), false);
+            let mut changes = self.matrix.subscribe();
+            let mut has_read_all = false;
             for number in (0..=u32::MAX).cycle() {
                 let piece = self.read(edge, &mut from, has_read_all).await;
-                let (size, is_reset) = (piece.as_ref().map_or(0, |it| it.len()), piece.is_none());
+                let size = piece.as_ref().map_or(0, |bytes| bytes.len());
+                let is_reset = piece.is_none();
                 has_read_all = size == 0;
                 let [transmitted, due] = loop {
                     let passage = changes.borrow().cross(edge, ports, Some(number), size);
@@ -92,7 +96,7 @@ impl Connection {
             while let Some((due, piece, _share)) = queued.recv().await {
                 self.wait(edge, due).await;
                 // A partition also stops what is still on its way.
-                drop(changes.wait_for(|it| it.on(edge).passes()).await);
+                drop(changes.wait_for(|matrix| matrix.on(edge).passes()).await);
                 self.deliver(edge, piece, to).await?;
             }
             Ok(())
@@ -109,7 +113,7 @@ impl Connection {
     async fn wait(&self, edge: Edge, time: Instant) {
         if time > Instant::now() {
             let mut changes = self.matrix.subscribe();
-            let healed = changes.wait_for(|it| it.on(edge).links.is_empty());
+            let healed = changes.wait_for(|matrix| matrix.on(edge).links.is_empty());
             drop(timeout_at(time.into(), healed).await);
         }
     }

@@ -90,18 +90,19 @@ impl Engine {
         });
         unused.for_each(|(_, (_, task, _))| task.abort());
         let bound = self.reachable(Udp).into_iter();
-        let results = bound.map(|it| self.proxy(it).map(drop));
+        let results = bound.map(|socket| self.proxy(socket).map(drop));
         results.fold(noted, io::Result::and)
     }
 
     /// Returns the proxy of a socket, and opens it if necessary.
     fn proxy(&mut self, (owner, real): Owned) -> io::Result<Arc<UdpSocket>> {
-        let (key, _context) = ((owner, real.port()), self.runtime.enter());
+        let key = (owner, real.port());
+        let _context = self.runtime.enter();
         if let Some(proxy) = self
             .datagrams
             .proxies
             .get(&key)
-            .and_then(|it| it.0.upgrade())
+            .and_then(|(proxy, ..)| proxy.upgrade())
         {
             return Ok(proxy);
         }
@@ -122,7 +123,8 @@ impl Engine {
         (to, real): Owned,
         bytes: &[u8],
     ) -> io::Result<Option<Datagram>> {
-        let (sender, matrix) = (self.sender(source)?, self.matrix.borrow());
+        let sender = self.sender(source)?;
+        let matrix = self.matrix.borrow();
         let edge = Edge::new(sender.unwrap_or(Endpoint::Clients), to);
         let cross = || matrix.cross(edge, [source.port(), real.port()], None, bytes.len());
         let Some(Ok([_, due])) = matrix.on(edge).passes().then(cross) else {
@@ -130,7 +132,7 @@ impl Engine {
         };
         if sender.is_none() {
             let edges = Node::first(NODES_MAX).map(|from| Edge::new(from, to));
-            let blocked = edges.filter(|it| !matrix.on(*it).cuts.is_empty());
+            let blocked = edges.filter(|edge| !matrix.on(*edge).cuts.is_empty());
             self.datagrams.crossed.extend(blocked);
         }
         drop(matrix);
@@ -148,31 +150,36 @@ impl Engine {
 
     /// Returns the endpoint of the socket `source`, unless it has been closed and may be a node's.
     fn sender(&self, source: SocketAddrV4) -> io::Result<Option<Endpoint>> {
-        let (owner, unbound) = (self.block.owner(*source.ip()), &self.datagrams.unbound);
+        let owner = self.block.owner(*source.ip());
+        let unbound = &self.datagrams.unbound;
         if owner.is_some() || unbound.is_empty() {
             return Ok(owner.or(Some(Endpoint::Clients)));
         }
         let mut rows = read_table("udp", None)?;
-        rows.retain(|it| it.local.port() == source.port());
-        let node = rows.iter().find_map(|it| unbound.get(&it.inode));
+        rows.retain(|row| row.local.port() == source.port());
+        let node = rows.iter().find_map(|row| unbound.get(&row.inode));
         Ok((!rows.is_empty()).then(|| node.copied().unwrap_or(Endpoint::Clients)))
     }
 }
 
 /// Forwards the datagrams that arrive at `proxy` to `socket`.
 async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: Owned) {
-    let (mut changes, mut buffer) = (lock(&engine).matrix.subscribe(), vec![0; 1 << 16]);
+    let mut changes = lock(&engine).matrix.subscribe();
+    let mut buffer = vec![0; 1 << 16];
     // The delayed datagrams, by due time and sequence number.
     let mut delayed = BTreeMap::<(Instant, u64), Datagram>::new();
     for number in 0.. {
-        let first = delayed.keys().next().map(|it| it.0 - Instant::now());
+        let first = delayed.keys().next().map(|(due, _)| *due - Instant::now());
         let mut horizon = Duration::ZERO;
         tokio::select! {
             received = proxy.recv_from(&mut buffer) => {
                 let Ok((size, SocketAddr::V4(source))) = received else { continue };
                 let mut engine = lock(&engine);
                 match engine.receive(source, socket, &buffer[..size]) {
-                    Ok(datagram) => delayed.extend(datagram.map(|it| ((it.due, number), it))),
+                    Ok(Some(datagram)) => {
+                        delayed.insert((datagram.due, number), datagram);
+                    }
+                    Ok(None) => {}
                     Err(_) => engine.failures += 1,
                 }
             }
@@ -180,12 +187,20 @@ async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: Owned) {
             // The end of a packet fault releases datagrams however long their delay is.
             _ = changes.changed() => horizon = Duration::from_secs(u32::MAX.into()),
         }
-        let (now, matrix) = (Instant::now(), changes.borrow());
-        let is_due = |it: &Datagram| it.due <= now || matrix.on(it.edge).links.is_empty();
-        for (_, it) in delayed.extract_if(..(now + horizon, u64::MAX), |_, it| is_due(it)) {
-            if matrix.on(it.edge).passes() {
+        let now = Instant::now();
+        let matrix = changes.borrow();
+        let is_due =
+            |datagram: &Datagram| datagram.due <= now || matrix.on(datagram.edge).links.is_empty();
+        let within_horizon = ..(now + horizon, u64::MAX);
+        for (_, datagram) in delayed.extract_if(within_horizon, |_, datagram| is_due(datagram)) {
+            if matrix.on(datagram.edge).passes() {
                 // A datagram may be lost.
-                let _ = sendto(&it.through, &it.bytes, SendFlags::empty(), &it.target);
+                let _ = sendto(
+                    &datagram.through,
+                    &datagram.bytes,
+                    SendFlags::empty(),
+                    &datagram.target,
+                );
             }
         }
     }

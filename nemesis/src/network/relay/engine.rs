@@ -111,16 +111,22 @@ impl Engine {
 
     /// Lists the nodes' sockets, and makes the relay's own match them.
     pub(super) fn scan(&mut self) {
-        let listed = Listeners::read().map(|it| self.listeners = it);
+        let listed = Listeners::read().map(|listeners| self.listeners = listeners);
         self.gates.retain(|gate| gate.strong_count() > 0);
         let updated = self.update_proxies().and(self.update_entrances());
-        self.failures += u64::from(listed.and(updated).is_err());
+        if listed.is_err() || updated.is_err() {
+            self.failures += 1;
+        }
     }
 
     /// Returns each socket of a node that other endpoints can reach.
     pub(super) fn reachable(&self, kind: Protocol) -> Vec<(Endpoint, SocketAddrV4)> {
-        let sockets = self.listeners.0.iter().filter(|it| it.0 == kind);
-        Vec::from_iter(sockets.filter_map(|(_, it)| Some((self.block.node_on(*it.ip())?, *it))))
+        self.listeners
+            .0
+            .iter()
+            .filter(|(protocol, _)| *protocol == kind)
+            .filter_map(|(_, address)| Some((self.block.node_on(*address.ip())?, *address)))
+            .collect()
     }
 
     /// Returns the first of a node's `own` addresses that has a socket on `port`.
@@ -142,8 +148,11 @@ impl Engine {
 
     /// Closes and opens the gates, and adds the packets that they have dropped to the counters.
     pub(super) fn update_gates(&self) -> io::Result<()> {
-        let (gates, matrix) = (self.gates.iter(), self.matrix.borrow());
-        let results = gates.filter_map(Weak::upgrade).map(|it| it.apply(&matrix));
+        let gates = self.gates.iter();
+        let matrix = self.matrix.borrow();
+        let results = gates
+            .filter_map(Weak::upgrade)
+            .map(|gate| gate.apply(&matrix));
         results.fold(Ok(()), io::Result::and)
     }
 
@@ -171,7 +180,7 @@ impl Engine {
             self.entrances.entry(route).or_default();
         }
         let routes = Vec::from_iter(self.entrances.keys().copied());
-        let results = routes.into_iter().map(|it| self.update_entrance(it));
+        let results = routes.into_iter().map(|route| self.update_entrance(route));
         results.fold(Ok(()), io::Result::and)
     }
 
@@ -223,13 +232,17 @@ impl Engine {
 
     /// Continues an accepted connection to the node, which sees the sender's usual address.
     fn connect(&mut self, route: Route, accepted: (TcpStream, SocketAddr)) -> io::Result<()> {
-        let ((edge, port), (mut near, source)) = (route, accepted);
+        let (edge, port) = route;
+        let (mut near, source) = accepted;
         // A node's attempt has already had its chance, in the system call.
-        let is_refused = edge.from == Clients && self.refuses(edge);
-        let Some(target) = self.target(route).filter(|_| !is_refused) else {
+        if edge.from == Clients && self.refuses(edge) {
+            return near.set_zero_linger();
+        }
+        let Some(target) = self.target(route) else {
             return near.set_zero_linger();
         };
-        let (far, back) = (bind(self.block.public(edge.from), 0)?, edge.reversed());
+        let far = bind(self.block.public(edge.from), 0)?;
+        let back = edge.reversed();
         let gates = [self.gate(&near, &[edge])?, self.gate(&far, &[back])?];
         let scan_soon = Arc::clone(&self.scan_soon);
         let connection = Connection {
@@ -239,11 +252,12 @@ impl Engine {
         };
         tokio::spawn(async move {
             if let Ok(mut far) = far.connect((target, port).into()).await {
-                let (near, far) = (near.split(), far.split());
+                let (from_near, to_near) = near.split();
+                let (from_far, to_far) = far.split();
                 let onward =
-                    connection.forward((edge, [source.port(), port]), near.0, far.1.as_ref());
+                    connection.forward(edge, [source.port(), port], from_near, to_far.as_ref());
                 let back =
-                    connection.forward((back, [port, source.port()]), far.0, near.1.as_ref());
+                    connection.forward(back, [port, source.port()], from_far, to_near.as_ref());
                 if let Err(Closed::InOrder) = tokio::try_join!(onward, back) {
                     return;
                 }
@@ -273,7 +287,7 @@ async fn accept(engine: Shared, route: Route, entrance: TcpListener, _gate: Arc<
     loop {
         let result = match entrance.accept().await {
             Err(closed) if closed.kind() == io::ErrorKind::InvalidInput => return,
-            accepted => accepted.and_then(|it| lock(&engine).connect(route, it)),
+            accepted => accepted.and_then(|accepted| lock(&engine).connect(route, accepted)),
         };
         if result.is_err() {
             lock(&engine).failures += 1;

@@ -44,12 +44,15 @@ impl Gate {
     /// Counts the packets that were dropped since the last call, and closes or opens the gate.
     pub(super) fn apply(&self, matrix: &Matrix) -> io::Result<()> {
         let mut cuts = self.edges.iter().map(|edge| &matrix.on(*edge).cuts[..]);
-        self.close_for(cuts.find(|it| !it.is_empty()).unwrap_or_default())
+        let blocking = cuts.find(|counters| !counters.is_empty());
+        self.close_for(blocking.unwrap_or_default())
     }
 
     fn close_for(&self, cuts: &[Arc<AtomicU64>]) -> io::Result<()> {
-        let (socket, (counters, counted)) = (&self.socket, &mut *lock(&self.counters));
-        let (was_closed, is_closed) = (!counters.is_empty(), !cuts.is_empty());
+        let socket = &self.socket;
+        let (counters, counted) = &mut *lock(&self.counters);
+        let was_closed = !counters.is_empty();
+        let is_closed = !cuts.is_empty();
         if was_closed || is_closed {
             let total = sys::dropped_packets(socket);
             for counter in std::mem::replace(counters, cuts.to_vec()) {

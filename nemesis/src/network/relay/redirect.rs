@@ -65,7 +65,7 @@ impl SubstituteNamespace for Redirector {
         sys::mark_before_exec(command, self.mark.number());
         let mut all = (self.others)();
         all.push(Box::new(self.clone()));
-        filter(all, true).map(|it| it.install_before_exec(command))
+        filter(all, true).map(|filter| filter.install_before_exec(command))
     }
 
     fn mark(&self) -> Mark {
@@ -76,7 +76,9 @@ impl SubstituteNamespace for Redirector {
         let mut engine = lock(&self.engine);
         engine.scan();
         let all = engine.reachable(Protocol::Tcp).into_iter();
-        Vec::from_iter(all.filter(|it| it.0 == self.node).map(|it| it.1))
+        all.filter(|(owner, _)| *owner == self.node)
+            .map(|(_, address)| address)
+            .collect()
     }
 }
 
@@ -143,16 +145,18 @@ impl Redirector {
                 let count = int(third).min(libc::UIO_MAXIOV.unsigned_abs().into());
                 let size = size_of::<libc::mmsghdr>() as u64;
                 let headers = (0..count).map(|index| second.wrapping_add(index * size));
-                let arguments = headers.map(|it| Argument::of_message(memory, it));
+                let arguments = headers.map(|header| Argument::of_message(memory, header));
                 (arguments.collect(), fourth)
             }
             number => {
                 let argument = Argument::read(memory, second, third);
-                return match argument.and_then(|it| Some((it, socket(call)?))) {
+                return match argument.and_then(|argument| Some((argument, socket(call)?))) {
                     None => Ok(SyscallReply::Continue),
-                    Some((it, (_, inode))) if number == libc::SYS_bind => self.bind(&it, inode),
-                    Some((it, (Protocol::Tcp, inode))) => self.connect(&it, inode),
-                    Some((it, (Protocol::Udp, inode))) => self.associate(&it, inode),
+                    Some((argument, (_, inode))) if number == libc::SYS_bind => {
+                        self.bind(&argument, inode)
+                    }
+                    Some((argument, (Protocol::Tcp, inode))) => self.connect(&argument, inode),
+                    Some((argument, (Protocol::Udp, inode))) => self.associate(&argument, inode),
                 };
             }
         };
@@ -161,7 +165,7 @@ impl Redirector {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
         for argument in arguments.iter().flatten() {
-            self.send(argument, socket(call).map_or(0, |it| it.1))?;
+            self.send(argument, socket(call).map_or(0, |(_, inode)| inode))?;
         }
         Ok(SyscallReply::Continue)
     }
@@ -181,7 +185,7 @@ impl Redirector {
                 .and_then(|address| with_port(address, inode)),
             _ => None,
         };
-        match address.map(|it| answer(memory, [call.args[1], call.args[2]], it)) {
+        match address.map(|address| answer(memory, [call.args[1], call.args[2]], address)) {
             Some(Ok(())) => SyscallReply::FakeSuccess,
             _ => SyscallReply::Continue,
         }
@@ -202,12 +206,14 @@ impl Redirector {
             return Ok(SyscallReply::Errno(libc::EADDRNOTAVAIL));
         };
         // The kernel has yet to choose a port for 0.
-        self.remember(inode, Some(argument.address).filter(|it| it.port() > 0));
+        let has_port = argument.address.port() > 0;
+        self.remember(inode, has_port.then_some(argument.address));
         argument.replace(ip)
     }
 
     fn connect(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
-        let (port, block) = (argument.address.port(), self.block);
+        let port = argument.address.port();
+        let block = self.block;
         let ip = match self.destination(argument) {
             Destination::Foreign => return Ok(SyscallReply::Continue),
             Destination::OwnOrMachine(addresses) => {
@@ -254,7 +260,10 @@ impl Redirector {
         let [low, high, ..] = inode.to_le_bytes();
         let invented = SocketAddr::new(ip, u16::from_le_bytes([low, high | 0x80]));
         let bound = self.sockets.get(&inode).copied().unwrap_or(Some(invented));
-        self.remember(inode, bound.map(|it| SocketAddr::new(ip, it.port())));
+        self.remember(
+            inode,
+            bound.map(|address| SocketAddr::new(ip, address.port())),
+        );
     }
 
     /// Connects a UDP socket. Programs do that to learn the address at which others can reach them,
@@ -285,7 +294,8 @@ impl Redirector {
                 .unbound
                 .insert(inode, self.node);
         }
-        let (address, port) = (argument.address, argument.address.port());
+        let address = argument.address;
+        let port = argument.address.port();
         let mut engine = lock(&self.engine);
         // An unbound socket of another node would receive this, at any address of the machine.
         engine.datagrams.sent.insert((self.node, port));
@@ -322,9 +332,10 @@ fn with_port(address: SocketAddr, inode: u64) -> Option<SocketAddr> {
 /// other than TCP is treated like UDP.
 fn socket(call: &Syscall) -> Option<(Protocol, u64)> {
     let descriptor = call.args[0] & u64::from(u32::MAX);
-    let (path, mut name) = (format!("/proc/{}/fd/{descriptor}", call.thread), [0; 32]);
+    let path = format!("/proc/{}/fd/{descriptor}", call.thread);
+    let mut name = [0; 32];
     let length = rustix::fs::getxattr(&path, "system.sockprotoname", &mut name).ok()?;
-    let is_tcp = name[..length].windows(3).any(|it| it == b"TCP");
+    let is_tcp = name[..length].windows(3).any(|part| part == b"TCP");
     let protocol = if is_tcp { Protocol::Tcp } else { Protocol::Udp };
     Some((protocol, fs::metadata(path).ok()?.ino()))
 }

@@ -51,7 +51,8 @@ fn is_inaccessible(error: &io::Error) -> bool {
 fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<(Wiring, Vec<Port>), NetworkError> {
     let (port, mut bounds_tcp_backoff) =
         Port::open_tun(Endpoint::Clients, options.mtu, options.backoff)?;
-    let (mut ports, mut namespaces) = (vec![port], Vec::new());
+    let mut ports = vec![port];
+    let mut namespaces = Vec::new();
     for (namespace, (port, bounds)) in tun_ports(Node::first(nodes), options)? {
         namespaces.push(namespace);
         ports.push(port);

@@ -222,7 +222,8 @@ impl Carrier {
         if !self.passes(matrix, from, to) {
             return;
         }
-        let (mut tracking, mut is_withheld) = (Vec::new(), false);
+        let mut tracking = Vec::new();
+        let mut is_withheld = false;
         for tap in &matrix.taps {
             let segment = packet::segment(Edge::new(endpoint(from), endpoint(to)), packet);
             match segment.map(|segment| tap.inspect(&segment)) {
@@ -258,10 +259,10 @@ impl Carrier {
         // Deliver packets that are already due first, to preserve the order.
         self.deliver_delayed(matrix, due);
         let output = LinkOutput::of(due, packet.to_vec());
-        for bytes in self.cross(matrix, (from, to), output, due) {
+        for bytes in self.cross(matrix, from, to, output, due) {
             if self.passes(matrix, to, from) {
                 let reset = LinkOutput::forged(due, bytes);
-                let replies = self.cross(matrix, (to, from), reset, due);
+                let replies = self.cross(matrix, to, from, reset, due);
                 assert!(
                     replies.is_empty(),
                     "a forged reset never triggers another one"
@@ -275,7 +276,8 @@ impl Carrier {
     fn cross(
         &mut self,
         matrix: &Matrix,
-        (from, to): (usize, usize),
+        from: usize,
+        to: usize,
         mut output: LinkOutput,
         due: Instant,
     ) -> Vec<Vec<u8>> {

@@ -41,7 +41,7 @@ impl DelayQueue {
     /// Returns the latest due time on the edge from port `from` to port `to`.
     pub(super) fn last_due(&self, from: usize, to: usize) -> Option<Instant> {
         let mut packets = self.packets.iter();
-        let ((due, _), _) = packets.rfind(|(_, it)| (it.from, it.to) == (from, to))?;
+        let ((due, _), _) = packets.rfind(|(_, packet)| (packet.from, packet.to) == (from, to))?;
         Some(*due)
     }
 
@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn packets_leave_by_due_time_then_insertion_order() {
-        let (now, mut queue) = (Instant::now(), DelayQueue::default());
+        let now = Instant::now();
+        let mut queue = DelayQueue::default();
         let at = |ms| now + Duration::from_millis(ms);
         for (ms, name) in [(2, b'c'), (1, b'a'), (1, b'b'), (9, b'd')] {
             assert!(queue.push(at(ms), 1, 2, vec![name]));
@@ -86,7 +87,8 @@ mod tests {
 
     #[test]
     fn healed_edge_releases_only_its_own_packets() {
-        let (now, mut queue) = (Instant::now(), DelayQueue::default());
+        let now = Instant::now();
+        let mut queue = DelayQueue::default();
         for (to, name) in [(2, b'a'), (3, b'x'), (2, b'b')] {
             queue.push(now, 1, to, vec![name]);
         }

@@ -47,14 +47,15 @@ mod tests {
     use super::*;
 
     fn samples(text: &str) -> impl Iterator<Item = PacketDisposition> {
-        let (shaping, mut rng) = (text.parse().unwrap(), ChaCha8Rng::seed_from_u64(1));
+        let shaping = text.parse().unwrap();
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
         (0..1000).map(move |_| PacketDisposition::sample(&shaping, &mut rng))
     }
 
     #[test]
     fn effects_are_independent_of_each_other() {
-        let lost = |text| samples(text).map(|it| it.lost);
+        let lost = |text| samples(text).map(|packet| packet.lost);
         assert!(lost("loss 10%").eq(lost("loss 10%, duplicate 50%, delay 1ms")));
-        assert!(samples("loss 100%").all(|it| it.lost && !it.duplicated));
+        assert!(samples("loss 100%").all(|packet| packet.lost && !packet.duplicated));
     }
 }

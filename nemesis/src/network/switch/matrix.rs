@@ -93,7 +93,7 @@ impl FaultTable {
     pub(crate) fn cut(&mut self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         check_nodes(grudge.edges(), self.nodes)?;
         self.next += 1;
-        let counters = CutCounters(grudge.edges().map(|it| (it, Arc::default())).collect());
+        let counters = CutCounters(grudge.edges().map(|edge| (edge, Arc::default())).collect());
         self.cuts.insert(PartitionId(self.next), counters);
         Ok(PartitionId(self.next))
     }
@@ -171,13 +171,14 @@ impl Matrix {
         let segment = Segment {
             edge,
             ports,
-            tcp: number.map(|it| (it, 0, PSH)),
+            tcp: number.map(|sequence| (sequence, 0, PSH)),
             payload,
             // The caller keeps what is withheld.
             bytes: &[],
         };
         let verdicts = Vec::from_iter(self.taps.iter().map(|tap| tap.inspect(&segment)));
-        let (now, mut links) = (Instant::now(), self.on(edge).links.iter());
+        let now = Instant::now();
+        let mut links = self.on(edge).links.iter();
         let passage = if verdicts.contains(&TapVerdict::Withhold) {
             Err(Stop::Withheld)
         } else {

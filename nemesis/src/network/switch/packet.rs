@@ -151,7 +151,8 @@ pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     if flags & RST != 0 {
         return None;
     }
-    let (sequence, acknowledged) = (long_word(segment, 4), long_word(segment, 8));
+    let sequence = long_word(segment, 4);
+    let acknowledged = long_word(segment, 8);
     let offset = usize::from(segment[12] >> 4) * 4;
     let payload = u32::try_from(segment.len().saturating_sub(offset)).expect("a packet is short");
     let length = payload + u32::from(flags & SYN != 0) + u32::from(flags & FIN != 0);
