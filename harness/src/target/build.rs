@@ -104,7 +104,8 @@ pub(crate) fn checksum(path: &Path) -> io::Result<u64> {
     }
     // The files of /proc have no length, so their changing contents do not count.
     let mut file = File::open(path)?.take(metadata.len());
-    let (mut crc, mut buffer) = (Crc::new(), vec![0; 1 << 16]);
+    let mut crc = Crc::new();
+    let mut buffer = vec![0; 1 << 16];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(u64::from(crc.amount()) << 32 | u64::from(crc.sum())),

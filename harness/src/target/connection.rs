@@ -139,7 +139,8 @@ impl ClockOffset {
             i64::try_from(since.as_nanos()).ok()
         };
         let reported_ns = i64::try_from(reported_ns).ok().filter(|ns| *ns > 0)?;
-        let (sent, received) = (nanos(sent)?, nanos(received)?);
+        let sent = nanos(sent)?;
+        let received = nanos(received)?;
         // The round trip is negative if the host's own clock was set back in the meantime.
         let round_trip = u64::try_from(received - sent).ok()?;
         Some(ClockOffset {

@@ -201,7 +201,7 @@ impl Target for Raft {
 
     fn demand(&self, flags: &[String]) -> Option<Demand> {
         // Only Raft has admin commands. Without jitter, split votes may repeat indefinitely.
-        let has_jitter = !flags.iter().any(|it| it == "--election-jitter=none");
+        let has_jitter = !flags.iter().any(|flag| flag == "--election-jitter=none");
         // A node that is partly cut off disrupts or blocks the others unless both of these are on.
         let value = |flag| admin::flag_value(flags, flag);
         let is_off = |flag| value(flag) == Some("off");

@@ -57,7 +57,8 @@ impl RaftClient {
     /// nothing and is retried.
     pub(super) async fn take(&self, limit: usize) -> Reply {
         let mut foreign = ForeignValues::default();
-        let (mut taken, mut attempts) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut attempts = 0;
         while attempts < ATTEMPTS_MAX {
             let seen: GetResponse = match self.post("kv/get", &get(QUEUE)).await {
                 Ok(seen) => seen,
@@ -119,7 +120,10 @@ const LARGE_VALUES_MAX: usize = 60;
 
 /// Returns how many elements from the head of `list` one transaction removes.
 fn batch_size(list: &[Value], limit: usize) -> usize {
-    let values = list.iter().enumerate().filter(|(_, one)| one.is_string());
+    let values = list
+        .iter()
+        .enumerate()
+        .filter(|(_, element)| element.is_string());
     let end = values.map(|(index, _)| index).nth(LARGE_VALUES_MAX);
     end.unwrap_or(list.len()).min(limit)
 }
@@ -175,7 +179,10 @@ mod tests {
             *text = json!("17:500");
         }
         let first = batch_size(&list, usize::MAX);
-        let values = list[..first].iter().filter(|one| one.is_string()).count();
+        let values = list[..first]
+            .iter()
+            .filter(|element| element.is_string())
+            .count();
         assert_eq!(values, LARGE_VALUES_MAX);
         assert_eq!(batch_size(&list[first..], usize::MAX), 2 * LARGE_VALUES_MAX);
     }

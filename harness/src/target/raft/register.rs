@@ -81,7 +81,7 @@ mod tests {
             let current = stored.clone();
             // A request with `expect` is a cas, one with only `value` a write, any other a read.
             let matches = request.get("expect").is_none_or(|old| *old == current);
-            if let Some(new) = request.get("value").filter(|_| matches) {
+            if matches && let Some(new) = request.get("value") {
                 *stored = new.clone();
             }
             let response = json!({

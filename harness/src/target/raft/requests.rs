@@ -68,7 +68,8 @@ impl Capability {
 impl RaftClient {
     /// Performs `request`. `Err` is a `fail` or `info` reply.
     pub(super) async fn execute(&mut self, request: &Request) -> Result<Reply, Reply> {
-        let (operation, value) = ((request.f, request.key), &request.value);
+        let operation = (request.f, request.key);
+        let value = &request.value;
         // An operation on a register or the set is a single HTTP request.
         let is_basic = matches!(
             operation,
@@ -214,7 +215,8 @@ impl RaftClient {
         // The first transaction only reads, so any error in it is a definite failure.
         let seen = self.transact(Vec::new(), reads).await;
         let seen = seen.map_err(|reply| reply.harmless_if(true))?;
-        let (mut guards, mut writes) = (Vec::new(), Vec::new());
+        let mut guards = Vec::new();
+        let mut writes = Vec::new();
         for ((key, op), moved) in accounts.into_iter().zip(&seen.ops).zip([-amount, amount]) {
             let found = value_read(op);
             let current = found.and_then(Value::as_i64).unwrap_or(INITIAL_BALANCE);

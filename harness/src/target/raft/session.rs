@@ -88,7 +88,8 @@ impl RaftClient {
 
     async fn interleave(&self, id: u64, interleaving: Interleaving) {
         let session = SessionRequest { session: id };
-        let acked_below = 1 + u64::from(interleaving == Interleaving::Acknowledged);
+        let acknowledges_first = interleaving == Interleaving::Acknowledged;
+        let acked_below = if acknowledges_first { 2 } else { 1 };
         let next = AddRequest {
             key: UNREAD.to_owned(),
             delta: 1,

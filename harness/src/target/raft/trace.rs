@@ -90,7 +90,9 @@ impl Auditor for TraceAuditor {
             }
         };
         let (audit, violations, activity) = concluded.unwrap_or_default();
-        let liveness = violations.iter().filter(|one| one.invariant.is_liveness());
+        let liveness = violations
+            .iter()
+            .filter(|violation| violation.invariant.is_liveness());
         let liveness_violations = liveness.count();
         let facts = TraceSummary {
             nodes,

@@ -53,7 +53,8 @@ impl System {
 
     /// Returns a probe for a node whose status the client does not report.
     fn basic_probe(&self, node: SocketAddr, deadline: Duration) -> Box<dyn Probe> {
-        let (site, id) = (self.site(), self.node_at(node.ip()));
+        let site = self.site();
+        let id = self.node_at(node.ip());
         match site.role(id) {
             role if role.one_shot || role.image.is_some() && role.port == 0 => {
                 Box::new(ContainerProbe {
@@ -71,7 +72,8 @@ impl System {
         node: SocketAddr,
         deadline: Duration,
     ) -> Option<ProgramProbe> {
-        let (site, protocol) = (self.site(), self.description.client.protocol());
+        let site = self.site();
+        let protocol = self.description.client.protocol();
         let role = site.role(self.node_at(node.ip()));
         let format = StatusFormat {
             reports_leader: role.reports_leader(),

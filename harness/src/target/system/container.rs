@@ -16,15 +16,20 @@ pub(super) const FINISHED: &str = "finished";
 
 /// Returns the container in which a task of a node runs, if the node has one.
 pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
-    let (site, home) = (values.site, values.home());
+    let site = values.site;
+    let home = values.home();
     let role = site.role(values.node);
     let image = values.description.unpacked_image(role)?.to_owned();
     let shared = site.run_dir.join(SHARED);
     let own = [site.dir.clone(), shared.clone(), home.join(ASSERTIONS_DIR)];
-    let (tmpfs, declared): (Vec<_>, Vec<_>) = role.mounts.iter().partition(|it| it.1 == TMPFS);
+    let (tmpfs, declared): (Vec<_>, Vec<_>) =
+        role.mounts.iter().partition(|(_, source)| *source == TMPFS);
     let declared = declared.into_iter();
     let declared = declared.map(|(target, source)| (target.into(), values.fill(source).into()));
-    let all = own.into_iter().map(|it| (it.clone(), it)).chain(declared);
+    let all = own
+        .into_iter()
+        .map(|path| (path.clone(), path))
+        .chain(declared);
     let is_writable =
         |(_, source): &(PathBuf, PathBuf)| source.starts_with(&shared) || source.starts_with(&home);
     let (writable, mounts): (BTreeMap<_, _>, _) = all.partition(is_writable);
@@ -34,7 +39,7 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         hostname: role
             .hostnames
             .first()
-            .map_or_else(|| values.node.to_string(), |it| values.fill(it)),
+            .map_or_else(|| values.node.to_string(), |name| values.fill(name)),
         hosts: hosts(values),
         user: role.user.clone(),
         workdir: role.workdir.clone(),
@@ -53,10 +58,12 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
 
 /// Returns the location of the volume `ROLE:PATH`, as a directory and a path inside it.
 fn volume_of(values: &Placeholders<'_>, source: &str) -> Option<(PathBuf, PathBuf)> {
-    let (site, (role, path)) = (values.site, source.split_once(':')?);
-    let node = site.nodes().find(|it| site.role(*it).name == role)?;
+    let site = values.site;
+    let (role, path) = source.split_once(':')?;
+    let node = site.nodes().find(|node| site.role(*node).name == role)?;
     let mount = site.role(node).mounts.get(path);
-    Some(match mount.and_then(|it| it.strip_prefix("{shared}")) {
+    let shared_name = mount.and_then(|mount| mount.strip_prefix("{shared}"));
+    Some(match shared_name {
         Some(name) => {
             let name = Placeholders { node, ..*values }.fill(name);
             (site.run_dir.join(SHARED), name.into())
@@ -76,7 +83,10 @@ fn resolvable_names(values: &Placeholders<'_>) -> Vec<(Node, Vec<String>)> {
     let taken = Vec::from_iter(values.site.nodes().flat_map(declared));
     let of_node = |node: Node| {
         let mut names = declared(node);
-        names.extend(Some(node.to_string()).filter(|name| !taken.contains(name)));
+        let own_name = node.to_string();
+        if !taken.contains(&own_name) {
+            names.push(own_name);
+        }
         (node, names)
     };
     values.site.nodes().map(of_node).collect()
@@ -84,7 +94,7 @@ fn resolvable_names(values: &Placeholders<'_>) -> Vec<(Node, Vec<String>)> {
 
 /// Returns the node that each name refers to.
 pub(super) fn nodes_by_name(values: &Placeholders<'_>) -> BTreeMap<String, Node> {
-    let each = |(node, names): (Node, Vec<String>)| names.into_iter().map(move |it| (it, node));
+    let each = |(node, names): (Node, Vec<String>)| names.into_iter().map(move |name| (name, node));
     resolvable_names(values)
         .into_iter()
         .flat_map(each)
@@ -102,7 +112,8 @@ fn hosts(values: &Placeholders<'_>) -> String {
 impl System {
     /// Adds `hostnames` to the sandbox's `/etc/hosts`, because a server may refer clients to them.
     pub(super) fn publish_hostnames(&self) -> io::Result<()> {
-        let (site, values) = (self.site(), self.values(Node(1)));
+        let site = self.site();
+        let values = self.values(Node(1));
         if site.roles.iter().all(|role| role.hostnames.is_empty()) {
             return Ok(());
         }
@@ -111,7 +122,9 @@ impl System {
 
     /// Discards what the containers, which have exited, wrote outside their volumes.
     pub(super) fn release_containers(&self) {
-        if let Some(site) = self.site.get().filter(|_| self.description.has_images()) {
+        if let Some(site) = self.site.get()
+            && self.description.has_images()
+        {
             for node in site.nodes() {
                 image::release(&site.home(node));
             }

@@ -382,14 +382,16 @@ impl Description {
 
     /// Returns the minimum cluster size for `options`. Options that are not set use their defaults.
     pub(crate) fn min_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
-        let needed = self.selected(options).map(|it| it.0.min_nodes(it.1));
+        let selected = self.selected(options);
+        let needed = selected.map(|(option, value)| option.min_nodes(value));
         needed.fold(self.nodes.max(self.min_role_nodes()), u32::max)
     }
 
     /// Returns what the system guarantees with `options`.
     pub(crate) fn guarantees_with(&self, options: &BTreeMap<String, String>) -> Guarantees {
         let selected = self.selected(options);
-        let selected = Vec::from_iter(selected.filter_map(|(it, value)| it.guarantees.get(value)));
+        let selected =
+            Vec::from_iter(selected.filter_map(|(option, value)| option.guarantees.get(value)));
         self.guarantees.clone().replaced_by(&selected)
     }
 

@@ -64,7 +64,10 @@ impl Host {
         }
         // Open every source first, because the first mount may hide it.
         let mut mounts = Vec::new();
-        for (directory, name) in PRIVATE.into_iter().filter(|(it, _)| Path::new(it).is_dir()) {
+        for (directory, name) in PRIVATE {
+            if !Path::new(directory).is_dir() {
+                continue;
+            }
             let own = home.join(name);
             fs::create_dir_all(&own)?;
             fs::set_permissions(&own, Permissions::from_mode(0o1777))?;
@@ -101,7 +104,8 @@ fn mount_shared_memory(home: &Path) -> io::Result<()> {
     let lock = File::open(home)?;
     lock.lock()?;
     if directory.metadata()?.dev() == lock.metadata()?.dev() {
-        let (tmpfs, flags) = (Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV);
+        let tmpfs = Some("tmpfs");
+        let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(tmpfs, &directory, tmpfs, flags, None::<&str>)?;
     }
     Ok(())
@@ -124,7 +128,7 @@ pub(super) fn find_user(user: &str) -> Option<(u32, u32)> {
     let known = entry
         .ok()
         .flatten()
-        .map(|it| (it.uid.as_raw(), it.gid.as_raw()));
+        .map(|entry| (entry.uid.as_raw(), entry.gid.as_raw()));
     known.or(number.map(|id| (id, id)))
 }
 
@@ -132,7 +136,8 @@ pub(super) fn find_user(user: &str) -> Option<(u32, u32)> {
 pub(super) fn become_user(user: &str) -> io::Result<()> {
     let unknown = || io::Error::other(format!("user {user} does not exist"));
     let (uid, gid) = find_user(user).ok_or_else(unknown)?;
-    let (real_uid, real_gid) = (geteuid(), getegid());
+    let real_uid = geteuid();
+    let real_gid = getegid();
     // A run without namespaces has only its own user, which will do unless it is root.
     if Mark::of_process(getpid().as_raw()).is_some() {
         let advice = "without namespaces, start ordeal as a user other than root";

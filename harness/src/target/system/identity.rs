@@ -42,9 +42,16 @@ impl Description {
         let roles = self.roles();
         let commands = self.host_commands(&roles);
         let arguments = commands.into_iter().flat_map(|(_, arguments)| arguments);
-        let variables = self.env.values().filter(|_| !self.has_images());
-        let files = self.embedded_files.iter().filter(|_| !self.has_images());
-        let scripts = files.filter(|(name, text)| is_shell_script(name, text));
+        let mut variables = Vec::new();
+        let mut files = Vec::new();
+        // With images, these may name files of a container instead of this machine.
+        if !self.has_images() {
+            variables = Vec::from_iter(self.env.values());
+            files = Vec::from_iter(&self.embedded_files);
+        }
+        let scripts = files
+            .into_iter()
+            .filter(|(name, text)| is_shell_script(name, text));
         let options = self.resolve_options(options).unwrap_or_default();
         let texts = arguments
             .chain(variables)

@@ -24,7 +24,7 @@ impl System {
     pub(super) fn missing_executable(&self, key: &str, program: &str) -> Option<String> {
         let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/"]
             .iter()
-            .any(|it| program.starts_with(it));
+            .any(|prefix| program.starts_with(prefix));
         let program = self.expand_shared(program);
         let is_installed = is_own_file || find_executable(&program).is_some();
         (!is_installed).then(|| format!("{key}: {program} is not installed{}", self.install_hint()))
@@ -36,7 +36,8 @@ impl System {
             .user
             .as_ref()
             .filter(|user| role.image.is_none() && host::find_user(user).is_none())?;
-        let (prefix, hint) = (&role.prefix, self.install_hint());
+        let prefix = &role.prefix;
+        let hint = self.install_hint();
         Some(format!(
             "{prefix}user: this machine has no user {user}{hint}; a number also works"
         ))
@@ -77,7 +78,8 @@ impl System {
             return Ok(None);
         };
         let failed = |cause: &str| {
-            let (name, install) = (&self.description.name, self.install_hint());
+            let name = &self.description.name;
+            let install = self.install_hint();
             let command = command.join(" ");
             format!("{name} does not seem to be installed{install}: `{command}` failed: {cause}")
         };
@@ -151,7 +153,7 @@ mod tests {
         for directory in SERVER_DIRECTORIES {
             let count = directories
                 .iter()
-                .filter(|one| *one == Path::new(directory));
+                .filter(|entry| *entry == Path::new(directory));
             assert!(count.count() >= 1, "{directory} is not in {path:?}");
         }
         let args = ["-c", "echo $PATH"].map(str::to_owned);

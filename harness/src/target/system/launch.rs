@@ -75,9 +75,11 @@ impl Launch {
     /// Returns the instructions for starting a node.
     pub(super) fn of_node(values: &Placeholders<'_>, start: &Start) -> Self {
         let role = values.site.role(values.node);
-        let newer = role.upgrade.as_ref().filter(|_| start.is_upgraded);
-        let join = role.join.as_ref().filter(|_| start.joined.is_some());
-        let command = newer.or(join).unwrap_or(&role.command);
+        let command = match (&role.upgrade, &role.join) {
+            (Some(upgrade), _) if start.is_upgraded => upgrade,
+            (_, Some(join)) if start.joined.is_some() => join,
+            _ => &role.command,
+        };
         let flags = values.start_flags(start);
         let args = command.iter().flat_map(|arg| match arg.as_str() {
             "{flags}" => flags.clone(),
@@ -90,7 +92,7 @@ impl Launch {
         }
         let mut launch = Launch::of_task(values, first, false);
         if let Some(container) = &mut launch.container {
-            container.entrypoint = role.entrypoint.as_ref().map(|it| values.fill_all(it));
+            container.entrypoint = role.entrypoint.as_ref().map(|args| values.fill_all(args));
             container.inherits_command = command.is_empty();
         }
         for (name, sidecar) in &role.sidecars {
@@ -99,7 +101,11 @@ impl Launch {
         }
         let file = |(path, text): (&String, &String)| (values.fill(path).into(), values.fill(text));
         Launch {
-            prepare: role.prepare.iter().map(|it| values.fill_all(it)).collect(),
+            prepare: role
+                .prepare
+                .iter()
+                .map(|args| values.fill_all(args))
+                .collect(),
             config: role.config.iter().map(file).collect(),
             stop_signal: role.stop_signal,
             stop_codes: role.stop_codes.clone(),
@@ -126,7 +132,7 @@ impl Launch {
             home: values.home(),
             env: env.collect(),
             host: (is_on_host && values.description.has_own_hosts()).then(|| host_of(values)),
-            user: role.user.clone().filter(|_| is_on_host),
+            user: if is_on_host { role.user.clone() } else { None },
             container: container::of(values, joins),
             programs: vec![(values.description.name.clone(), args)],
             has_test_commands: values.description.test_commands,
@@ -172,7 +178,7 @@ impl Launch {
     fn begin_preparation(&self) -> io::Result<Option<File>> {
         fs::create_dir_all(&self.data)?;
         let marker = self.home.join(PREPARED);
-        let is_complete = || marker.metadata().is_ok_and(|it| it.len() > 0);
+        let is_complete = || marker.metadata().is_ok_and(|file| file.len() > 0);
         if self.prepare.is_empty() || fs::read_dir(&self.data)?.next().is_some() && is_complete() {
             return Ok(None);
         }
@@ -256,7 +262,9 @@ impl Launch {
         for command in programs.chain(&self.prepare).map(|args| self.command(args)) {
             self.reporting().inspect(&command, self.has_test_commands)?;
         }
-        marker.into_iter().try_for_each(|it| self.prepare(it))?;
+        if let Some(marker) = marker {
+            self.prepare(marker)?;
+        }
         self.configure()?;
         // The first process of a container would ignore every signal that it does not handle.
         let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
@@ -292,7 +300,8 @@ impl Launch {
     /// Runs all processes until one exits or a stop signal arrives, and then stops the rest.
     fn supervise(&self) -> io::Result<ExitCode> {
         // Block the signals before starting any process, so that none is missed.
-        let (signals, stop_signal) = (supervised_signals(), self.stop_signal()?);
+        let signals = supervised_signals();
+        let stop_signal = self.stop_signal()?;
         signals.thread_block()?;
         let mut running: Vec<(Pid, &str)> = Vec::new();
         for (name, args) in &self.programs {
@@ -302,7 +311,8 @@ impl Launch {
             running.push((Pid::from_raw(pid), name));
         }
         let first = running[0].0;
-        let (mut code, mut is_stopping) = (None, false);
+        let mut code = None;
+        let mut is_stopping = false;
         loop {
             let signal = signals.wait()?;
             if signal != Signal::SIGCHLD && !is_stopping {
@@ -353,7 +363,8 @@ impl Launch {
 
 /// Returns the host of a node. All commands of a run see the same entries of the machine's `/tmp`.
 fn host_of(values: &Placeholders<'_>) -> Host {
-    let (site, description) = (values.site, values.description);
+    let site = values.site;
+    let description = values.description;
     let templates = description.templates().into_iter();
     let mut texts: Vec<String> = templates.map(|(_, text)| values.fill(&text)).collect();
     texts.extend_from_slice(values.flags);

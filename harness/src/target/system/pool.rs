@@ -84,7 +84,8 @@ impl Pool {
         let route = (Namespace::name_of_current(), node);
         let PooledProgram { program, users } = self.reserve_slot(route);
         let start = async || {
-            let (log, violation) = (&self.log, &self.violation);
+            let log = &self.log;
+            let violation = &self.violation;
             let started =
                 Program::start(&command(), node, log, violation, self.ready_timeout).await;
             started.map_err(|error| error.to_string())
@@ -241,7 +242,8 @@ mod tests {
         let starts = Arc::new(AtomicUsize::new(0));
         let mut callers = JoinSet::new();
         for _ in 0..9 {
-            let (pool, starts) = (pool.clone(), starts.clone());
+            let pool = pool.clone();
+            let starts = starts.clone();
             let command = move || {
                 starts.fetch_add(1, Ordering::Relaxed);
                 shell("sleep 0.1; echo ready; read line")
@@ -256,7 +258,8 @@ mod tests {
     /// Returns the result of `finish` for a program that prints `response` after its caller has
     /// timed out.
     async fn finish_after_late(response: &str) -> Result<(), ClientError> {
-        let (pool, timeout) = (pool(), Duration::from_millis(50));
+        let pool = pool();
+        let timeout = Duration::from_millis(50);
         let directory = tempfile::tempdir().unwrap();
         let timed_out = directory.path().join("timed-out");
         let wait = format!(

@@ -44,7 +44,8 @@ impl ProgramProbe {
                 // A protocol violation by this program does not end the run. The node merely
                 // appears unresponsive, and the program's stderr is in the log.
                 let violation = ProtocolViolation::default();
-                let (command, log) = (&self.command, &self.log);
+                let command = &self.command;
+                let log = &self.log;
                 let program = Program::start(command, node, log, &violation, READY_TIMEOUT);
                 program.await.ok()?
             }

@@ -256,7 +256,8 @@ impl ProgramTask {
     fn report_hang(&self) {
         let overdue = self.pending.values().min_by_key(|pending| pending.deadline);
         let request = overdue.map(|pending| pending.line.trim());
-        let (name, request) = (&self.name, request.unwrap_or_default());
+        let name = &self.name;
+        let request = request.unwrap_or_default();
         self.violation.record(format!(
             "{name} did not respond to {request}, even {GRACE_PERIOD:?} after the timeout; a \
              client must enforce the timeout itself and respond with `info`"

@@ -63,10 +63,15 @@ impl Reporting {
         let paths = [self.output(), self.directory.clone()];
         command.envs(SDK_VARIABLES.into_iter().zip(paths));
         for name in SANITIZER_VARIABLES {
-            let own = command.get_envs().find(|(it, _)| *it == name);
-            let inherited = || std::env::var_os(name).filter(|_| inherits);
-            let value = own.map_or_else(inherited, |(_, value)| value.map(OsString::from));
-            if let Some(mut value) = value.filter(|it| it.to_string_lossy().contains("log_path")) {
+            let own = command.get_envs().find(|(key, _)| *key == name);
+            let value = match own {
+                Some((_, value)) => value.map(OsString::from),
+                None if inherits => std::env::var_os(name),
+                None => None,
+            };
+            if let Some(mut value) = value
+                && value.to_string_lossy().contains("log_path")
+            {
                 value.push(" log_path=stderr");
                 command.env(name, value);
             }
@@ -79,7 +84,7 @@ impl Reporting {
         let words = [command.get_program()]
             .into_iter()
             .chain(command.get_args());
-        let line = Vec::from_iter(words.map(|it| it.to_string_lossy())).join(" ");
+        let line = Vec::from_iter(words.map(|word| word.to_string_lossy())).join(" ");
         let scripts = scripts(command, &line).into_iter().map(|(path, text)| {
             let is_test = needs_sdk && path.starts_with(crate::target::image::TEST_COMMANDS);
             (path.display().to_string(), text, is_test)
@@ -111,21 +116,30 @@ impl Reporting {
 /// those that these name in turn.
 fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
     let search = command.get_envs().find(|(name, _)| *name == "PATH");
-    let search = std::env::split_paths(search.and_then(|it| it.1).unwrap_or_default());
-    let mut candidates = search.map(|it| it.join(command.get_program()));
-    let program = candidates.find(|it| it.is_file());
+    let search = std::env::split_paths(search.and_then(|(_, value)| value).unwrap_or_default());
+    let mut candidates = search.map(|directory| directory.join(command.get_program()));
+    let program = candidates.find(|path| path.is_file());
     let start = command.get_current_dir().unwrap_or(Path::new(""));
     let mut pending = Vec::from_iter(words(line).map(|word| start.join(word)).chain(program));
-    let mut found = BTreeMap::new();
-    while let Some(path) = pending.pop().filter(|_| found.len() < SCRIPTS_MAX) {
-        let Some(text) = read_script(&path).filter(|_| !found.contains_key(&path)) else {
+    let mut found: BTreeMap<PathBuf, String> = BTreeMap::new();
+    while found.len() < SCRIPTS_MAX
+        && let Some(path) = pending.pop()
+    {
+        if found.contains_key(&path) {
+            continue;
+        }
+        let Some(text) = read_script(&path) else {
             continue;
         };
         // The directory is usually a variable, so look for each name next to this script.
-        let named = words(&text).filter(|it| it.contains('/') || is_sh(Path::new(it)));
+        let named = words(&text).filter(|word| word.contains('/') || is_sh(Path::new(word)));
         for named in BTreeSet::from_iter(named.map(Path::new)) {
-            pending.extend(named.file_name().map(|name| path.with_file_name(name)));
-            pending.extend((named.is_absolute() && is_sh(named)).then(|| named.to_owned()));
+            if let Some(name) = named.file_name() {
+                pending.push(path.with_file_name(name));
+            }
+            if named.is_absolute() && is_sh(named) {
+                pending.push(named.to_owned());
+            }
         }
         found.insert(path, text);
     }
@@ -137,7 +151,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn is_sh(path: &Path) -> bool {
-    path.extension().is_some_and(|it| it == "sh")
+    path.extension().is_some_and(|extension| extension == "sh")
 }
 
 /// Returns the text of the file `path` if it is a shell script.
@@ -145,15 +159,20 @@ fn read_script(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
     // Reading a data file could make the launcher hit a disk fault.
     let may_be_script = is_sh(path) || metadata.permissions().mode() & 0o111 != 0;
-    let mut file = may_be_script.then(|| File::open(path))?.ok()?.take(100);
+    if !may_be_script {
+        return None;
+    }
+    // Read only the start until the file is known to be a script.
+    let mut file = File::open(path).ok()?.take(100);
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).ok()?;
     let first = bytes.split(|byte| *byte == b'\n').next()?;
-    let is_shell = first.starts_with(b"#!") && first.windows(2).any(|it| it == b"sh");
+    let is_shell = first.starts_with(b"#!") && first.windows(2).any(|pair| pair == b"sh");
+    if !is_sh(path) && !is_shell {
+        return None;
+    }
     file.set_limit(SCRIPT_BYTES_MAX);
-    (is_sh(path) || is_shell)
-        .then(|| file.read_to_end(&mut bytes))?
-        .ok()?;
+    file.read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -161,13 +180,17 @@ fn read_script(path: &Path) -> Option<String> {
 /// it to a path outside `directory`. Clearing the whole environment counts only if `needs_sdk`.
 fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a str> {
     let pattern = |text: &str| Regex::new(text).expect("the pattern is valid");
-    let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
+    let lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
     let statements = lines
-        .flat_map(|it| it.split([';', '&', '|']))
+        .flat_map(|line| line.split([';', '&', '|']))
         .map(str::trim);
-    let statements = statements.filter(|it| !it.starts_with("echo "));
+    let statements = statements.filter(|statement| !statement.starts_with("echo "));
     let clears = pattern(r"\b(env +(-i|-|--ignore-environment)|exec +-c) ");
-    let is_cleared = |it: &&str| needs_sdk && clears.is_match(it) && !it.contains("ANTITHESIS_");
+    let is_cleared = |statement: &&str| {
+        needs_sdk && clears.is_match(statement) && !statement.contains("ANTITHESIS_")
+    };
     let cleared = statements.clone().find(is_cleared);
     if cleared.is_some() || !text.contains("ANTITHESIS_") {
         return cleared;
@@ -176,7 +199,9 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
     let variable = pattern(r"^\$\{?(\w+)");
     let is_alias = |value: &str| {
         let assigned = |name: &str| pattern(&format!(r"\b{name}=\S*ANTITHESIS_")).is_match(text);
-        variable.captures(value).is_some_and(|it| assigned(&it[1]))
+        variable
+            .captures(value)
+            .is_some_and(|groups| assigned(&groups[1]))
     };
     SDK_VARIABLES.into_iter().find_map(|name| {
         let removes = pattern(&format!(r"(\bunset .*| -u ?| --unset[ =]){name}\b"));
@@ -189,7 +214,8 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
             let value = assigns.captures(statement);
             let is_derived =
                 statement.matches("ANTITHESIS_").count() > 1 && statement.contains('$');
-            removes.is_match(statement) || !is_derived && value.is_some_and(|it| is_foreign(&it[1]))
+            removes.is_match(statement)
+                || !is_derived && value.is_some_and(|groups| is_foreign(&groups[1]))
         })
     })
 }
@@ -208,7 +234,7 @@ mod tests {
         command.envs(SDK_VARIABLES.map(|name| (name, "/elsewhere")));
         command.envs([("GORACE", "log_path=/a"), ("TSAN_OPTIONS", "verbosity=1")]);
         reporting.connect(&mut command, false);
-        let values = Vec::from_iter(command.get_envs().filter_map(|it| it.1?.to_str()));
+        let values = Vec::from_iter(command.get_envs().filter_map(|(_, value)| value?.to_str()));
         assert!(values[0] == "/n1" && values[1].starts_with("/n1/7-"));
         assert_eq!(values[2..], ["log_path=/a log_path=stderr", "verbosity=1"]);
     }

@@ -41,7 +41,9 @@ impl ProgramResponse {
                 value.as_u64().map(Some).ok_or_else(invalid)
             }
         };
-        let (id, term, log_index) = (number("id")?, number("term")?, number("index")?);
+        let id = number("id")?;
+        let term = number("term")?;
+        let log_index = number("index")?;
         let taken = fields.remove("taken");
         let node = match fields.remove("node") {
             None | Some(Value::Null) => None,
@@ -79,7 +81,9 @@ impl ProgramResponse {
         if taken.is_some() && !reply.outcome.is_info() {
             return Err("`taken` is allowed only together with `info`".to_owned());
         }
-        (reply.term, reply.log_index, reply.taken) = (term, log_index, taken);
+        reply.term = term;
+        reply.log_index = log_index;
+        reply.taken = taken;
         Ok(ProgramResponse { id, node, reply })
     }
 
@@ -112,7 +116,8 @@ impl ProgramResponse {
     /// # Errors
     /// If the result has the wrong type for `request`.
     pub(super) fn into_reply(self, request: &Request) -> Result<Reply, String> {
-        let (mut reply, mut foreign) = (self.reply, ForeignValues::default());
+        let mut reply = self.reply;
+        let mut foreign = ForeignValues::default();
         let is_register_or_set = matches!(
             (request.f, request.key),
             ("read" | "write" | "cas" | "delete", Some(_)) | ("add" | "remove" | "read-set", None)
@@ -274,7 +279,8 @@ mod tests {
 
     #[test]
     fn valid_responses_become_replies() {
-        let declined = |it: bool| json!({ "fail": "no", "declined": it }).to_string();
+        let declined =
+            |is_declined: bool| json!({ "fail": "no", "declined": is_declined }).to_string();
         let with_term = Reply {
             term: Some(2),
             ..Reply::ok(17)
@@ -398,7 +404,9 @@ mod tests {
                     return false;
                 }
             };
-            let replies = requests.iter().map(|one| response.clone().into_reply(one));
+            let replies = requests
+                .iter()
+                .map(|request| response.clone().into_reply(request));
             // A write accepts any result, so every response that parses fits some request.
             replies.filter_map(Result::ok).count() > 0
         });

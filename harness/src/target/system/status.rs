@@ -40,7 +40,11 @@ impl StatusFormat {
             _ if !self.reports_leader => "up",
             Some(true) => "leader",
             Some(false) => "follower",
-            None if self.has_details && fields.get("is_leader").is_some_and(|it| !it.is_null()) => {
+            None if self.has_details
+                && fields
+                    .get("is_leader")
+                    .is_some_and(|value| !value.is_null()) =>
+            {
                 return field::<bool>(fields, "is_leader").map(|_| None);
             }
             None => return Ok(None),
@@ -63,7 +67,8 @@ impl StatusFormat {
         sent: SystemTime,
         status: &mut Status,
     ) -> Result<(), String> {
-        let (report, number) = (&mut status.report, |name| field::<u64>(fields, name));
+        let report = &mut status.report;
+        let number = |name| field::<u64>(fields, name);
         report.term = number("term")?.unwrap_or(0);
         report.applied = number("applied")?;
         report.last = number("last_index")?.or(report.applied).unwrap_or(0);
@@ -94,7 +99,7 @@ impl StatusFormat {
         let nodes = field::<Vec<String>>(fields, name)?.map(|names| {
             let find = |node: &String| {
                 let named = self.hostnames.get(node.split(':').next().unwrap_or(node));
-                named.map_or_else(|| find_node(&self.cluster, name, node), |it| Ok(*it))
+                named.map_or_else(|| find_node(&self.cluster, name, node), |known| Ok(*known))
             };
             names.iter().map(find).collect()
         });

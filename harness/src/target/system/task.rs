@@ -113,7 +113,7 @@ impl Performance<'_> {
         let reason = last_line(&stderr).or_else(|| last_line(&stdout));
         let message = format!(
             "`{shown}` {ending}{}",
-            reason.map_or_else(String::new, |it| format!(": {it}"))
+            reason.map_or_else(String::new, |reason| format!(": {reason}"))
         );
         let is_confirm = self.task.is_confirmation();
         match status.and_then(|status| status.code()) {
@@ -142,7 +142,8 @@ impl Performance<'_> {
     pub(super) async fn request(&self, client: &PooledClient) -> Result<String, TaskError> {
         let site = self.values.site;
         let subjects = self.values.subjects.iter();
-        let mut subjects = subjects.map(|it| json!({"id": it.0, "name": it, "ip": site.ip(*it)}));
+        let mut subjects =
+            subjects.map(|node| json!({"id": node.0, "name": node, "ip": site.ip(*node)}));
         let value = match self.task {
             Task::Custom(name, _) => Some(json!(name)),
             Task::Admin(AdminCommand::Change(_)) => Some(subjects.collect()),
@@ -178,10 +179,8 @@ impl Performance<'_> {
     }
 
     fn log(&self, text: &str) {
-        let (path, node) = (
-            self.values.site.run_dir.join("commands.log"),
-            self.values.node,
-        );
+        let path = self.values.site.run_dir.join("commands.log");
+        let node = self.values.node;
         let entry = format!("--- {} for {node}: {}\n", self.key, text.trim_end());
         // This log is only diagnostic. The writers of the evidence report a full disk.
         let file = File::options().append(true).create(true).open(path);
@@ -205,7 +204,8 @@ fn execute(
 ) -> io::Result<(Option<ExitStatus>, [String; 2])> {
     // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
     let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
-    let (stdout, stderr) = (create()?, create()?);
+    let stdout = create()?;
+    let stderr = create()?;
     let mut command = Command::new("/proc/self/exe");
     Namespace::share_current_boot(&mut command);
     let mut child = command
@@ -215,7 +215,8 @@ fn execute(
         .stderr(stderr.try_clone()?)
         .process_group(0)
         .spawn()?;
-    let (deadline, mut status) = (Instant::now() + timeout, None);
+    let deadline = Instant::now() + timeout;
+    let mut status = None;
     while status.is_none() && Instant::now() < deadline {
         std::thread::sleep(EXIT_INTERVAL);
         status = child.try_wait()?;

@@ -109,7 +109,8 @@ impl ExternalNode {
     }
 
     fn check(&self, node: Node) -> Result<(), SystemError> {
-        let (address, host) = (&self.address, self.host());
+        let address = &self.address;
+        let host = self.host();
         if self.name().is_empty() || address.contains(':') && self.port().is_none() {
             bail!(
                 "external.nodes: {node}: address must be a host name or an IPv4 address, \
@@ -174,7 +175,9 @@ impl External {
         let mut all = Vec::new();
         for (class, commands) in &self.commands {
             for action in ExternalAction::ALL {
-                all.extend(commands.get(action).map(|it| (key(*class, action), it)));
+                if let Some(command) = commands.get(action) {
+                    all.push((key(*class, action), command));
+                }
             }
         }
         all
@@ -269,7 +272,10 @@ pub(crate) fn key_prefix(run_dir: &Path) -> String {
 impl Description {
     /// Returns the number of nodes in `[external]`, or 0 without that table.
     pub(crate) fn external_nodes(&self) -> u32 {
-        let count = self.external.as_ref().map_or(0, |it| it.nodes.len());
+        let count = self
+            .external
+            .as_ref()
+            .map_or(0, |external| external.nodes.len());
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
@@ -286,7 +292,9 @@ impl Description {
             let commands = (own.clone())
                 .or_else(|| external.ssh.as_ref()?.commands(class))
                 .or_else(|| Some(external.containers.as_ref()?.commands(class)));
-            external.commands.extend(commands.map(|it| (class, it)));
+            if let Some(commands) = commands {
+                external.commands.insert(class, commands);
+            }
         }
         if external.ssh.is_some() || external.containers.is_some() {
             let (name, text) = sets::SCRIPT;
@@ -309,7 +317,8 @@ impl Description {
         if let Some(key) = self.key_for_own_nodes() {
             bail!("{key}: this key is for nodes that ordeal starts; remove it, or [external]");
         }
-        if !self.client.command.iter().any(|it| it.contains("{prefix}")) {
+        let client_args = &self.client.command;
+        if !client_args.iter().any(|arg| arg.contains("{prefix}")) {
             let message = "the client of an external cluster must put a prefix before all keys, \
                            so that a run touches no other data; pass it {prefix}";
             return Err(SystemError::at("client.command", message));
@@ -324,7 +333,8 @@ impl Description {
                 bail!("external.nodes: {node} has a role, but there are no [roles]");
             } else if !self.roles.is_empty() && listed.role.as_ref() != Some(expected) {
                 let roles = topology.roles.iter();
-                let order = Vec::from_iter(roles.map(|it| format!("{} {}", it.count, it.name)));
+                let order =
+                    Vec::from_iter(roles.map(|role| format!("{} {}", role.count, role.name)));
                 bail!(
                     "external.nodes: {node} must have `role = \"{expected}\"`; the roles' counts \
                      and order are: {}",

@@ -128,10 +128,11 @@ impl Description {
             let node = site.topology.members(Some(&role.name))[0];
             let values = Placeholders::new(self, options, &site, node);
             for text in role.config.keys() {
-                let (home, shared) = (site.home(node), site.run_dir.join(SHARED));
+                let home = site.home(node);
+                let shared = site.run_dir.join(SHARED);
                 let path = home.join(values.fill(text));
                 let roots = [&home, &shared, &site.dir];
-                if !roots.iter().any(|it| path.starts_with(it)) || climbs(&path) {
+                if !roots.iter().any(|root| path.starts_with(root)) || climbs(&path) {
                     bail!(
                         "{}config.{text}: the path is outside the run directory; start it with \
                          {{data}}/, {{home}}/ or {{dir}}/, and do not use `..`",
@@ -229,7 +230,8 @@ mod tests {
     #[test]
     fn only_small_programs_are_copied_with_the_plan() {
         let directory = tempfile::tempdir().unwrap();
-        let (from, to) = (directory.path().join("from"), directory.path().join("to"));
+        let from = directory.path().join("from");
+        let to = directory.path().join("to");
         fs::create_dir_all(from.join("bin")).unwrap();
         fs::write(from.join("bin/client"), b"\xff").unwrap();
         let large = File::create(from.join("server")).unwrap();
@@ -262,7 +264,7 @@ mod tests {
             assert!(read(path, "b").is_ok(), "{path}");
         }
         let paths = "/etc/x.conf ../x {data}/../../x {home}x /{data}/../x".split(' ');
-        let errors = Vec::from_iter(paths.map(|it| read(it, "b").unwrap_err().to_string()));
+        let errors = Vec::from_iter(paths.map(|path| read(path, "b").unwrap_err().to_string()));
         insta::assert_snapshot!(errors.join("\n"));
         assert!(read("{any}", "/etc/x").is_err() && read("{data}/{any}", "../../x").is_err());
     }

@@ -131,12 +131,12 @@ pub(crate) struct Logs {
 
 impl Logs {
     fn check(&self) -> Result<(), SystemError> {
-        let fail = self.fail.iter().map(|it| ("fail".to_owned(), it));
-        let ignore = self.ignore.iter().map(|it| ("ignore".to_owned(), it));
+        let fail = self.fail.iter().map(|regex| ("fail".to_owned(), regex));
+        let ignore = self.ignore.iter().map(|regex| ("ignore".to_owned(), regex));
         let events = self
             .events
             .iter()
-            .map(|(name, it)| (format!("events.{name}"), it));
+            .map(|(name, regex)| (format!("events.{name}"), regex));
         for (key, pattern) in fail.chain(ignore).chain(events) {
             match Regex::new(pattern) {
                 Err(error) => bail!("logs.{key}: invalid regular expression {pattern:?}: {error}"),

@@ -121,7 +121,8 @@ impl TargetOption {
         value: &str,
         found: &str,
     ) -> Option<&str> {
-        let (needed, found) = (self.needs.get(value)?, parse_version(found));
+        let needed = self.needs.get(value)?;
+        let found = parse_version(found);
         // If the installed version is unknown, leave it to the system to reject the value.
         let is_older = !found.is_empty() && found < parse_version(needed);
         is_older.then_some(needed)
@@ -136,7 +137,7 @@ fn is_number(value: &str) -> bool {
 /// Returns the components of the first dotted version in `text`: `[2, 9, 10]` for `v2.9.10`.
 fn parse_version(text: &str) -> Vec<u64> {
     let candidates = text.split(|c: char| !c.is_ascii_digit() && c != '.');
-    let versions = candidates.map(|one| one.trim_matches('.').split('.').map(str::parse));
+    let versions = candidates.map(|word| word.trim_matches('.').split('.').map(str::parse));
     let mut versions = versions.filter_map(|parts| parts.collect::<Result<Vec<u64>, _>>().ok());
     versions.find(|parts| parts.len() > 1).unwrap_or_default()
 }
@@ -178,8 +179,9 @@ mod tests {
         assert!(wait.check_value("wait", "49").is_ok());
         assert!(option("default = 'a'").check_value("any", "b").is_ok());
         let values = "abc,-1,+1,1.5,, 1,99999999999,50,4294967295".split(',');
-        let errors =
-            Vec::from_iter(values.map(|it| wait.check_value("wait", it).unwrap_err().to_string()));
+        let errors = Vec::from_iter(
+            values.map(|value| wait.check_value("wait", value).unwrap_err().to_string()),
+        );
         insta::assert_snapshot!(errors.join("\n"));
     }
 

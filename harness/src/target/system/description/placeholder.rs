@@ -42,7 +42,8 @@ impl Site {
             addresses: addresses.to_vec(),
             topology: description.topology(members),
             roles: description.roles(),
-            external: (description.external.as_ref()).map_or(Vec::new(), |it| it.nodes.clone()),
+            external: (description.external.as_ref())
+                .map_or(Vec::new(), |external| external.nodes.clone()),
         }
     }
 
@@ -179,8 +180,10 @@ impl<'a> Placeholders<'a> {
     }
 
     fn predefined(&self, name: &str) -> String {
-        let (site, node) = (self.site, self.node);
-        let (role, path) = (site.role(node), |path: &Path| path.display().to_string());
+        let site = self.site;
+        let node = self.node;
+        let role = site.role(node);
+        let path = |path: &Path| path.display().to_string();
         let subjects = |show: &dyn Fn(Node) -> String| {
             Vec::from_iter(self.subjects.iter().copied().map(show)).join(",")
         };

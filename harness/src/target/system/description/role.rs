@@ -143,11 +143,17 @@ impl Role {
     /// Returns the role's commands, each with its key. `sidecars` is that key's spelling.
     pub(super) fn commands(&self, sidecars: &str) -> Vec<(String, &[String])> {
         let mut commands = vec![("command".to_owned(), &self.command)];
-        commands.extend(self.prepare.iter().map(|it| ("prepare".to_owned(), it)));
-        commands.extend(self.bootstrap.iter().map(|it| ("bootstrap".to_owned(), it)));
+        for command in &self.prepare {
+            commands.push(("prepare".to_owned(), command));
+        }
+        for command in &self.bootstrap {
+            commands.push(("bootstrap".to_owned(), command));
+        }
         let optional = [&self.ready, &self.recover, &self.join, &self.upgrade];
         for (key, command) in std::iter::zip(["ready", "recover", "join", "upgrade"], optional) {
-            commands.extend(command.as_ref().map(|it| (key.to_owned(), it)));
+            if let Some(command) = command {
+                commands.push((key.to_owned(), command));
+            }
         }
         for (name, sidecar) in &self.sidecars {
             commands.push((format!("{sidecars}.{name}.command"), &sidecar.command));
@@ -171,7 +177,8 @@ impl Description {
             roles.push(self.top_level_role());
         }
         for role in &mut roles {
-            let (client, serves) = (&self.client, role.serves_clients());
+            let client = &self.client;
+            let serves = role.serves_clients();
             let reports = *role
                 .reports_leader
                 .get_or_insert(serves && client.reports_leader);
@@ -267,7 +274,9 @@ impl Description {
     /// Validates the roles and their references to each other, and that they fit into `nodes`
     /// nodes if that is given.
     pub(crate) fn check_roles(&self, nodes: Option<u16>) -> Result<(), SystemError> {
-        let (roles, top_level, count) = (self.roles(), self.top_level_role(), self.default_nodes());
+        let roles = self.roles();
+        let top_level = self.top_level_role();
+        let count = self.default_nodes();
         let unset = Role {
             name: Topology::DEFAULT_ROLE.to_owned(),
             ..Role::default()
@@ -292,7 +301,8 @@ impl Description {
     }
 
     fn check_role(&self, role: &Role) -> Result<(), SystemError> {
-        let (prefix, count) = (&role.prefix, role.count());
+        let prefix = &role.prefix;
+        let count = role.count();
         check_name(prefix.trim_end_matches('.'), &role.name)?;
         role.check_container()?;
         self.check_volumes_from(role)?;

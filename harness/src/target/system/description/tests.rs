@@ -106,7 +106,8 @@ fn old_and_new_keys_differ_only_in_protocol() {
             store(&description);
             description
         };
-        let (with_old, with_new) = (parse(old, ""), parse(new, ""));
+        let with_old = parse(old, "");
+        let with_new = parse(new, "");
         assert_ne!(with_old, minimal, "{old}");
         assert_eq!(with_old.client.protocol(), Protocol::V1, "{old}");
         assert_eq!(with_new.client.protocol(), Protocol::V2, "{new}");

@@ -59,9 +59,11 @@ impl Description {
     /// If `[times]` sets one of the same values.
     pub(super) fn merge_timing<E: Error>(&mut self) -> Result<bool, E> {
         let timeouts = self.timeouts.take();
-        let (interval, settle) = (self.status_interval.take(), self.settle_time.take());
+        let interval = self.status_interval.take();
+        let settle = self.settle_time.take();
         let has_new_key = timeouts.is_some() || interval.is_some() || settle.is_some();
-        let (from, to) = (timeouts.unwrap_or_default(), &mut self.timing);
+        let from = timeouts.unwrap_or_default();
+        let to = &mut self.timing;
         #[rustfmt::skip]
         let values = [
             ("times.start", "timeouts.startup", from.startup, &mut to.startup),
@@ -91,7 +93,8 @@ impl Description {
 
     /// Returns the target's timeouts and intervals, with defaults for those that are not set.
     pub(crate) fn times(&self) -> Times {
-        let (set, default) = (self.timing, Times::default());
+        let set = self.timing;
+        let default = Times::default();
         let or = |value: Option<Span>, default| value.map_or(default, |span| span.0);
         Times {
             start: or(set.startup, default.start),

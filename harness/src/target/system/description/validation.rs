@@ -39,7 +39,7 @@ impl Description {
             commands.retain(|(other, command)| *other != key || !command.is_empty());
         }
         let bootstrap = self.bootstrap.iter().map(Vec::as_slice);
-        commands.extend(bootstrap.map(|it| ("bootstrap".to_owned(), it)));
+        commands.extend(bootstrap.map(|args| ("bootstrap".to_owned(), args)));
         commands.extend(self.operation_commands());
         // The nodes of an external cluster have no command.
         commands.retain(|(_, command)| self.external.is_none() || !command.is_empty());
@@ -66,7 +66,7 @@ impl Description {
         let mut templates = Vec::from_iter(
             self.env
                 .iter()
-                .map(|(name, it)| (format!("env.{name}"), it.clone())),
+                .map(|(name, text)| (format!("env.{name}"), text.clone())),
         );
         for role in &roles {
             for (key, flags) in [
@@ -77,13 +77,13 @@ impl Description {
                 commands.push((format!("{}{key}", role.prefix), flags));
             }
             templates.extend(role.container_templates());
-            let env = role.env.iter();
-            templates
-                .extend(env.map(|(name, it)| (format!("{}env.{name}", role.prefix), it.clone())));
+            for (name, text) in &role.env {
+                templates.push((format!("{}env.{name}", role.prefix), text.clone()));
+            }
         }
         let args = commands
             .iter()
-            .flat_map(|(key, args)| args.iter().map(|it| (key.clone(), it.clone())));
+            .flat_map(|(key, args)| args.iter().map(|arg| (key.clone(), arg.clone())));
         args.chain(templates).collect()
     }
 
@@ -115,7 +115,8 @@ impl Description {
             .map(String::as_str)
             .chain(LIST_PLACEHOLDERS)
             .chain(NODE_PLACEHOLDERS);
-        let (of_node, topology) = (Vec::from_iter(of_node), self.topology(0));
+        let of_node = Vec::from_iter(of_node);
+        let topology = self.topology(0);
         for (name, list) in &self.lists {
             let checked = template::check(list.parts().0, &of_node);
             checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;

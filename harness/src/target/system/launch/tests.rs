@@ -36,7 +36,7 @@ fn node_with_its_own_host_does_not_inherit_tmpdir() {
     ] {
         let command = minimal(keys).command(&["kv".to_owned()]);
         let change = command.get_envs().find(|(name, _)| *name == "TMPDIR");
-        assert_eq!(change.map(|it| it.1?.to_str()), expected, "{keys}");
+        assert_eq!(change.map(|(_, value)| value?.to_str()), expected, "{keys}");
     }
 }
 
@@ -65,7 +65,8 @@ fn placeholders_expand_for_the_node() {
 #[test]
 fn prepare_repeats_only_after_a_wipe_or_interruption() {
     let home = tempfile::tempdir().unwrap();
-    let (data, count) = (home.path().join("data"), home.path().join("count"));
+    let data = home.path().join("data");
+    let count = home.path().join("count");
     let script = format!(
         "echo x >> {}; touch {}/made",
         count.display(),
@@ -79,10 +80,9 @@ fn prepare_repeats_only_after_a_wipe_or_interruption() {
         ..minimal("")
     };
     let prepared = || {
-        let marker = launch.begin_preparation().unwrap();
-        marker
-            .into_iter()
-            .for_each(|it| launch.prepare(it).unwrap());
+        if let Some(marker) = launch.begin_preparation().unwrap() {
+            launch.prepare(marker).unwrap();
+        }
         launch.configure().unwrap();
         assert_eq!(fs::read_to_string(data.join("conf")).unwrap(), "text");
         fs::read_to_string(&count).unwrap().lines().count()

@@ -54,7 +54,8 @@ impl Process {
         let stdout = child.stdout.take().expect("stdout is piped");
         let mut stderr = child.stderr.take().expect("stderr is piped");
         let tail = Arc::new(Mutex::new(Vec::new()));
-        let (collected, mut log) = (tail.clone(), log.open());
+        let collected = tail.clone();
+        let mut log = log.open();
         let collector = std::thread::Builder::new()
             .name("client log".to_owned())
             .spawn(move || {
@@ -91,7 +92,8 @@ impl Process {
     /// Returns the first line, like [`Process::next_line`], or an error after `limit`. Time in
     /// which the process waits for a CPU does not count, up to ten times the limit in all.
     pub(super) async fn first_line(&mut self, limit: Duration) -> Result<Option<Vec<u8>>, Elapsed> {
-        let (start, mut allowed) = (Instant::now(), limit);
+        let start = Instant::now();
+        let mut allowed = limit;
         loop {
             let line = timeout(allowed.saturating_sub(start.elapsed()), self.next_line()).await;
             allowed = (limit + self.cpu_wait().unwrap_or_default()).min(limit * 10);

@@ -15,9 +15,9 @@ impl Role {
             .entrypoint
             .iter()
             .flatten()
-            .map(|it| ("entrypoint", it));
-        let hostnames = self.hostnames.iter().map(|it| ("hostnames", it));
-        let mounts = self.mounts.values().map(|it| ("mounts", it));
+            .map(|arg| ("entrypoint", arg));
+        let hostnames = self.hostnames.iter().map(|name| ("hostnames", name));
+        let mounts = self.mounts.values().map(|source| ("mounts", source));
         let all = entrypoint.chain(hostnames).chain(mounts);
         all.map(|(key, text)| (format!("{}{key}", self.prefix), text.clone()))
             .collect()
@@ -42,17 +42,17 @@ impl Role {
         if self.one_shot && self.serves_clients() {
             bail!("{prefix}one_shot: requires `serves_clients = false`");
         }
-        let volumes = self.volumes.iter().map(|it| ("volumes", it));
-        let scratch = self.scratch.iter().map(|it| ("scratch", it));
-        let mounts = self.mounts.keys().map(|it| ("mounts", it));
+        let volumes = self.volumes.iter().map(|path| ("volumes", path));
+        let scratch = self.scratch.iter().map(|path| ("scratch", path));
+        let mounts = self.mounts.keys().map(|path| ("mounts", path));
         for (key, path) in volumes.chain(scratch).chain(mounts) {
             if !path.starts_with('/') || climbs(path) {
                 bail!("{prefix}{key}: {path:?} must be an absolute path without `..`");
             }
         }
-        for source in self.mounts.values().filter(|it| *it != TMPFS) {
+        for source in self.mounts.values().filter(|source| *source != TMPFS) {
             let anchors = ["/", "{dir}/", "{shared}"];
-            if !anchors.iter().any(|it| source.starts_with(it)) || climbs(source) {
+            if !anchors.iter().any(|anchor| source.starts_with(anchor)) || climbs(source) {
                 let rule = "must be `tmpfs`, or start with /, {dir}/ or {shared} and have no `..`";
                 bail!("{prefix}mounts: {source:?} {rule}");
             }
@@ -105,7 +105,7 @@ impl Description {
     pub(super) fn check_volumes_from(&self, role: &Role) -> Result<(), SystemError> {
         let key = format!("{}volumes_from", role.prefix);
         for (path, source) in &role.volumes_from {
-            let is_shared = |it: &String| it.starts_with("{shared}");
+            let is_shared = |source: &String| source.starts_with("{shared}");
             if !role.volumes.contains(path) && !role.mounts.get(path).is_some_and(is_shared) {
                 bail!("{key}: {path:?} is not in `volumes`; add it there");
             }
@@ -118,7 +118,8 @@ impl Description {
     }
 
     pub(super) fn check_images(&self) -> Result<(), SystemError> {
-        if let Some(digest) = self.image_digests.values().find(|it| !image::is_digest(it)) {
+        let mut digests = self.image_digests.values();
+        if let Some(digest) = digests.find(|digest| !image::is_digest(digest)) {
             bail!("image_digests: {digest:?} must be `sha256:` and 64 hexadecimal digits");
         }
         Ok(())
@@ -142,8 +143,9 @@ impl Description {
     pub(crate) fn fetch_images(&mut self) -> Result<(), SystemError> {
         for role in self.roles() {
             let prefix = role.prefix;
-            let is_missing =
-                |it: &&String| it.starts_with('/') && !it.contains('{') && !Path::new(it).exists();
+            let is_missing = |source: &&String| {
+                source.starts_with('/') && !source.contains('{') && !Path::new(source).exists()
+            };
             if let Some(source) = role.mounts.values().find(is_missing) {
                 bail!("{prefix}mounts: {source} does not exist; create it, or remove the entry");
             }

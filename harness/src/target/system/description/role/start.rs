@@ -33,12 +33,14 @@ pub(super) fn check_order(roles: &[Role]) -> Result<(), SystemError> {
         // A role is not part of a cycle if it waits for no role, or if no role waits for it.
         let awaited: BTreeSet<&String> = waiting.iter().flat_map(|role| &role.after).collect();
         waiting.retain(|role| {
-            awaited.contains(&role.name) && role.after.iter().any(|it| names.contains(it.as_str()))
+            awaited.contains(&role.name)
+                && role.after.iter().any(|name| names.contains(name.as_str()))
         });
         match waiting.first() {
             None => return Ok(()),
             Some(role) if waiting.len() == names.len() => {
-                let (prefix, names) = (&role.prefix, Vec::from_iter(names).join(", "));
+                let prefix = &role.prefix;
+                let names = Vec::from_iter(names).join(", ");
                 bail!("{prefix}after: the start order of {names} is circular; remove an entry");
             }
             Some(_) => {}
@@ -60,7 +62,8 @@ mod tests {
                     roles.a = { count = 1, command = ['proxy'] }\n[roles.b]\ncommand = ['kv']\n\
                     join = ['kv', 'add']\nfirst_flags = ['init']\nfounder_flags = ['--new']\n\
                     joiner_flags = ['join', '{first_host}={first_ip}']";
-        let (description, options) = (Description::parse(text).unwrap(), BTreeMap::new());
+        let description = Description::parse(text).unwrap();
+        let options = BTreeMap::new();
         let addresses = [1, 2, 3, 4].map(|id| [10, 0, 0, id].into());
         let site = Site::new(&description, [Path::new("/run"); 2], &addresses, 4);
         for (node, is_founder, is_added, expected) in [
