@@ -81,11 +81,15 @@ pub(crate) struct Input<'a> {
 /// If the history cannot be read.
 pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> {
     let survey = Survey::of(input)?;
-    let (plan, record) = (&input.evidence.plan, &input.evidence.record);
+    let plan = &input.evidence.plan;
+    let record = &input.evidence.record;
     let axis = |axis| findings(axis, &survey).map(AxisVerdict::of);
     let optional = |axis: AxisVerdict| (!axis.findings.is_empty()).then_some(axis);
-    let recovered_after = survey.recovery.all_after();
-    let recovered_after = recovered_after.filter(|_| survey.capabilities.has_history);
+    let recovered_after = if survey.capabilities.has_history {
+        survey.recovery.all_after()
+    } else {
+        None
+    };
     let mut verdict = Verdict {
         format: FORMAT,
         ordeal: env!("CARGO_PKG_VERSION").to_owned(),
@@ -151,7 +155,7 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
 ) -> Result<Vec<Group>, E> {
     let kinds = evidence.plan.kinds();
     let class = |invocation: &Event| {
-        let part = workload.and_then(|it| it.part_of(invocation));
+        let part = workload.and_then(|workload| workload.part_of(invocation));
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         is_write.then_some(part.unwrap_or_default())
     };
@@ -183,7 +187,10 @@ fn attach_witnesses(verdict: &mut Verdict, input: &Input<'_>) -> Result<(), Fail
         .chain(&mut verdict.assertions)
         .chain(&mut verdict.trace);
     let mut findings: Vec<&mut Finding> = axes.flat_map(|axis| &mut axis.findings).collect();
-    attach_operations(findings.iter_mut().map(|it| &mut **it), input.history)?;
+    attach_operations(
+        findings.iter_mut().map(|finding| &mut **finding),
+        input.history,
+    )?;
     for finding in findings {
         witness::attach_faults(finding, &record.faults);
     }

@@ -42,7 +42,8 @@ pub(crate) fn check_run(
     workload: &dyn Workload,
     budget: &Budget,
 ) -> Result<CheckedRun, Failure> {
-    let (start, probe) = (Instant::now(), workload.probes(0));
+    let start = Instant::now();
+    let probe = workload.probes(0);
     let generator_status = || {
         let error = workload.error().map(CustomError::Program);
         error.map_or(Ok(()), Err)
@@ -91,9 +92,11 @@ fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
         return false;
     };
     let window_ns = nanos(LOG_WINDOW);
-    let during = match time.filter(|_| logs.has_times()) {
-        Some(Time(ns)) => Time(ns.saturating_sub(window_ns))..Time(ns.saturating_add(window_ns)),
-        None => Time(0)..Time(u64::MAX),
+    let during = match time {
+        Some(Time(ns)) if logs.has_times() => {
+            Time(ns.saturating_sub(window_ns))..Time(ns.saturating_add(window_ns))
+        }
+        _ => Time(0)..Time(u64::MAX),
     };
     logs.nodes().any(|node| {
         let mut is_found = false;
@@ -163,7 +166,8 @@ pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Fai
             )));
         }
         None => {
-            let (name, evidence) = (opened.directory.name(), &opened.evidence);
+            let name = opened.directory.name();
+            let evidence = &opened.evidence;
             check_run(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict
         }
     };

@@ -15,8 +15,10 @@ const ANOMALIES_MAX: usize = 100;
 
 /// Returns the finding, or `None` if the target gave nothing to check.
 pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let (mut properties, mut seen) = (BTreeSet::new(), BTreeSet::new());
-    let (mut violations, mut excused) = (Vec::new(), 0);
+    let mut properties = BTreeSet::new();
+    let mut seen = BTreeSet::new();
+    let mut violations = Vec::new();
+    let mut excused = 0;
     for event in &evidence.events {
         if let NodeEventKind::Assertion(assertion) = &event.kind
             && (assertion.assert_type == AssertionType::Always || !assertion.must_hit)
@@ -92,10 +94,16 @@ pub(super) fn reached(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
     for event in &evidence.events {
         let (name, is_reached) = match &event.kind {
             NodeEventKind::LogEvent { name, .. } => (name, true),
-            NodeEventKind::Assertion(one) if one.must_hit => (&one.message, one.is_reached()),
+            NodeEventKind::Assertion(assertion) if assertion.must_hit => {
+                (&assertion.message, assertion.is_reached())
+            }
             _ => continue,
         };
-        *facts.counts.entry(name.clone()).or_default() += u64::from(is_reached);
+        // An event that was never reached is listed too, with a count of zero.
+        let count = facts.counts.entry(name.clone()).or_default();
+        if is_reached {
+            *count += 1;
+        }
     }
     (!facts.counts.is_empty()).then(|| Check::Events.finding(Validity::Valid, &facts))
 }

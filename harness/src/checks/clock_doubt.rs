@@ -108,14 +108,13 @@ fn doubts_about(failures: &[(Failure, Time)], evidence: &Evidence) -> Vec<ClockD
 
 /// Returns the doubts that cover every failure of progress.
 fn about_progress(survey: &Survey<'_>) -> Vec<ClockDoubt> {
-    let (evidence, record) = (survey.evidence, &survey.evidence.record);
+    let evidence = survey.evidence;
+    let record = &survey.evidence.record;
     let mut failures = Vec::new();
     for crash in unplanned_deaths(evidence) {
-        let (node, pid, is_abort) = (
-            crash.death.node,
-            crash.death.pid,
-            crash.death.is_self_terminated(),
-        );
+        let node = crash.death.node;
+        let pid = crash.death.pid;
+        let is_abort = crash.death.is_self_terminated();
         failures.push((
             Failure::Exit {
                 node,

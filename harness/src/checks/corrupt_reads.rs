@@ -38,7 +38,7 @@ impl CorruptReads {
         } else if self.reading.remove(&event.process)
             && integers(&event.value)
                 .iter()
-                .any(|one| !self.sent.contains(one))
+                .any(|integer| !self.sent.contains(integer))
         {
             self.completions.insert(event.index);
         }

@@ -54,7 +54,8 @@ impl<'a> Coverage<'a> {
     /// Counts `operation`. Operations may arrive in any order. The harness's own probes and final
     /// reads are ignored.
     pub(super) fn record(&mut self, operation: &Operation) {
-        let (plan, end) = (&self.evidence.plan, self.evidence.record.phases.healed.0);
+        let plan = &self.evidence.plan;
+        let end = self.evidence.record.phases.healed.0;
         let worker = operation.invocation.process.0 % plan.process_stride();
         if worker < u64::from(plan.workers()) {
             let request = TimedRequest::of(operation, end, &self.kinds);
@@ -91,14 +92,19 @@ pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
 /// An `unhealed` fault invalidates coverage, because it overlapped every later fault and so the run
 /// did not follow its plan.
 pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
-    let (evidence, series) = (coverage.evidence, coverage.service.classes());
+    let evidence = coverage.evidence;
+    let series = coverage.service.classes();
     let records = &evidence.record.faults;
     let classes = series.iter().map(|class| {
         let planned = class.rounds.len();
-        let confirmed = class.rounds.iter().filter(|it| it.is_confirmed()).count();
+        let confirmed = class
+            .rounds
+            .iter()
+            .filter(|round| round.is_confirmed())
+            .count();
         (class.subject, ClassCount { planned, confirmed })
     });
-    let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|it| it.subject));
+    let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|class| class.subject));
     let unhealed = evidence.record.unhealed().or_else(|| {
         let failed_heals = Unhealed::new(records, ActiveFaults::default());
         (!failed_heals.faults.is_empty()).then_some(failed_heals)
@@ -122,8 +128,8 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     let mut finding = Check::Faults.finding(validity, &facts);
     let started = records
         .iter()
-        .filter(|it| !timing::is_unstarted(evidence, it));
-    let failed = started.filter(|it| !it.effect.is_installed() || !it.healed);
+        .filter(|report| !timing::is_unstarted(evidence, report));
+    let failed = started.filter(|report| !report.effect.is_installed() || !report.healed);
     finding.anomalies = failed.map(fault_anomaly).collect();
     for (class, count) in facts.classes {
         let counts = json!({ "planned": count.planned, "proven": count.confirmed });
@@ -157,8 +163,9 @@ fn unconfirmed(record: &FaultReport) -> UnconfirmedFault {
 
 /// Returns an unknown finding if a fault's trigger never fired. A step does not wait for that.
 pub(super) fn triggers(evidence: &Evidence) -> Option<Finding> {
-    let is_missed =
-        |it: &&FaultReport| it.planned.fault.trigger.is_some() && !it.effect.is_installed();
+    let is_missed = |report: &&FaultReport| {
+        report.planned.fault.trigger.is_some() && !report.effect.is_installed()
+    };
     let facts = unconfirmed(evidence.record.faults.iter().find(is_missed)?);
     Some(Check::Triggers.finding(Validity::Unknown, &facts))
 }

@@ -132,7 +132,8 @@ fn prove_one<'a>(
     history: &'a [Operation],
 ) -> Option<Proof<'a>> {
     operation.success()?;
-    let is_on_lock = |one: &Operation| matches!(one.invocation.f.as_str(), "acquire" | "release");
+    let is_on_lock =
+        |operation: &Operation| matches!(operation.invocation.f.as_str(), "acquire" | "release");
     // In a mix, a lock and a register can have the same key.
     let same_object = |other: &&Operation| {
         other.invocation.key == operation.invocation.key
@@ -141,7 +142,7 @@ fn prove_one<'a>(
     let on_key = Vec::from_iter(history.iter().filter(same_object));
     let has_only = |functions: &[&str]| {
         let mut operations = on_key.iter();
-        operations.all(|one| functions.contains(&one.invocation.f.as_str()))
+        operations.all(|operation| functions.contains(&operation.invocation.f.as_str()))
     };
     if is_on_lock(operation) {
         lock::prove(operation, &on_key)
@@ -189,13 +190,18 @@ impl Diagnosis<'_> {
         }
         // A write that the final read of another node reflects is late, and not lost.
         if self.kind.is_loss() && details::is_write_kept(anomaly) {
-            (self.kind, self.writes) = (AnomalyKind::StaleRead, Vec::new());
+            self.kind = AnomalyKind::StaleRead;
+            self.writes = Vec::new();
         }
     }
 
     fn refine_by_proof(&mut self, excerpt: &Excerpt) {
         let on_key = excerpt.on_key(self.anomaly);
-        let find = |index: &u64| on_key.iter().find(|one| one.invocation.index == *index);
+        let find = |index: &u64| {
+            on_key
+                .iter()
+                .find(|operation| operation.invocation.index == *index)
+        };
         let events = self.anomaly.events.iter().take(WITNESSES_MAX);
         let witnesses = Vec::from_iter(events.filter_map(find));
         let Some((observer, proof)) = prove(self.anomaly, &witnesses, on_key) else {
@@ -207,7 +213,9 @@ impl Diagnosis<'_> {
             Proof::Stale(missed) | Proof::HeldTwice(missed) => {
                 self.missed = Some(missed.invocation.index);
                 // The final reads of a counter show every loss.
-                let is_counter = on_key.iter().any(|one| one.invocation.f == "add");
+                let is_counter = on_key
+                    .iter()
+                    .any(|operation| operation.invocation.f == "add");
                 if !is_counter && register::fits_rollback(observer, missed, on_key) {
                     self.possibly_lost_at = Some(missed.invoked());
                 }

@@ -18,7 +18,7 @@ pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
         let faults = record
             .faults
             .iter()
-            .filter(|it| outage.faults.contains(&it.planned.id));
+            .filter(|report| outage.faults.contains(&report.planned.id));
         Some(EpisodeOutage {
             theme: episode.theme.clone(),
             time: Time(outage.start_ns),
@@ -38,10 +38,12 @@ pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
         Validity::Valid
     };
     let mut finding = Check::Outages.finding(validity, &facts);
-    for outage in outages.iter().filter(|_| facts.is_promised) {
-        let mut anomaly = Anomaly::new("outage", outage);
-        anomaly.faults = outage.faults.iter().map(|it| it.id.into()).collect();
-        finding.anomalies.push(anomaly);
+    if facts.is_promised {
+        for outage in &outages {
+            let mut anomaly = Anomaly::new("outage", outage);
+            anomaly.faults = outage.faults.iter().map(|fault| fault.id.into()).collect();
+            finding.anomalies.push(anomaly);
+        }
     }
     Some(finding)
 }
@@ -55,14 +57,17 @@ pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeR
     }
     let began = |group: &Group| {
         let mut faults = evidence.record.faults.iter();
-        let cause = faults.find(|it| Some(it.planned.id) == group.cause.map(|it| it.fault));
-        let began = cause.and_then(|it| it.window_ns).map(|(start, _)| start);
+        let cause_id = group.cause.map(|cause| cause.fault);
+        let cause = faults.find(|report| Some(report.planned.id) == cause_id);
+        let began = cause
+            .and_then(|report| report.window_ns)
+            .map(|(start, _)| start);
         began.or(group.time.map(|time| time.0))
     };
     let time = verdict.groups.first().and_then(began).unwrap_or(end_ns);
     let episode = episodes
         .iter()
-        .rfind(|it| it.start_ns <= time)
+        .rfind(|episode| episode.start_ns <= time)
         .unwrap_or(&episodes[0]);
     Some(EpisodeRef {
         number: episode.number,

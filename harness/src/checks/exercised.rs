@@ -32,7 +32,8 @@ impl<'a> Exercised<'a> {
     }
 
     pub(super) fn finish(self) -> NotExercised {
-        let (plan, record) = (&self.evidence.plan, &self.evidence.record);
+        let plan = &self.evidence.plan;
+        let record = &self.evidence.record;
         let faults = record.faults.iter();
         let confirmed = faults.filter(|fault| matches!(fault.effect, FaultEffect::Installed(_)));
         let confirmed: BTreeSet<_> = confirmed.map(|fault| fault.planned.fault.class()).collect();

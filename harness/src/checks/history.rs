@@ -39,13 +39,14 @@ impl WorkloadResults {
     }
 
     pub(super) fn findings(&self, axis: Axis) -> impl Iterator<Item = &Finding> {
-        let results = self.results.iter().filter(move |it| it.0 == axis);
+        let results = self.results.iter().filter(move |(other, _)| *other == axis);
         results.map(|(_, result)| &result.finding)
     }
 
     /// Returns the diagrams of the conflicting operations, if any check drew one.
     pub(crate) fn explanation(self) -> Option<String> {
-        let diagrams = Vec::from_iter(self.results.into_iter().filter_map(|it| it.1.explanation));
+        let results = self.results.into_iter();
+        let diagrams = Vec::from_iter(results.filter_map(|(_, result)| result.explanation));
         (!diagrams.is_empty()).then(|| diagrams.join("\n"))
     }
 
@@ -97,7 +98,8 @@ pub(crate) fn check_history(
         return Ok(WorkloadResults::new(results));
     };
     let failed = checks.into_iter().zip(&results);
-    let failed = Vec::from_iter(failed.filter_map(|(check, one)| has_failed(one).then_some(check)));
+    let failed =
+        Vec::from_iter(failed.filter_map(|(check, result)| has_failed(result).then_some(check)));
     let at_risk = around_failures(evidence, crate::time::clock::nanos(window.0));
     if failed.is_empty() || at_risk.0.is_empty() {
         return Ok(WorkloadResults::new(results));
@@ -106,7 +108,8 @@ pub(crate) fn check_history(
         survey(plan.clients.workload.as_str(), history, workload, &at_risk)?;
     permitted.window_ms = window.as_millis();
     let repeated = run(&failed, &at_risk, &corrupt)?;
-    for ((axis, old), new) in results.iter_mut().filter(|it| has_failed(it)).zip(repeated) {
+    let failures = results.iter_mut().filter(|result| has_failed(result));
+    for ((axis, old), new) in failures.zip(repeated) {
         let lost = |result: &CheckResult| result.finding.counts.lost.unwrap_or(0);
         let anomalies = old.finding.anomalies.len() as u64;
         match (axis, new.finding.validity) {
@@ -128,13 +131,16 @@ fn survey(
     workload: &dyn Workload,
     at_risk: &Intervals,
 ) -> Result<(PermittedLosses, BTreeSet<u64>), Failure> {
-    let (mut counts, mut corrupt) = (PermittedLosses::default(), CorruptReads::default());
+    let mut counts = PermittedLosses::default();
+    let mut corrupt = CorruptReads::default();
     for event in history()? {
         let event = event?;
         corrupt.observe(&event, workload.part_of(&event).unwrap_or(name));
         if is_revocable(&event) {
             counts.operations += 1;
-            counts.in_window += u64::from(at_risk.contains(event.time.0));
+            if at_risk.contains(event.time.0) {
+                counts.in_window += 1;
+            }
         }
     }
     Ok((counts, corrupt.completions))
@@ -152,8 +158,10 @@ fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
     for report in &evidence.record.faults {
         let class = report.planned.fault.class();
         let applies = classes.is_empty() || classes.contains(&class);
-        let applies = applies && !matches!(report.effect, FaultEffect::NoEffect(_));
-        match (report.window_ns.filter(|_| applies), class) {
+        if !applies || matches!(report.effect, FaultEffect::NoEffect(_)) {
+            continue;
+        }
+        match (report.window_ns, class) {
             (None, _) => {}
             // These end processes at any time while they are active.
             (Some(active), FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory) => {
@@ -226,7 +234,9 @@ mod tests {
     /// operation at step `n` completes at time `2n + 1`.
     fn history_with_rollback(workload: &dyn Workload, seed: u64) -> Vec<Event> {
         let mut workers = [0, 1, 2].map(|worker| workload.generator(seed, worker));
-        let (mut state, mut saved, mut events) = (Value::Null, Value::Null, Vec::new());
+        let mut state = Value::Null;
+        let mut saved = Value::Null;
+        let mut events = Vec::new();
         let mut perform = |state: &mut Value, process, request: &Request, phase: Option<&str>| {
             let result = workload.apply(state, request);
             let kind = if result.is_some() { "ok" } else { "fail" };
@@ -252,7 +262,9 @@ mod tests {
             let outcome = perform(&mut state, step % 3, &request, None);
             workers[step % 3].learn(&request, &outcome);
         }
-        let cleanup = workers.iter_mut().flat_map(|it| it.final_requests());
+        let cleanup = workers
+            .iter_mut()
+            .flat_map(|worker| worker.final_requests());
         for request in workload.final_requests(&keys).into_iter().chain(cleanup) {
             drop(perform(&mut state, 3, &request, Some("final")));
         }
@@ -263,7 +275,8 @@ mod tests {
     fn rollback_is_permitted_only_within_the_window() {
         for name in WorkloadName::all().filter(|name| !name.is_mix()) {
             let violations = |seed, period| {
-                let (workload, at_risk) = (name.build(3), &Intervals(vec![period]));
+                let workload = name.build(3);
+                let at_risk = &Intervals(vec![period]);
                 let mut view = HistoryView {
                     at_risk,
                     kept: &BTreeSet::new(),
@@ -275,7 +288,7 @@ mod tests {
                 let results = workload
                     .checks()
                     .into_iter()
-                    .map(|it| it.run(&events, &Budget::states(20_000)).unwrap().finding);
+                    .map(|check| check.run(&events, &Budget::states(20_000)).unwrap().finding);
                 Vec::from_iter(results.filter(|finding| finding.validity == Validity::Invalid))
             };
             for seed in 1..=3 {

@@ -55,7 +55,9 @@ impl Tally {
     }
 
     pub(crate) fn finish(mut self) -> Outcomes {
-        self.outcomes.errors.sort_by_key(|it| Reverse(it.count));
+        self.outcomes
+            .errors
+            .sort_by_key(|error| Reverse(error.count));
         self.outcomes.errors.truncate(ERRORS_MAX);
         self.outcomes
     }
@@ -84,7 +86,10 @@ mod tests {
         let outcomes = tally.finish();
         let counts = json!({ "write": { "ok": 0, "fail": 2, "info": 1 } });
         assert_eq!(json!(outcomes.by_operation), counts);
-        let errors = outcomes.errors.iter().map(|it| (&*it.message, it.count));
+        let errors = outcomes
+            .errors
+            .iter()
+            .map(|error| (&*error.message, error.count));
         let expected = [("row 7 is locked", 2), ("timeout", 1)];
         assert_eq!(Vec::from_iter(errors), expected);
     }

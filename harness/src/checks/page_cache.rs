@@ -35,7 +35,7 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
 ) -> Result<Option<Finding>, Failure> {
     let invalid = findings
         .into_iter()
-        .filter(|one| one.validity == Validity::Invalid);
+        .filter(|finding| finding.validity == Validity::Invalid);
     let mut suspects = BTreeSet::<u64>::new();
     for anomaly in invalid.flat_map(|finding| &finding.anomalies) {
         if axis == Axis::Durability {
@@ -75,7 +75,7 @@ pub(super) fn crash_finding(
             lost.any(|lost| (lost.fault, lost.node) == (loss.power_loss_fault, loss.node));
         let outage = faults
             .iter()
-            .find(|one| one.planned.id == loss.power_loss_fault);
+            .find(|report| report.planned.id == loss.power_loss_fault);
         let has_crashed = |(from, to): (u64, u64)| {
             let period = from..=to.saturating_add(NOTICED_WITHIN_NS);
             let mut crashes = crashes.iter();
@@ -83,7 +83,7 @@ pub(super) fn crash_finding(
         };
         has_lost
             && outage
-                .and_then(|one| one.window_ns)
+                .and_then(|report| report.window_ns)
                 .is_some_and(has_crashed)
     };
     let losses = cache_losses(faults).into_iter().map(|(loss, _)| loss);
@@ -113,7 +113,8 @@ fn missing_writes(
     suspects: &BTreeSet<u64>,
     history: impl Iterator<Item = Result<Event, Failure>>,
 ) -> Result<Vec<MissingWrite>, Failure> {
-    let (mut pairing, mut missing) = (Pairing::default(), Vec::new());
+    let mut pairing = Pairing::default();
+    let mut missing = Vec::new();
     let mut registers: BTreeMap<Option<u64>, Vec<RegisterWrite>> = BTreeMap::new();
     for event in history {
         let Some(operation) = pairing.observe(event?) else {
@@ -157,8 +158,8 @@ fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingW
     let result = read.success()?;
     let last = writes
         .iter()
-        .rfind(|one| one.acknowledged < read.invoked())?;
-    let source = writes.iter().rfind(|one| result.value == one.value);
+        .rfind(|write| write.acknowledged < read.invoked())?;
+    let source = writes.iter().rfind(|write| result.value == write.value);
     let is_older =
         result.value.is_null() || source.is_some_and(|source| source.acknowledged < last.invoked);
     is_older.then_some(MissingWrite {
@@ -177,7 +178,7 @@ fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>
     let started = || {
         records
             .iter()
-            .filter_map(|one| Some((Time(one.window_ns?.0), one)))
+            .filter_map(|report| Some((Time(report.window_ns?.0), report)))
     };
     let mut losses = Vec::new();
     for (from, failure) in started().filter(|(_, record)| is_fsync_error(record)) {
@@ -210,7 +211,8 @@ mod tests {
 
     fn record(id: u32, at: u64, fault: &str) -> FaultReport {
         let mut record = crate::tests::record(fault, (at, at + 1));
-        (record.planned.id, record.met_by) = (id, vec![(Node(2), 7)]);
+        record.planned.id = id;
+        record.met_by = vec![(Node(2), 7)];
         record
     }
 
@@ -220,7 +222,8 @@ mod tests {
         let operations = [("write", json!(1)), ("write", json!(2)), ("read", seen)];
         let events = (0_u64..).zip(operations).flat_map(|(number, (f, value))| {
             [(0, "invoke"), (1, "ok")].map(|(step, kind)| {
-                let (index, time) = (2 * number + step, 10 * (number + 1) + step);
+                let index = 2 * number + step;
+                let time = 10 * (number + 1) + step;
                 let event = json!({
                     "index": index, "process": 0, "type": kind, "f": f, "key": 3, "value": value,
                     "time": time,

@@ -41,8 +41,11 @@ fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
     let is_outlasted =
         record.served.iter().all(Option::is_none) && load.worked(start, at.recovered) >= bound;
     let first_end = Time(start.0.saturating_add(nanos(bound)));
-    load.overload(at.last_heal, first_end)
-        .filter(|_| !is_outlasted)
+    if is_outlasted {
+        None
+    } else {
+        load.overload(at.last_heal, first_end)
+    }
 }
 
 /// Returns a finding if some groups did not recover. It is unknown if the machine was overloaded.
@@ -70,8 +73,8 @@ pub(super) fn groups(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
 /// Returns the node exits that no fault excuses.
 pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
     let RunRecord { deaths, faults, .. } = &evidence.record;
-    let is_excused = |it: &NodeDeath| Symptom::Exit(&it.death).is_excused(faults, it.time);
-    deaths.iter().filter(|it| !is_excused(it)).collect()
+    let is_excused = |exit: &NodeDeath| Symptom::Exit(&exit.death).is_excused(faults, exit.time);
+    deaths.iter().filter(|exit| !is_excused(exit)).collect()
 }
 
 /// Returns an invalid finding if any node exited unexpectedly, even if the cluster stayed
@@ -101,7 +104,8 @@ pub(super) fn deaths(survey: &Survey<'_>) -> Option<Finding> {
 
 /// Returns a finding if a failed fsync may have caused an unexpected exit.
 pub(super) fn crash_cause(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let (crashes, record) = (unplanned_deaths(evidence), &evidence.record);
+    let crashes = unplanned_deaths(evidence);
+    let record = &evidence.record;
     page_cache::crash_finding(&crashes, &record.faults, &record.lost_files)
 }
 

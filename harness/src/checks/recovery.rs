@@ -83,7 +83,9 @@ impl<'a> RecoveryObserver<'a> {
     /// Starts a pass. `probe` holds the write and the read that a node must serve.
     pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
         let plan = &evidence.plan;
-        let kinds = probe.each_ref().map(|it| ProbedKind::of(it, plan));
+        let kinds = probe
+            .each_ref()
+            .map(|request| ProbedKind::of(request, plan));
         let last_heal = evidence.record.phases.last_heal;
         let bound = evidence.record.recovery_bound(plan.phases.recovery_bound.0);
         RecoveryObserver {
@@ -115,7 +117,7 @@ impl<'a> RecoveryObserver<'a> {
         if record.has_died_out {
             // The other nodes were not given the time to serve, because they could not have.
             for (node, recovery) in (1..).map(Node).zip(&mut recovery.nodes) {
-                if record.deaths.iter().all(|it| it.death.node != node) {
+                if record.deaths.iter().all(|exit| exit.death.node != node) {
                     recovery.promptness = Promptness::Untested;
                 }
             }
@@ -132,8 +134,11 @@ impl Recovery {
             return None;
         }
         let served = |node: &NodeRecovery| {
-            node.served_after
-                .filter(|_| !node.promptness.is_unavailable())
+            if node.promptness.is_unavailable() {
+                None
+            } else {
+                node.served_after
+            }
         };
         let mut nodes = self.nodes.iter();
         nodes.try_fold(Duration::ZERO, |all, node| Some(all.max(served(node)?)))
@@ -176,7 +181,9 @@ impl Recovery {
     pub(crate) fn finding(&self, overload: Option<Overload>) -> Finding {
         let failed = self.nodes_with(Promptness::is_violation);
         let anomalies = failed.iter().map(|node| self.anomaly(*node)).collect();
-        let has_exited = !self.nodes_with(|it| it == Promptness::Exited).is_empty();
+        let has_exited = !self
+            .nodes_with(|promptness| promptness == Promptness::Exited)
+            .is_empty();
         let (validity, outcome) = match (self.unhealed.clone(), self.all_after()) {
             (Some(unhealed), _) => (Validity::Unknown, RecoveryOutcome::Skipped { unhealed }),
             (None, Some(after)) if failed.is_empty() => {
@@ -190,13 +197,16 @@ impl Recovery {
             _ if has_exited => (Validity::Invalid, RecoveryOutcome::ProcessExited { failed }),
             _ => (Validity::Invalid, RecoveryOutcome::NotRecovered { failed }),
         };
-        let overload =
-            overload.filter(|_| validity == Validity::Invalid && !self.rules_out_overload());
+        let overload = if validity == Validity::Invalid && !self.rules_out_overload() {
+            overload
+        } else {
+            None
+        };
         let facts = RecoverySummary {
             nodes: self.nodes.len(),
             bound_ms: millis(self.bound),
             outcome,
-            untested: self.nodes_with(|it| it == Promptness::Untested),
+            untested: self.nodes_with(|promptness| promptness == Promptness::Untested),
             tcp_backoff_ms: self.backoff_ms,
             overload,
         };

@@ -30,7 +30,8 @@ fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
 /// Checks that every step ran.
 pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let planned = evidence.plan.faults.steps().len();
-    let (steps, interrupted) = (&evidence.steps, evidence.record.interrupted.is_some());
+    let steps = &evidence.steps;
+    let interrupted = evidence.record.interrupted.is_some();
     let has_run = |event: &&StepEvent| matches!(event.what, StepStatus::Met | StepStatus::Failed);
     let completed = steps.iter().filter(has_run).count();
     let missed = failed_steps(steps, StepStatus::Missed);

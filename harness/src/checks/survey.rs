@@ -33,7 +33,8 @@ pub(super) struct Survey<'a> {
 impl<'a> Survey<'a> {
     pub(super) fn of(input: &'a Input<'a>) -> Result<Self, Failure> {
         let evidence = input.evidence;
-        let (mut outcomes, mut tally) = (OutcomeCounts::default(), Tally::default());
+        let mut outcomes = OutcomeCounts::default();
+        let mut tally = Tally::default();
         let mut coverage = Coverage::new(evidence, input.workload);
         let mut recovery = RecoveryObserver::new(evidence, &input.probe);
         let mut exercised = Exercised::new(evidence, input.workload);
@@ -50,7 +51,9 @@ impl<'a> Survey<'a> {
             tally.count(&event);
             if let Some(operation) = pairing.observe(event) {
                 record(&operation);
-                measurements.iter_mut().for_each(|it| it.record(&operation));
+                measurements
+                    .iter_mut()
+                    .for_each(|measurement| measurement.record(&operation));
             }
         }
         pairing.into_pending().for_each(|pending| record(&pending));
@@ -106,8 +109,11 @@ impl OutcomeCounts {
             EventKind::Info => self.all.info += 1,
         }
         if event.phase.as_deref() == Some("final") {
-            self.final_reads_ok += u64::from(is_ok);
-            self.final_reads_failed += u64::from(!is_ok);
+            if is_ok {
+                self.final_reads_ok += 1;
+            } else {
+                self.final_reads_failed += 1;
+            }
         }
     }
 }

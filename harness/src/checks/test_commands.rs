@@ -24,10 +24,11 @@ pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
 /// the drivers of a template that has none.
 pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
     let faults = evidence.record.faults.iter();
-    let faults =
-        faults.filter(|it| it.effect.is_installed() && !it.planned.fault.is_background_latency());
+    let faults = faults.filter(|report| {
+        report.effect.is_installed() && !report.planned.fault.is_background_latency()
+    });
     let first_fault = faults
-        .filter_map(|it| Some(it.window_ns?.0))
+        .filter_map(|report| Some(report.window_ns?.0))
         .min()
         .unwrap_or(0);
     let events = evidence
@@ -44,7 +45,8 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
         });
     let has_drivers = events.clone().any(|(_, _, kind, _)| kind.is_driver());
     let mut commands: BTreeMap<String, CommandCounts> = BTreeMap::new();
-    let (mut has_driven, mut unfinished) = (false, None);
+    let mut has_driven = false;
+    let mut unfinished = None;
     for (time, name, kind, outcome) in events {
         let counts = commands.entry(name.clone()).or_default();
         match outcome {
@@ -68,8 +70,10 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
     } else {
         Validity::Unknown
     };
-    let is_evaluated =
-        |it: &&NodeEvent| matches!(&it.kind, NodeEventKind::Assertion(one) if one.hit);
+    let is_evaluated = |event: &&NodeEvent| match &event.kind {
+        NodeEventKind::Assertion(assertion) => assertion.hit,
+        _ => false,
+    };
     let facts = CommandCoverage {
         assertions: evidence.events.iter().filter(is_evaluated).count(),
         commands,

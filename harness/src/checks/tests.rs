@@ -37,7 +37,8 @@ struct Run {
 /// Returns a confirmed fault that is active between two times in milliseconds.
 fn fault(id: u32, text: &str, (from, to): (u64, u64)) -> FaultReport {
     let mut fault = record("isolate n2", (from * MS, to * MS));
-    (fault.planned.id, fault.planned.fault) = (id, text.parse().unwrap());
+    fault.planned.id = id;
+    fault.planned.fault = text.parse().unwrap();
     fault.effect = record("kill n2", (0, 0)).effect;
     fault.nodes = vec![Node(if text.contains("leader") { 1 } else { 2 })];
     fault
@@ -95,7 +96,7 @@ impl Run {
     }
 
     fn perform(&mut self, ms: u64, f: &str, value: u64, phase: Option<&str>) {
-        let argument = Some(value).filter(|_| f == "write");
+        let argument = (f == "write").then_some(value);
         for (kind, value, time) in [("invoke", argument, ms), ("ok", Some(value), ms + 1)] {
             self.events.push(parse(json!({
                 "index": self.events.len(), "time": time * MS, "process": ms / 50 % 2, "type": kind,
@@ -107,8 +108,11 @@ impl Run {
 
     /// Makes the operations fail that `select` accepts, given their name and time in milliseconds.
     fn fail(&mut self, select: impl Fn(&str, u64) -> bool) {
-        let ends = self.events.iter_mut().filter(|it| it.kind == EventKind::Ok);
-        for event in ends.filter(|it| select(&it.f, it.time.0 / MS - 1)) {
+        let ends = self
+            .events
+            .iter_mut()
+            .filter(|end| end.kind == EventKind::Ok);
+        for event in ends.filter(|end| select(&end.f, end.time.0 / MS - 1)) {
             event.kind = EventKind::Fail;
         }
     }
@@ -142,7 +146,8 @@ impl Run {
 
     /// Adds an event of n2 at `ms`.
     fn emit(&mut self, ms: u64, mut event: Value) {
-        (event["time"], event["node"]) = (json!(ms * MS), json!("n2"));
+        event["time"] = json!(ms * MS);
+        event["node"] = json!("n2");
         self.evidence.events.push(parse(event));
     }
 
@@ -157,7 +162,8 @@ impl Run {
     fn verdict(&self) -> Verdict {
         let history: History<'_> =
             &|| Ok(Box::new(self.events.clone().into_iter().map(Ok)) as Events);
-        let (evidence, workload) = (&self.evidence, &*self.workload);
+        let evidence = &self.evidence;
+        let workload = &*self.workload;
         let results = match self.own.clone() {
             Some([consistency, durability]) => WorkloadResults::new(vec![
                 (Axis::Consistency, consistency.into()),
@@ -201,9 +207,12 @@ fn outline(verdict: &Verdict) -> Vec<String> {
 /// only a clean run has.
 fn outcome(verdict: &Verdict) -> String {
     let own = outline(verdict);
-    let added = own.iter().filter(|it| !CLEAN.contains(&it.as_str()));
-    let is_absent = |name: &&&str| !own.iter().any(|it| it.starts_with(**name));
-    let removed = CLEAN.iter().filter(is_absent).map(|it| format!("-{it}"));
+    let added = own.iter().filter(|label| !CLEAN.contains(&label.as_str()));
+    let is_absent = |name: &&&str| !own.iter().any(|label| label.starts_with(**name));
+    let removed = CLEAN
+        .iter()
+        .filter(is_absent)
+        .map(|name| format!("-{name}"));
     let mut words = vec![verdict.exit().code().to_string()];
     words.extend(added.cloned().chain(removed));
     words.join(" ")

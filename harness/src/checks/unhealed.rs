@@ -40,7 +40,8 @@ pub(crate) fn member_doubt(
     // A change that was committed and undone supersedes the earlier ones.
     let last =
         changes.rfind(|record| record.effect.is_installed() || may_change_members(record))?;
-    let (statuses, original): (_, BTreeSet<Node>) = (statuses(), nodes.iter().copied().collect());
+    let statuses = statuses();
+    let original: BTreeSet<Node> = nodes.iter().copied().collect();
     let leaders = statuses.iter().filter(|status| status.leads);
     if let Some(leader) = leaders.max_by_key(|status| status.term) {
         let voters = leader.voters.iter().copied().collect();
@@ -58,14 +59,16 @@ mod tests {
 
     fn record(fault: &str, healed: bool) -> [FaultReport; 1] {
         let mut record = crate::tests::record(fault, (0, 0));
-        (record.effect, record.healed) = (FaultEffect::Indeterminate(String::new()), healed);
+        record.effect = FaultEffect::Indeterminate(String::new());
+        record.healed = healed;
         [record]
     }
 
     #[test]
     fn fault_remains_if_it_is_active_or_its_backend_failed() {
         let [none, mut partition, mut down] = [(); 3].map(|()| ActiveFaults::default());
-        (partition.partitions, down.down) = (1, vec![Node(1)]);
+        partition.partitions = 1;
+        down.down = vec![Node(1)];
         assert!(has_remaining_fault(&[], &partition));
         assert!(has_remaining_fault(&record("pause n3", false), &none));
         assert!(!has_remaining_fault(&record("isolate n2", true), &none));
@@ -81,7 +84,8 @@ mod tests {
             voters: Node::first(voters).collect(),
             ..NodeStatus::default()
         };
-        let (voters, unreadable) = (vec![Node(1), Node(2)], Some(MemberDoubt::Unreadable));
+        let voters = vec![Node(1), Node(2)];
+        let unreadable = Some(MemberDoubt::Unreadable);
         let changed = Some(MemberDoubt::Changed { voters });
         for (fault, statuses, expected) in [
             ("shrink n3", &[(false, 3), (true, 2)][..], changed),

@@ -54,7 +54,8 @@ pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
             found.insert(operation.event, operation);
         }
     };
-    let (mut pairing, mut placeholders) = (Pairing::default(), Placeholders::default());
+    let mut pairing = Pairing::default();
+    let mut placeholders = Placeholders::default();
     for event in history()? {
         pairing
             .observe(restore_values(event?, &mut placeholders))
@@ -70,7 +71,7 @@ pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
         for node in anomaly
             .operations
             .iter()
-            .filter_map(|one| one.node.as_ref())
+            .filter_map(|operation| operation.node.as_ref())
         {
             if !anomaly.nodes.contains(node) {
                 anomaly.nodes.push(node.clone());
@@ -89,8 +90,12 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
         .filter(|anomaly| anomaly.faults.is_empty())
     {
         let operations = anomaly.operations.iter();
-        let intervals =
-            operations.map(|one| (one.invoked.0, one.completed.unwrap_or(one.invoked).0));
+        let intervals = operations.map(|operation| {
+            (
+                operation.invoked.0,
+                operation.completed.unwrap_or(operation.invoked).0,
+            )
+        });
         let instant = details::time(anomaly).map(|time| (time.0, time.0));
         let intervals: Vec<(u64, u64)> = intervals.chain(instant).collect();
         let is_active = |fault: &&FaultReport| {

@@ -22,7 +22,8 @@ impl FromStr for Capacity {
         });
         let bytes = bytes.filter(|bytes| CAPACITY.contains(bytes));
         bytes.map(Capacity).ok_or_else(|| {
-            let (min, max) = (Capacity(*CAPACITY.start()), Capacity(*CAPACITY.end()));
+            let min = Capacity(*CAPACITY.start());
+            let max = Capacity(*CAPACITY.end());
             format!("invalid disk capacity {text:?}: expected {min} to {max}, such as 8GiB")
         })
     }

@@ -77,24 +77,28 @@ impl Guarantees {
     /// have the same entry, the result promises only what all of them do.
     pub(crate) fn replaced_by(mut self, overrides: &[&Guarantees]) -> Guarantees {
         let mut named: BTreeMap<WorkloadName, Vec<Level>> = BTreeMap::new();
-        for (workload, level) in overrides.iter().flat_map(|one| &one.levels) {
+        for (workload, level) in overrides.iter().flat_map(|table| &table.levels) {
             named.entry(*workload).or_default().push(*level);
         }
         for (workload, named) in named {
             let mut levels = levels_of(workload).into_iter();
-            let common = levels.find(|level| named.iter().all(|one| one.implies(*level)));
+            let common = levels.find(|level| named.iter().all(|other| other.implies(*level)));
             // Only levels for objects can lack a common weaker one.
             let common = common.unwrap_or(Level::Eventual);
             self.levels.insert(workload, common);
         }
-        let windows = Vec::from_iter(overrides.iter().filter(|one| one.loss_window.is_some()));
-        if let Some(longest) = windows.iter().map(|one| one.loss_window).max() {
-            let is_limited = windows.iter().all(|one| !one.loss_faults.is_empty());
-            let faults = windows.iter().flat_map(|one| &one.loss_faults);
+        let windows = Vec::from_iter(overrides.iter().filter(|table| table.loss_window.is_some()));
+        if let Some(longest) = windows.iter().map(|table| table.loss_window).max() {
+            let is_limited = windows.iter().all(|table| !table.loss_faults.is_empty());
+            let faults = windows.iter().flat_map(|table| &table.loss_faults);
             self.loss_window = longest;
-            self.loss_faults = faults.copied().filter(|_| is_limited).collect();
+            // A window that names no faults applies to all of them.
+            self.loss_faults.clear();
+            if is_limited {
+                self.loss_faults.extend(faults.copied());
+            }
         }
-        let mut texts = overrides.iter().map(|one| one.documented_loss.clone());
+        let mut texts = overrides.iter().map(|table| table.documented_loss.clone());
         self.documented_loss = texts.find_map(|text| text).or(self.documented_loss);
         self
     }
@@ -134,7 +138,12 @@ impl Guarantees {
             }
         }
         let all = join(workloads);
-        match (requested.first().filter(|_| applied.is_empty()), workloads) {
+        let rejected = if applied.is_empty() {
+            requested.first()
+        } else {
+            None
+        };
+        match (rejected, workloads) {
             (None, _) => self.levels.extend(applied),
             (Some((Some(name), _)), _) => {
                 return Err(format!("the run has no {name} workload, only {all}"));
@@ -169,7 +178,7 @@ impl Guarantees {
     /// Describes the levels other than the strictest: `sequential (register), eventual (set)`.
     pub(crate) fn describe_levels(&self) -> Option<String> {
         let each = Level::ALL.iter().filter_map(|(name, level)| {
-            let at_level = self.levels.iter().filter(|(_, one)| *one == level);
+            let at_level = self.levels.iter().filter(|(_, other)| *other == level);
             let weaker = at_level.filter(|(workload, _)| strictest(**workload) != Some(*level));
             let workloads = Vec::from_iter(weaker.map(|(workload, _)| *workload));
             (!workloads.is_empty()).then(|| format!("{name} ({})", join(&workloads)))

@@ -86,7 +86,11 @@ pub(crate) fn meant<'a>(
         return Ok(exact);
     }
     let prefixed = known.iter().filter(|name| name.starts_with(word));
-    let prefixed: Vec<&str> = prefixed.filter(|_| !word.is_empty()).copied().collect();
+    let prefixed: Vec<&str> = if word.is_empty() {
+        Vec::new()
+    } else {
+        prefixed.copied().collect()
+    };
     match prefixed[..] {
         [only] => Ok(only),
         _ => Err(UnknownName::new(kind, word, &prefixed, &known)),

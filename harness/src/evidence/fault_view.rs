@@ -74,13 +74,14 @@ impl FaultView {
     /// Joins each of `faults` with the later ones that repeat it before it has ended, since a node
     /// that is isolated twice over is cut off without a break.
     pub(crate) fn joined(faults: &[Self]) -> Vec<Self> {
-        let mut sorted = Vec::from_iter(faults.iter().filter(|it| it.installed.is_some()));
+        let mut sorted = Vec::from_iter(faults.iter().filter(|fault| fault.installed.is_some()));
         sorted.sort_by_key(|fault| fault.installed);
         let mut joined: Vec<FaultView> = Vec::new();
         for fault in sorted {
-            let is_continued = |it: &&mut FaultView| {
-                let is_alike = (&it.notation, &it.nodes) == (&fault.notation, &fault.nodes);
-                it.healed > fault.installed && is_alike && it.status == fault.status
+            let is_continued = |earlier: &&mut FaultView| {
+                let is_alike =
+                    (&earlier.notation, &earlier.nodes) == (&fault.notation, &fault.nodes);
+                earlier.healed > fault.installed && is_alike && earlier.status == fault.status
             };
             match joined.iter_mut().rfind(is_continued) {
                 Some(first) => first.healed = fault.healed.and(first.healed.max(fault.healed)),
@@ -111,8 +112,8 @@ impl FaultView {
         };
         let lost_data = match record.effect.proof() {
             Some(Confirmation::PowerLost { nodes }) => {
-                let changed = nodes.iter().filter(|it| it.lost != Lost::default());
-                changed.map(|it| it.killed.node).collect()
+                let changed = nodes.iter().filter(|node| node.lost != Lost::default());
+                changed.map(|node| node.killed.node).collect()
             }
             Some(Confirmation::Damaged { .. }) => record.nodes.clone(),
             _ => Vec::new(),
@@ -132,10 +133,10 @@ impl FaultView {
                     .saturating_add(planned.at_ms.saturating_mul(1_000_000)),
             ),
             installed: record.window_ns.map(|(from, _)| Time(from)),
-            healed: record
-                .window_ns
-                .filter(|_| record.healed)
-                .map(|(_, to)| Time(to)),
+            healed: match record.window_ns {
+                Some((_, to)) if record.healed => Some(Time(to)),
+                _ => None,
+            },
             status,
             evidence,
         }
@@ -276,7 +277,8 @@ mod tests {
     fn view_reflects_the_fault_record() {
         let mut record = record("isolate leader", (2501, 5502));
         record.effect = FaultEffect::NoEffect("no packets were dropped".into());
-        (record.planned.at_ms, record.nodes) = (1_500, Node::first(3).collect());
+        record.planned.at_ms = 1_500;
+        record.nodes = Node::first(3).collect();
         let mut view = FaultView::of(&record, Time(1000 * MS));
         assert_eq!(view.label(), "isolate leader");
         assert_eq!(view.what.class(), FaultKind::Partition);
@@ -306,8 +308,8 @@ mod tests {
             ("packets n1: loss 5%", shaped, ""),
         ] {
             let mut record = record(text, (1, 2));
-            (record.nodes, record.effect) =
-                (Node::first(3).collect(), FaultEffect::Installed(proof));
+            record.nodes = Node::first(3).collect();
+            record.effect = FaultEffect::Installed(proof);
             let label = FaultView::of(&record, Time(0)).label();
             assert_eq!(label, format!("{text}{named}"));
         }

@@ -65,7 +65,8 @@ pub(super) fn all<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Failure> {
 impl FaultLine {
     /// Separates fault events from scenario step events.
     pub(crate) fn split(lines: Vec<Self>) -> (Vec<FaultUpdate>, Vec<StepEvent>) {
-        let (mut faults, mut steps) = (Vec::new(), Vec::new());
+        let mut faults = Vec::new();
+        let mut steps = Vec::new();
         for line in lines {
             match line {
                 FaultLine::Fault(event) => faults.push(event),

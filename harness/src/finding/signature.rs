@@ -53,7 +53,11 @@ impl Signature {
     /// nothing about the reason, so such a crash has only its status.
     pub(crate) fn of_crash(exit: &UnexpectedExit) -> Self {
         let has_explained = exit.panic.is_some() || exit.is_self_terminated();
-        let message = exit.exit_message().filter(|_| has_explained);
+        let message = if has_explained {
+            exit.exit_message()
+        } else {
+            None
+        };
         Signature::with_message(AnomalyKind::Crash, message.unwrap_or(&exit.status))
     }
 
@@ -110,7 +114,8 @@ pub(crate) fn masked(message: &str) -> String {
     let words = message.split_whitespace();
     let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
     let text = Vec::from_iter(words).join(" ");
-    let (mut masked, mut rest) = (String::new(), text.as_str());
+    let mut masked = String::new();
+    let mut rest = text.as_str();
     while let Some(first) = rest.chars().next() {
         let length = rest.find(|c: char| !c.is_alphanumeric());
         let (token, after) = rest.split_at(length.unwrap_or(rest.len()).max(first.len_utf8()));

@@ -65,7 +65,7 @@ impl Display for FaultRef {
 
 impl Display for CrashPointCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let tested = self.points.iter().filter(|one| !one.faults.is_empty());
+        let tested = self.points.iter().filter(|point| !point.faults.is_empty());
         let seen = counted(self.points.len(), "crash point");
         write!(f, "{seen} seen, {} tested", tested.count())
     }
@@ -104,7 +104,8 @@ impl Display for Convergence {
 
 impl Display for PermittedLosses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (window, lost) = (duration(self.window_ms), counted(self.lost, "lost write"));
+        let window = duration(self.window_ms);
+        let lost = counted(self.lost, "lost write");
         write!(f, "the loss window of {window} permits {lost}")?;
         if self.anomalies > 0 {
             write!(
@@ -123,11 +124,13 @@ impl Display for Overload {
         f.write_str("the machine was overloaded ")?;
         match *self {
             Overload::TimerDelay { late_ms, period_ms } => {
-                let (late, period) = (duration(late_ms), duration(period_ms));
+                let late = duration(late_ms);
+                let period = duration(period_ms);
                 write!(f, "(the harness was stalled for {late} of {period})")
             }
             Overload::CpuWait { ran_ms, waited_ms } => {
-                let (ran, waited) = (duration(ran_ms), duration(waited_ms));
+                let ran = duration(ran_ms);
+                let waited = duration(waited_ms);
                 write!(f, "(threads ran for {ran} and waited {waited} for a CPU)")
             }
         }
@@ -166,7 +169,8 @@ impl Display for Unhealed {
 
 impl Display for FailedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (step, time) = (self.step, timestamp(self.time));
+        let step = self.step;
+        let time = timestamp(self.time);
         write!(f, "step {step} ({}) failed at {time}", self.text)?;
         if !self.observed.is_empty() {
             write!(f, ": {}", self.observed)?;

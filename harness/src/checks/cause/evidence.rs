@@ -118,9 +118,12 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
     let is_majority = |some: &[String]| some.len() >= majority(nodes);
     let is_hit = fault.nodes.iter().any(is_involved);
     let is_answered = |&(node, invoked, completed): &(&str, Time, Time)| {
-        start <= invoked && completed <= end && fault.nodes.iter().any(|it| it == node)
+        start <= invoked && completed <= end && fault.nodes.iter().any(|affected| affected == node)
     };
-    let has_restarted = fault.restarted.iter().any(|it| scene.observer == Some(it));
+    let has_restarted = fault
+        .restarted
+        .iter()
+        .any(|restarted| scene.observer == Some(restarted));
     // A node finds damaged data at its start, and so fails only after the fault has ended.
     if end < scene.from && !(has_restarted && scene.effect == Effect::NodeFailure) {
         return if is_hit {

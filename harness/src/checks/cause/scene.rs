@@ -117,7 +117,11 @@ impl<'a> Scene<'a> {
         witnesses: &Witnesses,
         course: &Course<'a>,
     ) -> Self {
-        let noticed_by = last_answered(operations).filter(|_| operations.len() > 1);
+        let noticed_by = if operations.len() > 1 {
+            last_answered(operations)
+        } else {
+            None
+        };
         let to = noticed_by.map_or(Time(u64::MAX), |read| read.completed);
         // A fault destroys the latest writes, so it comes before the next one that survived.
         let survivors = &witnesses.survivors;

@@ -58,7 +58,12 @@ fn causes(
         nodes: 5,
     };
     let groups = groups(&verdict, &diagnoses, &witnesses, &course).into_iter();
-    Vec::from_iter(groups.map(|it| (it.count, it.cause.map(|it| (it.fault, it.link)))))
+    Vec::from_iter(groups.map(|group| {
+        (
+            group.count,
+            group.cause.map(|cause| (cause.fault, cause.link)),
+        )
+    }))
 }
 
 #[test]
@@ -108,8 +113,10 @@ fn surviving_writes_bound_the_cause_of_a_loss() {
         ("isolate n1", "n1", 1_100, 2_000),
         ("power-loss all", "n1 n2 n3 n4 n5", 9_000, 10_000),
     ];
-    let all: [(_, &[u64]); 3] = [&[3, 2], &[3, 1], &[3, 0]].map(|it| ("lost_write", &it[..]));
-    let (cut, blackout) = (Some((1_100, Removed)), Some((9_000, Destroyed)));
+    let all: [(_, &[u64]); 3] =
+        [&[3, 2], &[3, 1], &[3, 0]].map(|events| ("lost_write", &events[..]));
+    let cut = Some((1_100, Removed));
+    let blackout = Some((9_000, Destroyed));
     assert_eq!(causes(&operations, &all, &faults), [(3, blackout)]);
     // The second write survived, so the power loss cannot have taken the first.
     let found = causes(&operations, &[all[0], all[2]], &faults);

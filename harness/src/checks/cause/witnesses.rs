@@ -38,10 +38,14 @@ impl Witnesses {
         history: impl FnOnce() -> Result<I, E>,
         class: &dyn Fn(&Event) -> Option<&'static str>,
     ) -> Result<Self, E> {
-        let events = diagnoses.iter().flat_map(|one| &one.anomaly.events);
-        let writes = diagnoses.iter().flat_map(|one| &one.writes);
+        let events = diagnoses
+            .iter()
+            .flat_map(|diagnosis| &diagnosis.anomaly.events);
+        let writes = diagnoses.iter().flat_map(|diagnosis| &diagnosis.writes);
         let wanted = BTreeSet::from_iter(events.chain(writes));
-        let losses = diagnoses.iter().filter(|one| one.kind.is_loss());
+        let losses = diagnoses
+            .iter()
+            .filter(|diagnosis| diagnosis.kind.is_loss());
         let lost = BTreeSet::from_iter(losses.flat_map(|loss| &loss.writes));
         let mut all = Witnesses::default();
         if wanted.is_empty() {
@@ -50,12 +54,16 @@ impl Witnesses {
         let mut writes: BTreeMap<_, (bool, Vec<_>)> = BTreeMap::new();
         let mut final_values = BTreeSet::new();
         let mut record = |operation: Operation| {
-            let (witness, invocation) = (Witness::of(&operation), &operation.invocation);
+            let witness = Witness::of(&operation);
+            let invocation = &operation.invocation;
             // A declined compare-and-set has written nothing.
             let has_written = operation
                 .success()
                 .is_some_and(|event| event.value != false);
-            if let Some(class) = class(invocation).filter(|_| has_written && !lost.is_empty()) {
+            if has_written
+                && !lost.is_empty()
+                && let Some(class) = class(invocation)
+            {
                 let (has_loss, kept) = writes.entry((class, invocation.f.clone())).or_default();
                 if lost.contains(&invocation.index) {
                     *has_loss = true;
@@ -63,7 +71,9 @@ impl Witnesses {
                     kept.push((witness.invoked, witness.completed, replacement(invocation)));
                 }
             }
-            if let Some(read) = operation.success().filter(|_| witness.is_final) {
+            if witness.is_final
+                && let Some(read) = operation.success()
+            {
                 final_values.insert(located(invocation, &read.value));
             }
             if wanted.contains(&invocation.index) {

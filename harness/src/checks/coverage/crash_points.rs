@@ -9,11 +9,14 @@ use ordeal_checker::finding::{Finding, Validity};
 /// know which points it has not seen.
 pub(in crate::checks) fn finding(record: &RunRecord) -> Option<Finding> {
     let points = record.crash_points.iter().map(|(point, passes)| {
-        let faults = record.faults.iter().filter(|one| one.effect.reached(point));
+        let faults = record
+            .faults
+            .iter()
+            .filter(|report| report.effect.reached(point));
         TestedPoint {
             point: point.to_string(),
             passes: *passes,
-            faults: faults.map(|one| one.planned.id).collect(),
+            faults: faults.map(|report| report.planned.id).collect(),
         }
     });
     let facts = CrashPointCoverage {

@@ -24,11 +24,15 @@ const WINDOW_MIN_NS: u64 = 1_000_000_000;
 /// those in which its faults left the cluster available, or else one from its first heal onward,
 /// whose time is then returned too.
 pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
-    let (plan, record) = (&evidence.plan, &evidence.record);
+    let plan = &evidence.plan;
+    let record = &evidence.record;
     if plan.faults.policy().records_rounds {
-        let rounds = record.episodes.iter().flat_map(|it| &it.rounds);
+        let rounds = record.episodes.iter().flat_map(|episode| &episode.rounds);
         let rounds = rounds.filter(|round| !round.faults.is_empty());
-        return (rounds.map(|it| (it.start_ns, it.end_ns)).collect(), None);
+        return (
+            rounds.map(|round| (round.start_ns, round.end_ns)).collect(),
+            None,
+        );
     }
     // A scenario that expects an outage tests a system for which a majority is not enough.
     let mut steps = plan.faults.steps().iter();
@@ -37,7 +41,8 @@ pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
         _ => false,
     });
     let windows = windows(&record.faults, &plan.topology()).into_iter();
-    let mut periods = Vec::from_iter(windows.map(|it| (it.0, it.1.min(record.phases.stopped.0))));
+    let stopped = record.phases.stopped.0;
+    let mut periods = Vec::from_iter(windows.map(|(from, to)| (from, to.min(stopped))));
     periods.retain(|(from, to)| to.saturating_sub(*from) >= WINDOW_MIN_NS && !expects_outage);
     match confirmed(&record.faults).map(|(_, (_, to))| to).min() {
         Some(healed) if periods.is_empty() => (vec![(healed, u64::MAX)], Some(healed)),
@@ -58,7 +63,8 @@ fn windows(records: &[FaultReport], cluster: &Topology) -> Vec<IntervalNs> {
     let boundaries: Vec<u64> = boundaries.into_iter().collect();
     let mut windows: Vec<IntervalNs> = Vec::new();
     for pair in boundaries.windows(2) {
-        let (from, to) = (pair[0], pair[1]);
+        let from = pair[0];
+        let to = pair[1];
         let active = started
             .iter()
             .filter(|(_, window)| window.0 <= from && to <= window.1);

@@ -26,8 +26,13 @@ pub(super) struct TimedRequest {
 impl TimedRequest {
     /// Summarizes `operation`. If it never completed, it is taken to last until `end`.
     pub(super) fn of(operation: &Operation, end: u64, kinds: &OperationKinds) -> Self {
-        let (invocation, completion) = (&operation.invocation, &operation.completion);
-        let success = operation.success().filter(|_| !kinds.is_custom());
+        let invocation = &operation.invocation;
+        let completion = &operation.completion;
+        let success = if kinds.is_custom() {
+            None
+        } else {
+            operation.success()
+        };
         TimedRequest {
             kind: if success
                 .is_some_and(|completion| found_nothing(&completion.f, &completion.value))

@@ -31,13 +31,13 @@ impl Round<'_> {
     /// Returns true if all of its own faults were confirmed. These are the faults of its highest
     /// rank, for which delays and uncertain faults only prepare.
     pub(super) fn is_confirmed(&self) -> bool {
-        let rank = |it: &&FaultReport| {
-            let fault = &it.planned.fault;
+        let rank = |report: &&FaultReport| {
+            let fault = &report.planned.fault;
             (!fault.only_delays(), is_certain(fault.class()))
         };
         self.faults.iter().map(rank).max().is_some_and(|highest| {
-            let mut own = self.faults.iter().filter(|it| rank(it) == highest);
-            own.all(|it| it.effect.is_installed())
+            let mut own = self.faults.iter().filter(|report| rank(report) == highest);
+            own.all(|report| report.effect.is_installed())
         })
     }
 
@@ -54,5 +54,5 @@ pub(super) fn lacking<'s, 'a, T>(
     let passes = move |series: &Series<'a, T>| series.rounds.iter().any(test);
     let has_any = all.iter().any(passes);
     all.iter()
-        .filter(move |it| !passes(it) && (it.is_required || !has_any))
+        .filter(move |series| !passes(series) && (series.is_required || !has_any))
 }

@@ -30,7 +30,9 @@ pub(in crate::checks) struct ServiceCoverage<'a> {
 
 impl<'a> ServiceCoverage<'a> {
     pub(super) fn new(evidence: &'a Evidence, mut kinds: Vec<Kind>) -> Self {
-        kinds.retain(|_| evidence.plan.capabilities().has_history);
+        if !evidence.plan.capabilities().has_history {
+            kinds.clear();
+        }
         let (periods, outage_end) = periods(evidence);
         ServiceCoverage {
             evidence,
@@ -38,7 +40,7 @@ impl<'a> ServiceCoverage<'a> {
             main: Tally::default(),
             periods: Periods::new(periods),
             outage_end,
-            faults: Intervals::merged(confirmed(&evidence.record.faults).map(|it| it.1)),
+            faults: Intervals::merged(confirmed(&evidence.record.faults).map(|(_, window)| window)),
             ok: 0,
             ok_during_faults: 0,
         }
@@ -51,8 +53,12 @@ impl<'a> ServiceCoverage<'a> {
         }
         self.main.add(request, part);
         self.periods.add(request, part);
-        self.ok += u64::from(request.is_ok);
-        self.ok_during_faults += u64::from(request.is_ok && self.faults.contains(request.to));
+        if request.is_ok {
+            self.ok += 1;
+            if self.faults.contains(request.to) {
+                self.ok_during_faults += 1;
+            }
+        }
     }
 
     /// Returns the operations of all periods, or of the main phase if there is none.
@@ -65,10 +71,11 @@ impl<'a> ServiceCoverage<'a> {
 
     /// Returns the `operations` finding.
     pub(in crate::checks) fn finding(&self) -> Finding {
-        let (at, around) = (&self.evidence.record.phases, self.around());
+        let at = &self.evidence.record.phases;
+        let around = self.around();
         let counts = |tally: &Tally| [Kind::Read, Kind::Write].map(|kind| tally.of(kind));
         // A slow client cannot be asked for a whole sample.
-        let sent: u64 = counts(&self.main).iter().map(|it| it.invoked).sum();
+        let sent: u64 = counts(&self.main).iter().map(|count| count.invoked).sum();
         let required = (sent / 4).clamp(SAMPLE / 4, SAMPLE);
         let outcome = match self.starvation() {
             _ if self.ok < required => ServiceOutcome::TooFewSuccesses {
@@ -88,7 +95,7 @@ impl<'a> ServiceCoverage<'a> {
             ok_during_faults: has_windows.then_some(self.ok_during_faults),
             ok_after_outage: self
                 .outage_end
-                .map(|_| counts(&around).iter().map(|it| it.ok).sum()),
+                .map(|_| counts(&around).iter().map(|count| count.ok).sum()),
             outcome,
         };
         let mut finding = Check::Operations.finding(validity, &facts);
@@ -104,8 +111,10 @@ impl<'a> ServiceCoverage<'a> {
 
     /// Returns the operations that went unanswered where they had to be, and that period.
     fn starvation(&self) -> Option<(Vec<Shortfall>, Period)> {
-        let all = Vec::from_iter(self.periods.0.iter().map(|it| it.0));
-        let classes = starved(&self.classes()).map(|it| it.1).unwrap_or_default();
+        let all = Vec::from_iter(self.periods.0.iter().map(|(period, _)| *period));
+        let classes = starved(&self.classes())
+            .map(|(_, shortfalls)| shortfalls)
+            .unwrap_or_default();
         let held = starved(&self.held()).map(|(period, shortfalls)| (vec![period], shortfalls));
         let candidates = [
             (all.clone(), classes),
@@ -119,18 +128,21 @@ impl<'a> ServiceCoverage<'a> {
         let mut candidates = candidates
             .into_iter()
             .filter(|(periods, _)| !records_rounds || periods.is_empty());
-        let (periods, shortfalls) = candidates.find(|it| !it.1.is_empty())?;
+        let (periods, shortfalls) = candidates.find(|(_, shortfalls)| !shortfalls.is_empty())?;
         let faults = |is_relevant: &dyn Fn(IntervalNs) -> bool| {
-            let relevant = confirmed(&self.evidence.record.faults).filter(|it| is_relevant(it.1));
+            let relevant =
+                confirmed(&self.evidence.record.faults).filter(|(_, window)| is_relevant(*window));
             relevant.map(|(record, _)| record.into()).collect()
         };
+        let overlaps_period =
+            |(from, to): IntervalNs| periods.iter().any(|&(start, end)| from < end && start < to);
         let period = match self.outage_end {
             _ if periods.is_empty() => Period::MainPhase,
             Some(healed) => Period::AfterOutage {
                 faults: faults(&|(_, to)| to == healed),
             },
             None => Period::DuringFaults {
-                faults: faults(&|(from, to)| periods.iter().any(|it| from < it.1 && it.0 < to)),
+                faults: faults(&overlaps_period),
             },
         };
         Some((shortfalls, period))
@@ -140,7 +152,7 @@ impl<'a> ServiceCoverage<'a> {
 /// Returns the subject and the shortfalls of a series that is uncovered only for lack of answers.
 fn starved<T: Copy>(all: &[Series<'_, T>]) -> Option<(T, Vec<Shortfall>)> {
     lacking(all, Round::counts).find_map(|series| {
-        let round = series.rounds.iter().find(|it| it.is_confirmed())?;
+        let round = series.rounds.iter().find(|round| round.is_confirmed())?;
         Some((series.subject, round.unanswered.clone()))
     })
 }

@@ -19,7 +19,9 @@ impl Tally {
     pub(super) fn add(&mut self, request: &TimedRequest, part: Option<&'static str>) {
         let (sent, answered) = self.0.entry((request.kind, part)).or_default();
         *sent += 1;
-        *answered += u64::from(request.is_ok || request.is_declined);
+        if request.is_ok || request.is_declined {
+            *answered += 1;
+        }
     }
 
     pub(super) fn sum<'a>(tallies: impl IntoIterator<Item = &'a Tally>) -> Tally {
@@ -34,7 +36,12 @@ impl Tally {
     /// Returns the counts of `kind` over all workloads.
     pub(super) fn of(&self, kind: Kind) -> Shortfall {
         let counts = self.0.iter().filter(|(key, _)| key.0 == kind);
-        let (invoked, ok) = counts.fold((0, 0), |sum, (_, it)| (sum.0 + it.0, sum.1 + it.1));
+        let mut invoked = 0;
+        let mut ok = 0;
+        for (_, (sent, answered)) in counts {
+            invoked += *sent;
+            ok += *answered;
+        }
         Shortfall {
             kind,
             workload: None,
@@ -46,7 +53,7 @@ impl Tally {
     /// Returns those of `kinds` of which nothing was answered.
     pub(super) fn unanswered(&self, kinds: &[Kind]) -> Vec<Shortfall> {
         let counts = kinds.iter().map(|kind| self.of(*kind));
-        counts.filter(|it| it.ok == 0).collect()
+        counts.filter(|count| count.ok == 0).collect()
     }
 
     /// Returns the workloads of a mix that had no answer, although the others predict a sample.
@@ -75,7 +82,7 @@ pub(super) struct Periods(pub(super) Vec<(IntervalNs, Tally)>);
 impl Periods {
     pub(super) fn new(periods: impl IntoIterator<Item = IntervalNs>) -> Self {
         let periods = periods.into_iter();
-        Periods(periods.map(|it| (it, Tally::default())).collect())
+        Periods(periods.map(|period| (period, Tally::default())).collect())
     }
 
     pub(super) fn add(&mut self, request: &TimedRequest, part: Option<&'static str>) {

@@ -20,12 +20,16 @@ pub(super) fn is_unstarted(evidence: &Evidence, fault: &FaultReport) -> bool {
 
 /// Returns the time that a schedule needs, if some of its faults did not start.
 pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
-    let (record, time_ms) = (&evidence.record, evidence.plan.phases.time.as_millis());
+    let record = &evidence.record;
+    let time_ms = evidence.plan.phases.time.as_millis();
     // More `--time` would not help a run that its limit ended.
     if record.limit.is_some() {
         return None;
     }
-    let first = record.faults.iter().find(|it| is_unstarted(evidence, it))?;
+    let first = record
+        .faults
+        .iter()
+        .find(|report| is_unstarted(evidence, report))?;
     let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
     Some(ShortTime {
         unstarted: record.unstarted.len(),
@@ -41,7 +45,8 @@ fn rounded_s(ms: u64) -> u64 {
 /// Returns an unknown finding if faults took out the leader of a cluster with failover, but no
 /// other node led during any of them or within the election timeout after it.
 pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> {
-    let (plan, record) = (&evidence.plan, &evidence.record);
+    let plan = &evidence.plan;
+    let record = &evidence.record;
     let leaders = leaderships(&evidence.cluster, Time(u64::MAX));
     if leaders.is_empty() {
         return None;
@@ -64,10 +69,13 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
                 && !leader.is_among(&fault.nodes)
         })
     });
+    if has_failed_over {
+        return None;
+    }
     let lengths = faults
         .iter()
         .map(|(_, (from, to))| to.saturating_sub(*from));
-    let longest_ms = lengths.max().filter(|_| !has_failed_over)? / 1_000_000;
+    let longest_ms = lengths.max()? / 1_000_000;
     let timeout_ms = millis(timeout);
     let remedy = if !plan.injection.timing.await_elections {
         FailoverRemedy::FaultDuration

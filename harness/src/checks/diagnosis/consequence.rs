@@ -117,7 +117,8 @@ fn key_name(diagnosis: &Diagnosis<'_>) -> String {
 /// Returns true if `event`, which is on the key of `diagnosis`, is not the invocation of a read.
 fn is_write(event: u64, diagnosis: &Diagnosis<'_>, excerpt: &Excerpt) -> bool {
     let mut operations = excerpt.on_key(diagnosis.anomaly).iter();
-    operations.any(|one| one.invocation.index == event && one.invocation.f != "read")
+    operations
+        .any(|operation| operation.invocation.index == event && operation.invocation.f != "read")
 }
 
 /// Returns a text that identifies `element` at `key` in the workload of `diagnosis`.

@@ -18,9 +18,12 @@ const OPTIONAL_MAX: usize = 12;
 
 /// Returns what is wrong with `read`, given all operations `on_key` in order of invocation.
 pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Proof<'a>> {
-    let (sum, returned) = (observed(read)?, read.completed()?);
-    let precedes = |one: &&Operation| acknowledged(one).is_some_and(|time| time < read.invoked());
-    let had_begun = |one: &&Operation| function(one) == "add" && one.invoked() <= returned;
+    let sum = observed(read)?;
+    let returned = read.completed()?;
+    let precedes =
+        |operation: &&Operation| acknowledged(operation).is_some_and(|time| time < read.invoked());
+    let had_begun =
+        |operation: &&Operation| function(operation) == "add" && operation.invoked() <= returned;
     let additions = Vec::from_iter(on_key.iter().copied().filter(had_begun));
     let effective = additions.iter().copied().filter(|add| !add.has_failed());
     let (mut required, optional): (Vec<_>, Vec<_>) = effective.partition(precedes);
@@ -33,7 +36,7 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
     if possible.contains(&excess) {
         let only_grows = additions.iter().all(|add| addend(add) >= 0);
         let mut earlier = on_key.iter().rev().copied().filter(precedes);
-        let larger = earlier.find(|one| only_grows && observed(one) > Some(sum));
+        let larger = earlier.find(|other| only_grows && observed(other) > Some(sum));
         return larger.map(Proof::Stale);
     }
     let mut additions = additions.into_iter().rev();
@@ -62,9 +65,10 @@ fn oldest_missing<'a>(
 
 /// Returns the sum that a successful read returned. A counter without additions may read as nil.
 fn observed(operation: &Operation) -> Option<i128> {
-    let completion = operation
-        .success()
-        .filter(|_| function(operation) == "read")?;
+    if function(operation) != "read" {
+        return None;
+    }
+    let completion = operation.success()?;
     if completion.value.is_null() {
         return Some(0);
     }

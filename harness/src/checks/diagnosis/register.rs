@@ -24,6 +24,15 @@ fn observed(operation: &Operation) -> Option<&Value> {
     }
 }
 
+/// Returns the operations `on_key` that attempted to write `value`.
+fn writes_of<'a>(value: &Value, on_key: &[&'a Operation]) -> Vec<&'a Operation> {
+    on_key
+        .iter()
+        .copied()
+        .filter(|operation| written(operation) == Some(value))
+        .collect()
+}
+
 /// Returns what is wrong with `read`, given all operations `on_key` in order of invocation.
 ///
 /// If several operations prove that a value is stale, one of `witnesses` is preferred, so that the
@@ -33,17 +42,18 @@ pub(super) fn prove<'a>(
     witnesses: &[&Operation],
     on_key: &[&'a Operation],
 ) -> Option<Proof<'a>> {
-    let (value, returned) = (observed(read)?, read.completed()?);
-    let writes_of = |value: &Value| -> Vec<&'a Operation> {
-        on_key
+    let value = observed(read)?;
+    let returned = read.completed()?;
+    let attempts = writes_of(value, on_key);
+    let possible = || {
+        attempts
             .iter()
             .copied()
-            .filter(|one| written(one) == Some(value))
-            .collect()
+            .filter(|write| !had_no_effect(write))
     };
-    let attempts = writes_of(value);
-    let possible = || attempts.iter().copied().filter(|one| !had_no_effect(one));
-    let sources: Vec<&Operation> = possible().filter(|one| one.invoked() <= returned).collect();
+    let sources: Vec<&Operation> = possible()
+        .filter(|write| write.invoked() <= returned)
+        .collect();
     // A read of nil needs no write to explain it, because nil is the initial value.
     if sources.is_empty() && !value.is_null() {
         let proof = match (possible().next(), attempts.first()) {
@@ -53,10 +63,22 @@ pub(super) fn prove<'a>(
         };
         return (function(read) == "read").then_some(proof);
     }
+    prove_stale(read, value, &sources, witnesses, on_key)
+}
+
+/// Finds an operation that proves that `value` had been replaced when `read` observed it.
+/// `sources` are the writes from which it may have read that value.
+fn prove_stale<'a>(
+    read: &Operation,
+    value: &Value,
+    sources: &[&Operation],
+    witnesses: &[&Operation],
+    on_key: &[&'a Operation],
+) -> Option<Proof<'a>> {
     // An indeterminate write of the value can take effect at any later time, unless it is the only
     // write of that value and an operation has already observed it.
     let is_unique = sources.len() == 1 && !value.is_null();
-    let has_observed = |one: &&Operation| is_unique && observed(one) == Some(value);
+    let has_observed = |operation: &&Operation| is_unique && observed(operation) == Some(value);
     let first_seen = on_key
         .iter()
         .copied()
@@ -69,48 +91,57 @@ pub(super) fn prove<'a>(
     let completions: Option<Vec<Time>> = completions.collect();
     let last_source = completions?.into_iter().max();
     let is_newer = |write: &Operation| Some(write.invoked()) > last_source;
-    let precedes = |one: &&Operation| acknowledged(one).is_some_and(|at| at < read.invoked());
+    let precedes =
+        |operation: &&Operation| acknowledged(operation).is_some_and(|at| at < read.invoked());
     let earlier = || on_key.iter().rev().copied().filter(precedes);
-    let overwrites = |one: &&Operation| {
-        written(one).is_some_and(|new| new != value)
-            && !had_no_effect(one)
-            && (is_newer(one) || has_observed(one))
+    let overwrites = |operation: &&Operation| {
+        written(operation).is_some_and(|new| new != value)
+            && !had_no_effect(operation)
+            && (is_newer(operation) || has_observed(operation))
     };
     let first_source = sources.iter().map(|source| source.invoked()).min();
-    let saw_newer = |one: &&Operation| {
-        let other = observed(one).filter(|seen| !seen.is_null() && *seen != value);
-        let mut writes = other.map(writes_of).unwrap_or_default();
+    let saw_newer = |observer: &&Operation| {
+        let other = observed(observer).filter(|seen| !seen.is_null() && *seen != value);
+        let mut writes = other
+            .map(|seen| writes_of(seen, on_key))
+            .unwrap_or_default();
         writes.retain(|write| !had_no_effect(write));
-        let had_begun = |write: &&Operation| Some(write.invoked()) <= one.completed();
+        let had_begun = |write: &&Operation| Some(write.invoked()) <= observer.completed();
         let is_older =
             |write: &&Operation| acknowledged(write).is_some_and(|at| Some(at) < first_source);
         // Concurrent writes are ordered by the reads: the value that is seen later is the newer.
-        let is_seen_later = is_newer(one) && !writes.iter().all(is_older);
+        let is_seen_later = is_newer(observer) && !writes.iter().all(is_older);
         writes.iter().any(had_begun)
             && (is_seen_later || writes.iter().all(|write| is_newer(write)))
     };
     let write = earlier()
         .filter(overwrites)
-        .min_by_key(|one| !witnesses.contains(one));
+        .min_by_key(|write| !witnesses.contains(write));
     let newer = write.or_else(|| earlier().find(saw_newer));
-    let is_held_once = sources.len() + usize::from(value.is_null()) == 1;
-    let rival = || earlier_swap(read, on_key).filter(|_| is_held_once);
-    newer.or_else(rival).map(Proof::Stale)
+    let is_only_initial = sources.is_empty() && value.is_null();
+    if newer.is_none() && (is_unique || is_only_initial) {
+        return earlier_swap(read, on_key).map(Proof::Stale);
+    }
+    newer.map(Proof::Stale)
 }
 
 /// Returns a compare-and-set that replaced the same value as `swap`, and completed first. A value
 /// that the register held only once can be replaced only once.
 fn earlier_swap<'a>(swap: &Operation, on_key: &[&'a Operation]) -> Option<&'a Operation> {
-    let replaced = |one: &Operation| {
-        let is_change = function(one) == "cas" && written(one) != observed(one);
-        observed(one).filter(|_| is_change).cloned()
+    let replaced = |operation: &Operation| {
+        let is_change = function(operation) == "cas" && written(operation) != observed(operation);
+        if is_change {
+            observed(operation).cloned()
+        } else {
+            None
+        }
     };
     let value = replaced(swap)?;
     let mut earlier = on_key
         .iter()
         .copied()
-        .filter(|one| one.completed() < swap.completed());
-    earlier.find(|one| replaced(one).as_ref() == Some(&value))
+        .filter(|other| other.completed() < swap.completed());
+    earlier.find(|other| replaced(other).as_ref() == Some(&value))
 }
 
 /// Returns true if a rollback would fully explain that `stale` missed the value of `newer`: it
@@ -119,6 +150,8 @@ pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Oper
     let Some(value) = written(newer).or_else(|| observed(newer)) else {
         return false;
     };
-    let mut later = on_key.iter().filter(|one| one.invoked() > stale.invoked());
-    function(stale) == "cas" || later.all(|one| observed(one) != Some(value))
+    let mut later = on_key
+        .iter()
+        .filter(|operation| operation.invoked() > stale.invoked());
+    function(stale) == "cas" || later.all(|operation| observed(operation) != Some(value))
 }

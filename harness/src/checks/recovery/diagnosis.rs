@@ -28,7 +28,8 @@ impl<'a> Diagnosis<'a> {
     /// Records `operation` if it failed during its node's outage. That begins at the last heal. It
     /// ends with the probe or, for a node that passed the probe, once the node `has_served`.
     pub(crate) fn record(&mut self, operation: &Operation, has_served: bool) {
-        let (invoked, at) = (&operation.invocation, &self.record.phases);
+        let invoked = &operation.invocation;
+        let at = &self.record.phases;
         if (at.last_heal..at.recovered).contains(&invoked.time)
             && !operation.is_final()
             && operation.success().is_none()
@@ -49,7 +50,7 @@ impl<'a> Diagnosis<'a> {
             .ok()
             .map(|Node(number)| usize::from(number) - 1);
         matches!(
-            index.and_then(|it| self.record.served.get(it)),
+            index.and_then(|index| self.record.served.get(index)),
             Some(Some(_))
         )
     }
@@ -58,8 +59,9 @@ impl<'a> Diagnosis<'a> {
     /// are omitted if it had recovered by then.
     pub(crate) fn diagnose(&self, node: &str) -> NodeDiagnosis {
         let all = &self.record.statuses;
-        let status = all.iter().find(|status| status.node == node);
-        let status = status.filter(|_| !self.has_passed_probe(node));
+        let status = all
+            .iter()
+            .find(|status| status.node == node && !self.has_passed_probe(node));
         let last_failure = self.failures.get(node).map(|end| FailedOperation {
             f: end.f.clone(),
             key: end.key.clone(),
@@ -138,7 +140,8 @@ mod tests {
             statuses: serde_json::from_value(statuses).unwrap(),
             ..RunRecord::new()
         };
-        (record.phases.last_heal, record.phases.recovered) = (Time(10), Time(45));
+        record.phases.last_heal = Time(10);
+        record.phases.recovered = Time(45);
         let mut diagnosis = Diagnosis::new(&record);
         for (node, time, end, phase, has_served) in [
             ("n1", 9, "fail", "warm-up", false),

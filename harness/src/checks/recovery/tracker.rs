@@ -120,11 +120,10 @@ impl<'a> RecoveryTracker<'a> {
 
     /// Records `operation`. Operations may arrive in any order.
     pub(crate) fn record(&mut self, operation: &Operation) {
-        let (invoked, until) = (&operation.invocation, self.until());
-        let (f, invoked_kind) = (
-            invoked.f.as_str(),
-            self.operations.kind(&invoked.f, &invoked.value),
-        );
+        let invoked = &operation.invocation;
+        let until = self.until();
+        let f = invoked.f.as_str();
+        let invoked_kind = self.operations.kind(&invoked.f, &invoked.value);
         let declined = operation.completion.as_ref().is_some_and(is_declined);
         let may_be_declined = if self.operations.is_custom() {
             declined
@@ -221,18 +220,20 @@ mod tests {
         let kinds = [(write, Kind::Write, 1), ("read", Kind::Read, graces)];
         let kinds = kinds.map(|(f, kind, count)| (f, kind, count * IN_FLIGHT_GRACE));
         let kinds = kinds.map(|(f, kind, grace)| ProbedKind { f, kind, grace });
-        let (operations, bound) = (OperationKinds::default(), Duration::from_nanos(1000));
+        let operations = OperationKinds::default();
+        let bound = Duration::from_nanos(1000);
         let mut tracker = RecoveryTracker::after(Time(100), kinds, operations, bound);
         for request in requests.split("; ") {
             let words = Vec::from_iter(request.split(' '));
             let event = |kind, at: usize| event(kind, words[0], words[at].parse().unwrap());
-            let (invocation, mut completion) =
-                (event(EventKind::Invoke, 1), event(EventKind::Ok, 2));
+            let invocation = event(EventKind::Invoke, 1);
+            let mut completion = event(EventKind::Ok, 2);
             match words[3] {
                 "ok" | "lost" => {}
                 "info" => completion.kind = EventKind::Info,
                 code => {
-                    (completion.kind, completion.error) = (EventKind::Fail, Some(error(code, "")));
+                    completion.kind = EventKind::Fail;
+                    completion.error = Some(error(code, ""));
                 }
             }
             let completion = (words[3] != "lost").then_some(completion);

@@ -23,7 +23,8 @@ fn crash(run: &mut Run, ms: u64, pid: u32, status: &str) {
 fn crash_is_undecided_only_within_the_reach_of_a_doubt() {
     let undecided = "2 progress.unplanned_deaths? progress.clock_faults?";
     let violated = "3 progress.unplanned_deaths!";
-    let (abort, segfault) = ("signal: 6 (SIGABRT)", "signal: 11 (SIGSEGV)");
+    let abort = "signal: 6 (SIGABRT)";
+    let segfault = "signal: 11 (SIGSEGV)";
     for (outcome, offset, usage, ms, pid, status) in [
         (undecided, "-30s", UNTRANSLATED, 3000, 7, segfault),
         (undecided, "-30s", UNTRANSLATED, 16_000, 7, abort),

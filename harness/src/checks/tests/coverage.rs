@@ -12,7 +12,7 @@ fn finding(check: &str, change: impl FnOnce(&mut Run)) -> Option<Finding> {
     let mut run = Run::clean();
     change(&mut run);
     let mut findings = run.verdict().coverage.findings.into_iter();
-    findings.find(|it| it.check == check)
+    findings.find(|finding| finding.check == check)
 }
 
 /// Returns the finding on `faults`, in a plan whose nemesis is `mixed`.
@@ -58,7 +58,8 @@ fn optional_class_needs_another_confirmed_fault() {
 #[test]
 fn unreached_class_is_excused_unless_named() {
     let mut late = unconfirmed(2, "pause n2");
-    (late.planned.at_ms, late.window_ns) = (4000, None);
+    late.planned.at_ms = 4000;
+    late.window_ns = None;
     for (outcome, nemesis, kills) in [
         (Validity::Valid, Nemesis::Mixed, 1),
         (Validity::Invalid, Nemesis::Mixed, 0),
@@ -67,10 +68,11 @@ fn unreached_class_is_excused_unless_named() {
         let found = finding("faults", |run| {
             run.record().faults.truncate(kills);
             run.add_fault(late.clone());
-            (run.record().unstarted, run.evidence.plan.injection.nemesis) =
-                (vec![2], nemesis.into());
+            run.record().unstarted = vec![2];
+            run.evidence.plan.injection.nemesis = nemesis.into();
         });
-        let (found, short) = (found.unwrap(), json!({ "unstarted": 1, "suggested_s": 30 }));
+        let found = found.unwrap();
+        let short = json!({ "unstarted": 1, "suggested_s": 30 });
         assert_eq!(found.validity, outcome, "{nemesis}");
         assert_eq!(found.details["short_time"], short);
     }
@@ -96,7 +98,7 @@ fn leader_faults_must_change_the_leader() {
         ) = (awaits, nodes);
         let found = crate::checks::coverage::failover(&evidence);
         assert_eq!(
-            json!(found.map(|it| it.details["type"].clone())),
+            json!(found.map(|finding| finding.details["type"].clone())),
             json!(remedy)
         );
     }
@@ -109,9 +111,12 @@ type Fails = fn(&Request, u32) -> Option<&'static str>;
 /// node is isolated for 10 s. Returns the finding on its operations.
 fn check_mixed(rate: u32, fails: Fails, expected: Validity) -> Finding {
     let mut run = Run::of(evidence());
-    (run.workload, run.evidence.plan.clients.rate) = (WorkloadName::MIXED.build(4), rate);
+    run.workload = WorkloadName::MIXED.build(4);
+    run.evidence.plan.clients.rate = rate;
     let at = &mut run.record().phases;
-    (at.main, at.stopped, at.healed) = (Time(0), Time(20 * SECOND), Time(20 * SECOND));
+    at.main = Time(0);
+    at.stopped = Time(20 * SECOND);
+    at.healed = Time(20 * SECOND);
     run.record().faults = vec![record("isolate n2", (5 * SECOND, 15 * SECOND))];
     let mut streams = [0, 1, 2, 3].map(|worker| run.workload.generator(1, worker));
     for number in 0..20 * rate {
@@ -137,10 +142,11 @@ fn check_mixed(rate: u32, fails: Fails, expected: Validity) -> Finding {
 #[test]
 fn starved_workload_in_a_mix_is_detected() {
     check_mixed(100, |_, _| None, Validity::Valid);
-    let no_lock: Fails = |it, _| (it.f == "acquire").then_some("NO_LEADER");
+    let no_lock: Fails = |request, _| (request.f == "acquire").then_some("NO_LEADER");
     // A client program reports a refused connection as a plain failure.
-    let refused: Fails = |it, _| (it.f == "acquire").then_some("FAIL");
-    let no_append: Fails = |it, _| (it.f == "txn" && !it.is_read()).then_some("NOT_CONNECTED");
+    let refused: Fails = |request, _| (request.f == "acquire").then_some("FAIL");
+    let no_append: Fails =
+        |request, _| (request.f == "txn" && !request.is_read()).then_some("NOT_CONNECTED");
     for (name, fails) in [("lock", no_lock), ("lock", refused), ("append", no_append)] {
         let details = check_mixed(100, fails, Validity::Unknown).details;
         let shortfall = &details["shortfalls"][0];
@@ -162,7 +168,7 @@ fn rejection_of_a_held_lock_counts_as_service() {
         ("acquire", _) => Some("HELD"),
         _ => None,
     };
-    let declined: Fails = |it, _| (it.f == "acquire").then_some("DECLINED");
+    let declined: Fails = |request, _| (request.f == "acquire").then_some("DECLINED");
     check_mixed(100, held, Validity::Valid);
     check_mixed(100, declined, Validity::Valid);
 }
@@ -176,14 +182,19 @@ fn activity(statuses: &str, invoked: &str) -> Option<Finding> {
     };
     finding("activity", |run| {
         run.record().phases.recovered = Time(10 * SECOND);
-        let status = |it: &Vec<String>| {
-            observation(it[0].parse().unwrap(), &it[1], &it[2], it[3].parse().ok())
+        let status = |fields: &Vec<String>| {
+            observation(
+                fields[0].parse().unwrap(),
+                &fields[1],
+                &fields[2],
+                fields[3].parse().ok(),
+            )
         };
         run.evidence.cluster = rows(statuses).iter().map(status).collect();
         run.events.clear();
         for (row, kind) in rows(invoked)
             .iter()
-            .flat_map(|it| [(it, "invoke"), (it, "ok")])
+            .flat_map(|operation| [(operation, "invoke"), (operation, "ok")])
         {
             let time = row[0].parse::<u64>().unwrap() * MS;
             let mut event = event(parse(json!(kind)), &row[2], time);

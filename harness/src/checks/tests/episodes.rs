@@ -17,7 +17,9 @@ fn play(outcome: &str, [keys, second]: [&str; 2], change: impl FnOnce(&mut Run))
         run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
         run.record().faults.clear();
         for (id, theme, from) in [(1, "a", 2000), (2, "b", 4000)] {
-            let (start_ns, end_ns, faults) = (from * MS, (from + 2000) * MS, vec![id]);
+            let start_ns = from * MS;
+            let end_ns = (from + 2000) * MS;
+            let faults = vec![id];
             run.add_fault(fault(id, "kill n2", (from, from + 2000)));
             run.record().episodes.push(EpisodeRecord {
                 number: id as usize,
@@ -154,7 +156,8 @@ fn violation_names_the_episode_of_its_cause() {
     // the first episode, and 7 was never written.
     for (event, value, number) in [(91, 1800, 1), (171, 1800, 1), (171, 7, 2)] {
         let verdict = play("1 consistency.*! coverage.episodes", ["", ""], |run| {
-            (run.own, run.events[event].value) = (None, json!(value));
+            run.own = None;
+            run.events[event].value = json!(value);
         });
         assert_eq!(verdict.episode.unwrap().number, number);
     }

@@ -32,7 +32,8 @@ fn only_a_run_that_fails_lists_its_lost_files() {
     let valid = expect("0", |run| run.record().lost_files = lost());
     assert_eq!(valid.lost_files, []);
     let stuck = expect("3 progress.recovery!", |run| {
-        (run.record().lost_files, run.record().served[0]) = (lost(), None);
+        run.record().lost_files = lost();
+        run.record().served[0] = None;
     });
     assert_eq!(stuck.lost_files.len(), 1);
 }
@@ -104,7 +105,8 @@ fn liveness_violation_fails_a_run_that_makes_progress() {
     };
     expect("1 trace.trace!", |run| run.record().trace = trace());
     expect("3 progress.recovery! trace.trace!", |run| {
-        (run.record().trace, run.record().served[0]) = (trace(), None);
+        run.record().trace = trace();
+        run.record().served[0] = None;
     });
 }
 
@@ -236,7 +238,8 @@ fn test_commands_replace_the_checks_of_a_history() {
     let findings = |change: fn(&mut Run)| {
         let mut run = Run::clean();
         run.describe("image = 'image.tar'\ntest_commands = true");
-        (run.events, run.own) = (Vec::new(), None);
+        run.events = Vec::new();
+        run.own = None;
         let driver = json!({
             "type": "test_command", "name": "t/a", "kind": "serial", "outcome": "succeeded",
         });

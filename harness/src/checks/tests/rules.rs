@@ -104,7 +104,8 @@ fn assertion(kind: &str, hit: bool, condition: bool) -> Value {
 
 #[test]
 fn events_from_inside_a_node_can_only_fail_a_run() {
-    let (passed, failed) = ("0 assertions.assertions", "1 assertions.assertions!");
+    let passed = "0 assertions.assertions";
+    let failed = "1 assertions.assertions!";
     let divergence = json!({
         "type": "divergence", "index": 1, "digest": "a", "other": "n1", "other_digest": "b",
     });
@@ -132,7 +133,7 @@ fn events_from_inside_a_node_can_only_fail_a_run() {
 #[test]
 fn error_in_a_log_is_excused_only_by_a_fault_that_makes_nodes_give_up() {
     let failed = "1 assertions.assertions!";
-    let line = |it: bool| json!({ "type": "log_failure", "line": "", "is_sanitizer": it });
+    let line = |flag: bool| json!({ "type": "log_failure", "line": "", "is_sanitizer": flag });
     for (outcome, text, ms, is_sanitizer) in [
         ("0", "disk n2: write-error", 3000, false),
         ("0", "damage n2: wipe", 3000, false),
@@ -209,7 +210,8 @@ fn only_combined_nemeses_have_optional_classes() {
             (missing, Nemesis::Kill),
         ] {
             expect(outcome, |run| {
-                let (fault, plan) = (unconfirmed(2, text), &mut run.evidence.plan);
+                let fault = unconfirmed(2, text);
+                let plan = &mut run.evidence.plan;
                 plan.injection.nemesis = nemesis.into();
                 plan.faults = Faults::Schedule(FaultPlan {
                     faults: vec![fault.planned.clone()],
@@ -272,7 +274,9 @@ fn operations_must_succeed_in_total_and_under_faults() {
     }
     // The harness's own probes are not service.
     expect("2 coverage.operations?", |run| {
-        run.events.iter_mut().for_each(|it| it.process = Process(2));
+        run.events
+            .iter_mut()
+            .for_each(|event| event.process = Process(2));
     });
 }
 
@@ -309,7 +313,8 @@ fn service_is_required_after_faults_that_permit_none() {
 fn timeouts_of_impatient_clients_are_not_counted() {
     let mut run = Run::clean();
     let plan = &mut run.evidence.plan;
-    (plan.clients.concurrency, plan.clients.readers) = (1, 1);
+    plan.clients.concurrency = 1;
+    plan.clients.readers = 1;
     run.fail(|f, ms| f == "read" && (2000..5000).contains(&ms));
     let reads = &run.verdict().coverage.findings[1].statistics["reads"];
     assert_eq!(*reads, json!({ "asked": 10, "ok": 10 }));

@@ -36,14 +36,14 @@ pub(crate) struct EpisodeCount {
 
 impl EpisodeCoverage {
     pub(crate) fn counted(&self) -> usize {
-        self.episodes.iter().map(|it| it.counted).sum()
+        self.episodes.iter().map(|episode| episode.counted).sum()
     }
 
     /// Returns the themes of which no episode began a round, in the order of the plan.
     pub(crate) fn untried(&self) -> Vec<&str> {
-        let begun = self.episodes.iter().filter(|it| it.rounds > 0);
-        let mut seen = BTreeSet::from_iter(begun.map(|it| &*it.theme));
-        let themes = self.episodes.iter().map(|it| &*it.theme);
+        let begun = self.episodes.iter().filter(|episode| episode.rounds > 0);
+        let mut seen = BTreeSet::from_iter(begun.map(|episode| &*episode.theme));
+        let themes = self.episodes.iter().map(|episode| &*episode.theme);
         themes.filter(|theme| seen.insert(theme)).collect()
     }
 
@@ -51,7 +51,7 @@ impl EpisodeCoverage {
     pub(crate) fn missing(&self) -> impl Iterator<Item = &EpisodeCount> {
         self.episodes
             .iter()
-            .filter(|it| it.required && it.counted == 0)
+            .filter(|episode| episode.required && episode.counted == 0)
     }
 }
 

@@ -83,7 +83,9 @@ impl KnownFile {
     /// typo. Any other kind may be that of a custom workload.
     pub(crate) fn warnings(&self, target: &str, today: &Date) -> Vec<String> {
         let warning = |entry: &KnownEntry| {
-            if let Some(last_day) = entry.expires.as_ref().filter(|_| entry.has_expired(today)) {
+            if let Some(last_day) = &entry.expires
+                && entry.has_expired(today)
+            {
                 let scope = entry.scope();
                 return Some(format!("the entry for {scope} expired after {last_day}"));
             }

@@ -36,7 +36,11 @@ pub(crate) fn propose(
         let key = (&finding.target, finding.signature.symptom());
         by_symptom.entry(key).or_default().push(finding);
     }
-    by_symptom.retain(|_, alike| !alike.iter().all(|one| is_explained(one, observed)));
+    by_symptom.retain(|_, alike| {
+        !alike
+            .iter()
+            .all(|observation| is_explained(observation, observed))
+    });
     let proposals = by_symptom.into_iter().map(|((target, symptom), alike)| {
         let entry = KnownEntry {
             side_effects: !side_effects(&symptom.kind).is_empty(),
@@ -67,12 +71,14 @@ fn is_explained(finding: &Observed, observed: &[Observed]) -> bool {
 
 /// Returns the workloads to which the findings `alike` are confined, or none if there may be more.
 fn stable_workloads(alike: &[&Observed]) -> Vec<String> {
-    let workloads = alike.iter().map(|one| one.signature.workload.clone());
+    let workloads = alike
+        .iter()
+        .map(|observation| observation.signature.workload.clone());
     let Some(workloads) = workloads.collect::<Option<BTreeSet<String>>>() else {
         return Vec::new();
     };
-    let runs = BTreeSet::from_iter(alike.iter().map(|one| one.run));
-    let had_no_choice = alike.iter().all(|one| !one.is_mix);
+    let runs = BTreeSet::from_iter(alike.iter().map(|observation| observation.run));
+    let had_no_choice = alike.iter().all(|observation| !observation.is_mix);
     let runs_agree = workloads.len() == 1 && runs.len() >= AGREEING_RUNS_MIN;
     if had_no_choice || runs_agree {
         workloads.into_iter().collect()

@@ -13,7 +13,8 @@ const DETAILS_CHARS_MAX: usize = 400;
 
 impl Display for NodeEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, time) = (self.node, timestamp(self.time));
+        let node = self.node;
+        let time = timestamp(self.time);
         match &self.kind {
             NodeEventKind::Status { role, .. } => write!(f, "{node} became {role} at {time}"),
             NodeEventKind::LogEvent { line, .. } | NodeEventKind::LogFailure { line, .. } => {
@@ -25,7 +26,11 @@ impl Display for NodeEvent {
                     _ => "failed the `always` assertion",
                 };
                 write!(f, "{node} {what} {:?}", assertion.message)?;
-                if let Some(place) = assertion.location.as_ref().filter(|it| !it.file.is_empty()) {
+                if let Some(place) = assertion
+                    .location
+                    .as_ref()
+                    .filter(|place| !place.file.is_empty())
+                {
                     write!(f, " ({}:{})", place.file, place.begin_line)?;
                 }
                 write!(f, " at {time}")?;

@@ -54,7 +54,8 @@ impl Display for ShortTime {
 
 impl Display for NoFailover {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (faults, longest) = (counted(self.faults, "fault"), duration(self.longest_ms));
+        let faults = counted(self.faults, "fault");
+        let longest = duration(self.longest_ms);
         write!(
             f,
             "{faults} took out the leader for up to {longest}, but no other node led; "
@@ -173,7 +174,8 @@ impl Display for ClusterActivity {
 
 impl Display for ScenarioProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (completed, steps) = (self.completed, counted(self.steps, "step"));
+        let completed = self.completed;
+        let steps = counted(self.steps, "step");
         match &self.outcome {
             ScenarioOutcome::Completed | ScenarioOutcome::Incomplete => {
                 write!(f, "{completed} of {steps} completed")

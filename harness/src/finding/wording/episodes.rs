@@ -8,13 +8,18 @@ use std::fmt::{self, Display};
 
 impl Display for EpisodeCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rounds: usize = self.episodes.iter().map(|it| it.rounds).sum();
-        let begun = self.episodes.iter().filter(|it| it.rounds > 0).count();
-        let (rounds, begun) = (counted(rounds, "round"), counted(begun, "episode"));
+        let rounds: usize = self.episodes.iter().map(|episode| episode.rounds).sum();
+        let begun = self
+            .episodes
+            .iter()
+            .filter(|episode| episode.rounds > 0)
+            .count();
+        let rounds = counted(rounds, "round");
+        let begun = counted(begun, "episode");
         write!(f, "{} of {rounds} in {begun} counted", self.counted())?;
-        let tried = Vec::from_iter(self.missing().filter(|it| it.rounds > 0));
+        let tried = Vec::from_iter(self.missing().filter(|episode| episode.rounds > 0));
         if !tried.is_empty() || self.counted() == 0 {
-            let themes = list(tried.iter().map(|it| &it.theme));
+            let themes = list(tried.iter().map(|episode| &episode.theme));
             let place = if tried.is_empty() {
                 themes
             } else {
@@ -55,7 +60,8 @@ impl Display for Outages {
 
 impl Display for EpisodeOutage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (length, time) = (duration(self.duration_ms), timestamp(self.time));
+        let length = duration(self.duration_ms);
+        let time = timestamp(self.time);
         write!(
             f,
             "no write was answered for {length} from {time}, in {}",

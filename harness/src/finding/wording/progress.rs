@@ -22,7 +22,8 @@ impl Display for ProbeCutShort {
 
 impl Display for RecoverySummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nodes, bound) = (counted(self.nodes, "node"), duration(self.bound_ms));
+        let nodes = counted(self.nodes, "node");
+        let bound = duration(self.bound_ms);
         match &self.outcome {
             RecoveryOutcome::Recovered { within_ms } if self.nodes == 1 => {
                 write!(f, "the node recovered within {}", duration(*within_ms))
@@ -31,14 +32,16 @@ impl Display for RecoverySummary {
                 write!(f, "all {nodes} recovered within {}", duration(*within_ms))
             }
             RecoveryOutcome::NotRecovered { failed } => {
-                let (count, failed) = (failed.len(), list(failed));
+                let count = failed.len();
+                let failed = list(failed);
                 write!(
                     f,
                     "{count} of {nodes} ({failed}) did not recover within {bound}"
                 )
             }
             RecoveryOutcome::ProcessExited { failed } => {
-                let (count, failed) = (failed.len(), list(failed));
+                let count = failed.len();
+                let failed = list(failed);
                 write!(
                     f,
                     "{count} of {nodes} ({failed}) did not recover: a node process exited"
@@ -76,7 +79,8 @@ impl Display for RecoverySummary {
 
 impl Display for NoRecovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, bound) = (self.node, duration(self.bound_ms));
+        let node = self.node;
+        let bound = duration(self.bound_ms);
         let after = duration(self.served_after_ms.unwrap_or_default());
         match self.promptness {
             Promptness::InTime | Promptness::Untested | Promptness::Late => write!(
@@ -172,7 +176,9 @@ impl Display for Crashes {
 
 impl Display for NodeCrash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, time, status) = (self.node, timestamp(self.time), &self.status);
+        let node = self.node;
+        let time = timestamp(self.time);
+        let status = &self.status;
         write!(f, "{node} exited unexpectedly at {time} ({status}).")?;
         write!(f, "\n{}", self.output)
     }

@@ -8,7 +8,8 @@ impl Display for TraceSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.outcome {
             TraceOutcome::Clean => {
-                let (elections, applied) = (counted(self.elections, "election"), self.applied);
+                let elections = counted(self.elections, "election");
+                let applied = self.applied;
                 let entries = if applied == 1 { "entry" } else { "entries" };
                 let applied = grouped(applied);
                 write!(
@@ -34,7 +35,9 @@ impl Display for TraceSummary {
 
 impl Display for TraceViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, line, incarnation) = (&self.node, self.line, self.incarnation);
+        let node = &self.node;
+        let line = self.line;
+        let incarnation = self.incarnation;
         writeln!(f, "{node} {}.", self.detail)?;
         write!(
             f,
