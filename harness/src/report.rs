@@ -85,7 +85,10 @@ impl<'a> Report<'a> {
     /// Analyzes the anomalies of `run` and summarizes its verdict.
     pub(crate) fn new(run: RunView<'a>) -> Self {
         let anomalies = anomaly::explain(&run);
-        let texts = anomalies.iter().map(|one| one.text.clone()).collect();
+        let texts = anomalies
+            .iter()
+            .map(|anomaly| anomaly.text.clone())
+            .collect();
         let mut summary = Summary::of_run(run.verdict, texts);
         let failures = outcomes::dominant_failures(&run.clients.outcomes);
         summary.notes.extend(failures.map(|text| ("errors", text)));
@@ -99,8 +102,11 @@ impl<'a> Report<'a> {
 
 /// Returns the run's faults, elections and exits, and the steps of its anomalies, in order.
 pub(crate) fn events_of(report: &Report<'_>) -> Vec<Entry> {
-    let steps = report.anomalies.iter().flat_map(|it| &it.text.sequence);
-    let steps = steps.filter(|it| it.source == story::Source::Anomaly);
+    let steps = report
+        .anomalies
+        .iter()
+        .flat_map(|anomaly| &anomaly.text.sequence);
+    let steps = steps.filter(|entry| entry.source == story::Source::Anomaly);
     let mut events = story::events(&report.run);
     events.extend(steps.cloned());
     events.sort();

@@ -106,7 +106,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     }
     let own = std::env::var(NODE_IP_VARIABLE)
         .ok()
-        .and_then(|it| it.parse().ok());
+        .and_then(|address| address.parse().ok());
     let hub_address = address_near(own.unwrap_or(CLIENT_ADDRESS), None);
     let stream = TcpStream::connect((hub_address, PORT)).await?;
     stream.set_nodelay(true)?;
@@ -138,7 +138,8 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
 }
 
 async fn receive(socket: Arc<UdpSocket>, received: UnboundedSender<Vec<u8>>) {
-    let (mut buffer, mut reassembly) = (vec![0; datagram::BYTES_MAX], Reassembly::default());
+    let mut buffer = vec![0; datagram::BYTES_MAX];
+    let mut reassembly = Reassembly::default();
     while let Ok(length) = socket.recv(&mut buffer).await {
         if let Some(message) = reassembly.receive(&buffer[..length]) {
             drop(received.send(message));
@@ -185,7 +186,8 @@ impl Adapter {
         mut hub: Lines,
         mut peers: UnboundedReceiver<Vec<u8>>,
     ) -> Result<(), String> {
-        let (mut heartbeat, mut save) = (interval(HEARTBEAT), interval(SAVE_INTERVAL));
+        let mut heartbeat = interval(HEARTBEAT);
+        let mut save = interval(SAVE_INTERVAL);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_peer = Node::first(self.network.nodes).cycle();
         loop {
@@ -230,13 +232,15 @@ impl Adapter {
             Some(b'{') => return Err(violation("which is longer than 64 MiB")),
             Some(_) => return Err(not_a_message(&"expected `{`")),
         }
-        let envelope: Envelope = serde_json::from_slice(line).map_err(|it| not_a_message(&it))?;
+        let envelope: Envelope =
+            serde_json::from_slice(line).map_err(|error| not_a_message(&error))?;
         let party = |id: &str| {
             let unknown =
                 || violation(&format!("but no node, client or service has the id {id:?}"));
             self.network.party(id).ok_or_else(unknown)
         };
-        let (sender, receiver) = (party(&envelope.src)?, party(&envelope.dest)?);
+        let sender = party(&envelope.src)?;
+        let receiver = party(&envelope.dest)?;
         if self.network.settings.log_net_send {
             print_error_line(format_args!("send {}", String::from_utf8_lossy(line)));
         }

@@ -78,7 +78,8 @@ impl Checker for EchoChecker {
         if let Some(operation) = self.pairing.observe(event.clone())
             && let Some(reply) = operation.success()
         {
-            let (sent, returned) = (&operation.invocation.value, &reply.value);
+            let sent = &operation.invocation.value;
+            let returned = &reply.value;
             self.replies += 1;
             if sent != returned {
                 let anomaly = Anomaly::new("wrong_echo", &WrongEcho { sent, returned });
@@ -90,7 +91,8 @@ impl Checker for EchoChecker {
     }
 
     fn finish(self: Box<Self>, _: &Budget) -> CheckResult {
-        let (replies, wrong) = (self.replies, self.anomalies.len());
+        let replies = self.replies;
+        let wrong = self.anomalies.len();
         let validity = match (replies, wrong) {
             (0, _) => Validity::Unknown,
             (_, 0) => Validity::Valid,

@@ -174,7 +174,8 @@ impl HubClient {
     /// final reads have lagged for too long.
     async fn read_log(&mut self, key: Key) -> Reply {
         let end = self.log_ends.lock().get(&key).copied().unwrap_or(0);
-        let (mut all, mut next) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut next = 0;
         loop {
             let start = Instant::now();
             let reply = self.exchange(&Request::of("poll", key, next)).await;

@@ -17,7 +17,8 @@ const INCOMPLETE_MAX: usize = 1_000;
 pub(super) fn split(number: u64, message: &[u8]) -> Vec<Vec<u8>> {
     let parts = message.chunks(BYTES_MAX - HEADER);
     let count = u16::try_from(parts.len()).expect("the length of a line is limited");
-    let (number, count) = (number.to_be_bytes(), count.to_be_bytes());
+    let number = number.to_be_bytes();
+    let count = count.to_be_bytes();
     let datagram =
         |(index, part): (u16, _)| [&number[..], &index.to_be_bytes(), &count, part].concat();
     (0..).zip(parts).map(datagram).collect()

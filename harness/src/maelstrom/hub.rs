@@ -34,8 +34,8 @@ pub(super) struct Hub {
 }
 
 struct State {
-    /// The latest connection of each node, and whether that node is initialized and running.
-    links: BTreeMap<Node, (Outbox, bool)>,
+    /// The latest connection of each node.
+    links: BTreeMap<Node, Link>,
     /// Whether all nodes have been initialized, or one has exited.
     has_started: bool,
     /// The open request of each client.
@@ -43,6 +43,12 @@ struct State {
     services: Services,
     clients: u64,
     messages: u64,
+}
+
+struct Link {
+    outbox: Outbox,
+    /// Whether the node is initialized and running.
+    is_ready: bool,
 }
 
 struct OpenRequest {
@@ -99,7 +105,8 @@ impl Hub {
     }
 
     pub(super) fn is_ready(&self, node: Node) -> bool {
-        self.state.lock().links.get(&node).is_some_and(|it| it.1)
+        let state = self.state.lock();
+        state.links.get(&node).is_some_and(|link| link.is_ready)
     }
 
     /// Waits until all nodes have been initialized, or one has exited. An earlier request could
@@ -112,7 +119,7 @@ impl Hub {
 
     /// Stops `node` because of a protocol violation, which `problem` describes on one line.
     pub(super) fn reject(&self, node: Node, problem: &str) {
-        if let Some((outbox, _)) = self.state.lock().links.get(&node) {
+        if let Some(Link { outbox, .. }) = self.state.lock().links.get(&node) {
             outbox.send_tagged(VIOLATION, problem);
         }
     }
@@ -120,8 +127,12 @@ impl Hub {
     async fn serve(self: Arc<Self>, node: Node, stream: TcpStream) {
         drop(stream.set_nodelay(true));
         let (reader, writer) = stream.into_split();
-        let (mut lines, outbox) = (Lines::new(Box::new(reader)), Outbox::new(Box::new(writer)));
-        let link = (outbox.clone(), false);
+        let mut lines = Lines::new(Box::new(reader));
+        let outbox = Outbox::new(Box::new(writer));
+        let link = Link {
+            outbox: outbox.clone(),
+            is_ready: false,
+        };
         self.state.lock().links.insert(node, link);
         let greet = async {
             match self.greet(node, &outbox).await {
@@ -147,13 +158,15 @@ impl Hub {
     /// Records the state of `node`, unless it has restarted since it connected as `outbox`.
     fn set_ready(&self, node: Node, outbox: &Outbox, is_ready: bool) {
         let mut state = self.state.lock();
-        if let Some(link) = state.links.get_mut(&node).filter(|it| it.0.is(outbox)) {
-            link.1 = is_ready;
+        if let Some(link) = state.links.get_mut(&node)
+            && link.outbox.is(outbox)
+        {
+            link.is_ready = is_ready;
             state
                 .pending
                 .retain(|_, open| is_ready || open.node != node);
         }
-        let are_all_ready = state.links.values().all(|(_, is_ready)| *is_ready);
+        let are_all_ready = state.links.values().all(|link| link.is_ready);
         state.has_started |= are_all_ready || !is_ready;
     }
 
@@ -193,7 +206,8 @@ impl Hub {
     fn route(&self, via: Node, mut message: Value) {
         let mut state = self.state.lock();
         let mut body = message["body"].take();
-        let [src, mut dest] = ["src", "dest"].map(|it| message[it].as_str().unwrap_or_default());
+        let [src, mut dest] =
+            ["src", "dest"].map(|field| message[field].as_str().unwrap_or_default());
         if self.network.party(dest) == Some(Party::Service) {
             let Some(mut reply) = state.services.handle(dest, src, &body) else {
                 return;
@@ -202,7 +216,8 @@ impl Hub {
             if let Some(Party::Node(node)) = self.network.party(src) {
                 return state.send(node, FROM_SERVICE, [dest, src], &reply);
             }
-            (dest, body) = (src, reply);
+            dest = src;
+            body = reply;
         }
         // A client ignores everything except the reply to its open request.
         let open = state.pending.get(dest);
@@ -218,16 +233,20 @@ impl Hub {
 fn parse(line: &[u8]) -> serde_json::Result<Value> {
     let message: Value = serde_json::from_slice(line)?;
     let has_id = message["body"]["type"] == "generate_ok";
-    let text = str::from_utf8(line).ok().filter(|_| has_id);
-    let quoted = text.and_then(quote_large_integers);
+    if !has_id {
+        return Ok(message);
+    }
+    let quoted = str::from_utf8(line).ok().and_then(quote_large_integers);
     quoted.map_or(Ok(message), |quoted| serde_json::from_str(&quoted))
 }
 
 impl State {
     fn send(&mut self, node: Node, tag: u8, [src, dest]: [&str; 2], body: &Value) {
         self.messages += 1;
-        let (id, src, dest) = (self.messages * 100, json!(src), json!(dest));
-        if let Some((outbox, _)) = self.links.get(&node) {
+        let id = self.messages * 100;
+        let src = json!(src);
+        let dest = json!(dest);
+        if let Some(Link { outbox, .. }) = self.links.get(&node) {
             let message = format!(r#"{{"id":{id},"src":{src},"dest":{dest},"body":{body}}}"#);
             outbox.send_tagged(tag, &message);
         }

@@ -54,18 +54,22 @@ impl<'a> Measurements<'a> {
 
     /// Records `operation`. Operations must arrive in the order of their completions.
     pub(crate) fn record(&mut self, operation: &Operation) {
-        let (invocation, workload) = (&operation.invocation, self.settings.workload);
-        self.operations += u64::from(invocation.phase.is_none() || operation.is_final());
+        let invocation = &operation.invocation;
+        let workload = self.settings.workload;
+        if invocation.phase.is_none() || operation.is_final() {
+            self.operations += 1;
+        }
         if invocation.phase.is_none() {
             let request = message_type(workload, &invocation.f).to_owned();
             let outcomes = self.types.entry(request.clone()).or_default();
             outcomes.invoked += 1;
-            outcomes.ok += u64::from(operation.success().is_some());
-            if operation.success().is_none() && outcomes.first_failure.is_none() {
+            if operation.success().is_some() {
+                outcomes.ok += 1;
+            } else if outcomes.first_failure.is_none() {
                 let error = operation
                     .completion
                     .as_ref()
-                    .and_then(|it| it.error.as_ref());
+                    .and_then(|completion| completion.error.as_ref());
                 let facts = Unavailable {
                     request,
                     node: invocation.node.clone(),
@@ -75,7 +79,10 @@ impl<'a> Measurements<'a> {
                 outcomes.first_failure = Some(anomaly);
             }
         }
-        let Some(completion) = operation.success().filter(|_| workload.is_set()) else {
+        if !workload.is_set() {
+            return;
+        }
+        let Some(completion) = operation.success() else {
             return;
         };
         let mut present = Vec::from_iter(invocation.value.as_i64());
@@ -102,12 +109,16 @@ impl<'a> Measurements<'a> {
     /// never succeeded.
     #[allow(clippy::cast_precision_loss, reason = "the counts are far below 2^53")]
     pub(crate) fn availability(&self, has_faults: bool) -> Option<Finding> {
-        let is_never_ok =
-            |one: &Outcomes| one.ok == 0 && (one.invoked >= INVOKED_MIN || !has_faults);
-        let never_ok = self.types.iter().filter(|(_, one)| is_never_ok(one));
+        let is_never_ok = |outcomes: &Outcomes| {
+            outcomes.ok == 0 && (outcomes.invoked >= INVOKED_MIN || !has_faults)
+        };
+        let never_ok = self
+            .types
+            .iter()
+            .filter(|(_, outcomes)| is_never_ok(outcomes));
         let facts = Availability {
-            invoked: self.types.values().map(|one| one.invoked).sum(),
-            ok: self.types.values().map(|one| one.ok).sum(),
+            invoked: self.types.values().map(|outcomes| outcomes.invoked).sum(),
+            ok: self.types.values().map(|outcomes| outcomes.ok).sum(),
             required: self.settings.availability,
             never_ok: never_ok.map(|(kind, _)| kind.clone()).collect(),
         };
@@ -118,8 +129,13 @@ impl<'a> Measurements<'a> {
             return facts.required.and(Some(valid));
         }
         let mut finding = Check::Availability.finding(Validity::Invalid, &facts);
-        let failed = self.types.values().filter(|one| is_low || is_never_ok(one));
-        finding.anomalies = failed.filter_map(|one| one.first_failure.clone()).collect();
+        let failed = self
+            .types
+            .values()
+            .filter(|outcomes| is_low || is_never_ok(outcomes));
+        finding.anomalies = failed
+            .filter_map(|outcomes| outcomes.first_failure.clone())
+            .collect();
         Some(finding)
     }
 
@@ -143,7 +159,8 @@ impl<'a> Measurements<'a> {
 
     /// Returns the coverage finding on the elements that became stable, unless there are none.
     pub(crate) fn stability(&self) -> Option<Finding> {
-        let (mut latencies, mut values) = (Latencies::default(), 0);
+        let mut latencies = Latencies::default();
+        let mut values = 0;
         for element in self.elements.values().filter(|element| !element.is_lost) {
             latencies.add(element.last_absent.0 - element.known.0);
             values += 1;
@@ -182,7 +199,8 @@ mod tests {
 
     #[test]
     fn value_is_stable_after_the_last_read_that_lacks_it() {
-        let (settings, none) = (settings("-w broadcast"), Value::Null);
+        let settings = settings("-w broadcast");
+        let none = Value::Null;
         let mut measurements = Measurements::new(&settings);
         for (at_ms, value) in [(9, 1), (19, 2), (29, 3), (39, 4)] {
             measurements.record(&operation(at_ms, "add", &json!(value), Some(&none)));
@@ -201,7 +219,8 @@ mod tests {
     #[test]
     fn availability_needs_its_share_and_every_type_of_request() {
         let outcome = |flags: &str, failures: u64, has_faults| {
-            let (settings, none) = (settings(flags), Value::Null);
+            let settings = settings(flags);
+            let none = Value::Null;
             let mut measurements = Measurements::new(&settings);
             for count in 0..100 {
                 let (f, result) = if count < failures {

@@ -31,7 +31,7 @@ impl Network {
     /// Returns the party that has the given `id`, if there is one.
     pub(super) fn party(&self, id: &str) -> Option<Party> {
         let ids = &self.settings.node_ids;
-        if let Some((number, _)) = (1..).zip(ids).find(|(_, it)| *it == id) {
+        if let Some((number, _)) = (1..).zip(ids).find(|(_, listed)| *listed == id) {
             return Some(Party::Node(Node(number)));
         }
         if id.starts_with('c') {

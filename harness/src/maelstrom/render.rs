@@ -63,13 +63,17 @@ impl Display for Unavailable {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let node = self.node.as_deref().unwrap_or("a node");
         write!(f, "a `{}` request to {node} did not succeed", self.request)?;
-        self.error.iter().try_for_each(|it| write!(f, ": {it}"))
+        if let Some(error) = &self.error {
+            write!(f, ": {error}")?;
+        }
+        Ok(())
     }
 }
 
 impl Display for Echoes {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (wrong, replies) = (grouped(self.wrong), grouped(self.replies));
+        let wrong = grouped(self.wrong);
+        let replies = grouped(self.replies);
         write!(f, "{wrong} of {replies} replies differ from their request")
     }
 }

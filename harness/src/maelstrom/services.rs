@@ -91,7 +91,8 @@ impl Services {
     fn replicated(&mut self, key: String, body: &Value) -> Option<Value> {
         let replicas = self.replicated.entry(key).or_default();
         let [own, other] = [(); 2].map(|()| self.rng.random_range(0..REPLICAS));
-        let version = |replica: &Option<Versioned>| replica.as_ref().map_or(0, |it| it.0);
+        let version =
+            |replica: &Option<Versioned>| replica.as_ref().map_or(0, |(version, _)| *version);
         if version(&replicas[other]) > version(&replicas[own]) {
             replicas[own] = replicas[other].clone();
         }
@@ -164,13 +165,18 @@ mod tests {
 
     #[test]
     fn sequential_store_is_stale_but_never_goes_back() {
-        let (mut services, mut last, mut stale) = (Services::new(1), 0, 0);
+        let mut services = Services::new(1);
+        let mut last = 0;
+        let mut stale = 0;
         for value in 1..=500 {
             write(&mut services, "seq-kv", "n1", value);
             assert_eq!(read(&mut services, "seq-kv", "n1"), value);
             let seen = read(&mut services, "seq-kv", "n2");
             assert!(seen >= last);
-            (last, stale) = (seen, stale + u32::from(seen < value));
+            last = seen;
+            if seen < value {
+                stale += 1;
+            }
             let newcomer = read(&mut services, "seq-kv", &format!("c{value}"));
             assert!(newcomer + STATES > value, "{newcomer} of {value}");
         }

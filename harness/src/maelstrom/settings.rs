@@ -59,12 +59,18 @@ impl Settings {
     /// Returns the id of `node` in messages.
     pub(crate) fn id(&self, node: Node) -> String {
         let listed = self.node_ids.get(usize::from(node.0) - 1).cloned();
-        listed.unwrap_or_else(|| format!("n{}", node.0 - u16::from(self.ids_from_zero)))
+        let number = if self.ids_from_zero {
+            node.0 - 1
+        } else {
+            node.0
+        };
+        listed.unwrap_or_else(|| format!("n{number}"))
     }
 
     /// Checks that `node_ids` is empty, or has a distinct and unambiguous id for each of `nodes`.
     pub(crate) fn check_ids(&self, nodes: Option<u32>) -> Result<(), String> {
-        let (ids, count) = (&self.node_ids, self.node_ids.len());
+        let ids = &self.node_ids;
+        let count = self.node_ids.len();
         if count > 0 && nodes != u32::try_from(count).ok() {
             return Err(format!(
                 "maelstrom.node_ids has {count} ids, so `nodes` must be {count}"
@@ -74,7 +80,7 @@ impl Settings {
         for (index, id) in ids.iter().enumerate() {
             let is_client = id
                 .strip_prefix('c')
-                .is_some_and(|it| it.parse::<u64>().is_ok());
+                .is_some_and(|number| number.parse::<u64>().is_ok());
             let problem = if !(1..=64).contains(&id.len()) || !id.chars().all(is_plain) {
                 "must consist of 1 to 64 letters, digits, `-`, `_`, `.` and `:`"
             } else if is_client || SERVICES.contains(&id.as_str()) {
@@ -92,7 +98,10 @@ impl Settings {
 
 fn share(text: &str) -> Result<f64, &'static str> {
     let number = if text == "total" { "1" } else { text };
-    let share = number.parse().ok().filter(|it| (0.0..=1.0).contains(it));
+    let share = number
+        .parse()
+        .ok()
+        .filter(|share| (0.0..=1.0).contains(share));
     share.ok_or("expected `total` or a number from 0 to 1")
 }
 

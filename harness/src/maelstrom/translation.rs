@@ -31,7 +31,8 @@ pub(super) fn message_type(workload: MaelstromWorkload, f: &str) -> &str {
 
 /// Returns the body of the message for `request`, without `msg_id`.
 pub(super) fn body(workload: MaelstromWorkload, request: &Request) -> Value {
-    let (key, value) = (request.key, &request.value);
+    let key = request.key;
+    let value = &request.value;
     let mut body = match (workload, request.f) {
         (Broadcast, "add") => json!({"message": value}),
         (GSet, "add") => json!({"element": value}),
@@ -72,7 +73,8 @@ pub(super) fn outcome(
         Value::Null => 0,
         code => code.as_i64().ok_or("`code` must be an integer")?,
     };
-    let (name, text) = (format!("ERROR_{code}"), reply["text"].as_str());
+    let name = format!("ERROR_{code}");
+    let text = reply["text"].as_str();
     let text = text.map_or_else(|| format!("error {code}"), str::to_owned);
     // Maelstrom does not interpret the codes in these workloads, so nodes need not be careful.
     let is_vague = workload.is_eventual() && workload != Broadcast;
@@ -152,7 +154,8 @@ fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Resu
 /// Returns the JSON `line` with each integer beyond 64 bits as a string, or `None` if it has none.
 /// The parser would round such ids, so that distinct ones could become equal.
 pub(super) fn quote_large_integers(line: &str) -> Option<String> {
-    let (mut quoted, mut rest) = (String::new(), line);
+    let mut quoted = String::new();
+    let mut rest = line;
     while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
         let (before, from) = rest.split_at(start);
         let is_string = from.starts_with('"');

@@ -175,7 +175,8 @@ impl Generator for RegisterRequests {
     fn next_request(&mut self) -> Request {
         let mut request = self.0.next_request();
         if request.f == "cas" && request.value[0].is_null() {
-            (request.f, request.value) = ("write", request.value[1].take());
+            request.f = "write";
+            request.value = request.value[1].take();
         }
         request
     }
@@ -230,7 +231,7 @@ impl Generator for Requests {
                 let all = [request].into_iter().chain(more);
                 return Request::keyless(
                     "txn",
-                    Vec::from_iter(all.map(|mut it| it.value[0].take())),
+                    Vec::from_iter(all.map(|mut part| part.value[0].take())),
                 );
             }
             _ => {}
@@ -256,7 +257,8 @@ mod tests {
     fn flags_determine_the_shape_of_transactions() {
         let flags = "-w txn-rw-register --key-count 2 --max-txn-length 6 --max-writes-per-key 3";
         let mut generator = load(&settings(flags), 1, RequestSettings::default()).generator(1, 0);
-        let (mut lengths, mut writes) = (BTreeSet::new(), BTreeMap::new());
+        let mut lengths = BTreeSet::new();
+        let mut writes = BTreeMap::new();
         for _ in 0..200 {
             let request = generator.next_request();
             let steps = request.value.as_array().unwrap();

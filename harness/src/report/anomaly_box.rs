@@ -23,19 +23,21 @@ const AROUND_MAX: usize = 6;
 
 /// Renders the explained anomalies, or nothing if there are none.
 pub(super) fn anomalies_section(report: &Report<'_>) -> Markup {
-    let (events, numbered) = (events_of(report), (1..).zip(&report.anomalies));
-    let boxes =
-        Vec::from_iter(numbered.map(|(number, it)| anomaly_box(report, number, it, &events)));
+    let events = events_of(report);
+    let numbered = (1..).zip(&report.anomalies);
+    let boxes = Vec::from_iter(
+        numbered.map(|(number, anomaly)| anomaly_box(report, number, anomaly, &events)),
+    );
     let (open, collapsed) = boxes.split_at(boxes.len().min(OPEN_MAX));
     let more = report.summary.anomalies_after(boxes.len());
     html! {
         @if !boxes.is_empty() {
             section #anomalies {
-                @for one in open { (one) }
+                @for markup in open { (markup) }
                 @if !collapsed.is_empty() {
                     details {
                         summary { (counted(collapsed.len(), "more group")) }
-                        @for one in collapsed { (one) }
+                        @for markup in collapsed { (markup) }
                     }
                 }
                 @if more > 0 {
@@ -59,8 +61,11 @@ fn anomaly_box(
     explained: &ExplainedAnomaly<'_>,
     events: &[Entry],
 ) -> Markup {
-    let (validity, text, witnesses) = (explained.validity, &explained.text, &explained.witnesses);
-    let (run, subject) = (&report.run, &explained.subject);
+    let validity = explained.validity;
+    let text = &explained.text;
+    let witnesses = &explained.witnesses;
+    let run = &report.run;
+    let subject = &explained.subject;
     let center = explained.write.or(witnesses.last().copied());
     let around = context(center, witnesses, &run.clients.operations).into_iter();
     let mut shown = Vec::from_iter(around.map(|operation| (operation, "around")));
@@ -68,13 +73,13 @@ fn anomaly_box(
         Some(observer) if observer == operation => (operation, "impossible"),
         _ => (operation, "witness"),
     }));
-    shown.sort_by_key(|(it, _)| (it.invoked(), it.invocation.index));
+    shown.sort_by_key(|(operation, _)| (operation.invoked(), operation.invocation.index));
     let is_lead = number == 1 && report.summary.lead().is_some();
     let nodes = run.nodes.iter().map(|node| node.name.as_str()).collect();
     let ends = explained
         .steps
         .iter()
-        .flat_map(|it| [Some(it.invoked()), it.completed()]);
+        .flat_map(|step| [Some(step.invoked()), step.completed()]);
     let mut moments: Vec<Time> = ends.flatten().collect();
     moments.extend(text.sequence.last().map(|entry| entry.time));
     html! {
@@ -86,7 +91,9 @@ fn anomaly_box(
             }
             @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
             @if !text.sequence.is_empty() {
-                dl.sequence { @for it in &text.sequence { dt { (at(it.time)) } dd { (it.text) } } }
+                dl.sequence {
+                    @for entry in &text.sequence { dt { (at(entry.time)) } dd { (entry.text) } }
+                }
             }
             @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause.as_ref(), subject)) }
             (timeline_buttons(explained))
@@ -130,7 +137,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     let Some(last) = explained.text.sequence.last() else {
         return html! {};
     };
-    let interval = |it: &&Operation| [it.invoked(), end(it)];
+    let interval = |step: &&Operation| [step.invoked(), end(step)];
     let steps = explained.steps.iter();
     let mut marks = Vec::from_iter(steps.clone().map(interval));
     if marks.is_empty() {
@@ -143,17 +150,15 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     let early = steps.clone().filter(is_early).flat_map(interval);
     let cause = explained.cause.as_ref().and_then(|fault| fault.installed);
     let times = early.chain(marks[0]).chain(cause).map(millis);
-    let (first, last) = (
-        times.clone().fold(f64::MAX, f64::min),
-        times.fold(0.0, f64::max),
-    );
+    let first = times.clone().fold(f64::MAX, f64::min);
+    let last = times.fold(0.0, f64::max);
     let margin = ((last - first) / 4.0).max(100.0);
-    let marks = serde_json::json!(Vec::from_iter(marks.iter().map(|it| it.map(millis))));
+    let marks = serde_json::json!(Vec::from_iter(marks.iter().map(|mark| mark.map(millis))));
     html! {
         p.look {
             button type="button" hidden data-from=(first - margin) data-to=(last + margin)
                 data-marks=(marks) { "show in the timeline" }
-            @if let Some(key) = explained.steps.iter().find_map(|it| key_text(it)) {
+            @if let Some(key) = explained.steps.iter().find_map(|step| key_text(step)) {
                 " " button type="button" hidden data-key=(key) { "all operations on " (key) }
             }
         }
@@ -173,7 +178,8 @@ fn as_table(operations: &[DiagramOperation<'_>], subject: &Subject) -> Markup {
         "term",
     ];
     let rows = operations.iter().map(|&(operation, class)| {
-        let (completed, term) = (operation.completed(), known_term(operation.term()));
+        let completed = operation.completed();
+        let term = known_term(operation.term());
         let row = cells![
             // The line number of the invocation in `history.jsonl`.
             figure(operation.invocation.index + 1),

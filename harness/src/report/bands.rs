@@ -28,7 +28,11 @@ pub(super) fn stack(ends: &mut Vec<Time>, (from, to): TimeInterval) -> usize {
 /// Renders one row per fault class, tall enough for its overlapping faults. The page's script
 /// stacks them again to make room for their labels.
 pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
-    let mut windows = Vec::from_iter(faults.iter().filter_map(|it| Some((it.window(end)?, it))));
+    let mut windows = Vec::from_iter(
+        faults
+            .iter()
+            .filter_map(|fault| Some((fault.window(end)?, fault))),
+    );
     windows.sort_by_key(|(window, _)| *window);
     // For each class, the end of the last band on each level, and the bands.
     let mut classes: BTreeMap<String, (Vec<Time>, Vec<Markup>)> = BTreeMap::new();
@@ -49,7 +53,9 @@ pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
 }
 
 pub(super) fn tooltip(fault: &FaultView, (from, to): TimeInterval) -> String {
-    let (label, status, evidence) = (fault.label(), fault.status.word(), &fault.evidence);
+    let label = fault.label();
+    let status = fault.status.word();
+    let evidence = &fault.evidence;
     format!("{label}\n{} – {}\n{status}: {evidence}", at(from), at(to))
 }
 
@@ -61,7 +67,7 @@ mod tests {
     fn bands_of_one_class_do_not_overlap() {
         let kill = |(from, to)| FaultView::sample("kill n1", &["n1"], (Time(from), Time(to)));
         let rows = fault_rows(&[(0, 10), (5, 15), (10, 20)].map(kill), Time(25)).0;
-        let levels = rows.split("--level:").skip(1).map(|it| &it[..1]);
+        let levels = rows.split("--level:").skip(1).map(|rest| &rest[..1]);
         assert_eq!(levels.collect::<String>(), "010");
     }
 }

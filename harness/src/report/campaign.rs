@@ -76,7 +76,8 @@ impl<'a> CampaignView<'a> {
             let each = state.builds.iter();
             Vec::from_iter(each.map(|(target, build)| format!("{target}: {build}")))
         };
-        let mut lines = Vec::from_iter(builds(self.state).into_iter().map(|one| ("build", one)));
+        let mut lines =
+            Vec::from_iter(builds(self.state).into_iter().map(|build| ("build", build)));
         if let Some((summary, state)) = &self.baseline {
             let mut parts = vec![counted(summary.runs.len(), "run")];
             parts.extend(state.started.iter().map(|time| format!("started {time}")));
@@ -92,8 +93,12 @@ impl<'a> CampaignView<'a> {
         if group.exit == Exit::Harness {
             return word(group.exit).to_owned();
         }
-        let baseline = self.baseline.iter().filter(|_| group.is_finding());
-        let mut labels = Vec::from_iter(baseline.map(|(old, _)| group.trend(old).to_string()));
+        let mut labels = Vec::new();
+        if let Some((baseline, _)) = &self.baseline
+            && group.is_finding()
+        {
+            labels.push(group.trend(baseline).to_string());
+        }
         if group.known.is_some() || !group.is_finding() {
             labels.push(word(group.exit).to_owned());
         }
@@ -124,7 +129,8 @@ impl<'a> CampaignView<'a> {
         let baseline = baseline.filter(|old| group.trend(old) == Trend::Recurring);
         let describe = |(signature, runs): (&Signature, &usize)| {
             let is_new = baseline.is_some_and(|old| !old.has_signature(&group.target, signature));
-            let (runs, mark) = (counted(runs, "run"), if is_new { ", new" } else { "" });
+            let runs = counted(runs, "run");
+            let mark = if is_new { ", new" } else { "" };
             let circumstances = signature.circumstances();
             (!circumstances.is_empty()).then(|| format!("{circumstances} ({runs}{mark})"))
         };
@@ -149,7 +155,8 @@ impl<'a> CampaignView<'a> {
         if let Some((baseline, _)) = &self.baseline {
             let all = counted(baseline.runs.len(), "run");
             for group in self.summary.no_longer_seen(baseline) {
-                let (subject, runs) = (self.subject(group), group.runs.len());
+                let subject = self.subject(group);
+                let runs = group.runs.len();
                 lines.push((
                     "no longer seen",
                     format!("{subject}, which {runs} of {all} had"),
@@ -176,10 +183,8 @@ impl<'a> CampaignView<'a> {
 
     /// Returns each log event and coverage assertion, with the share of runs that reached it.
     fn events(&self) -> Vec<(&str, String)> {
-        let (all, events) = (
-            counted(self.summary.runs.len(), "run"),
-            self.summary.events(),
-        );
+        let all = counted(self.summary.runs.len(), "run");
+        let events = self.summary.events();
         let share = |(name, runs)| (name, format!("{} of {all}", grouped(runs)));
         events.into_iter().map(share).collect()
     }
@@ -187,28 +192,29 @@ impl<'a> CampaignView<'a> {
     /// Returns the share of the pairs of theme and setting that were covered, if there are any.
     fn pairs(&self) -> Option<String> {
         let settings = self.summary.settings.iter();
-        let covered: usize = settings.clone().map(|it| it.covered.len()).sum();
-        let all = covered + settings.map(|it| it.missing.len()).sum::<usize>();
+        let covered: usize = settings.clone().map(|setting| setting.covered.len()).sum();
+        let all = covered + settings.map(|setting| setting.missing.len()).sum::<usize>();
         (all > 0).then(|| format!("{covered} of {all} pairs of a theme and a setting were covered"))
     }
 
     /// Returns each setting, and the themes that were tested with it.
     fn settings(&self) -> Vec<(String, String)> {
-        let describe = |it: &SettingCoverage| {
-            let missing = Vec::from_iter(it.missing.iter().map(String::as_str)).join(", ");
-            let themes = match (it.covered.len(), missing.as_str()) {
+        let describe = |coverage: &SettingCoverage| {
+            let missing = Vec::from_iter(coverage.missing.iter().map(String::as_str)).join(", ");
+            let themes = match (coverage.covered.len(), missing.as_str()) {
                 (0, _) => "no theme".to_owned(),
                 (count, "") => format!("every theme that applies ({count})"),
                 (count, _) => format!("{}, but not {missing}", counted(count, "theme")),
             };
-            (format!("{}, {}", it.target, it.setting), themes)
+            (format!("{}, {}", coverage.target, coverage.setting), themes)
         };
         self.summary.settings.iter().map(describe).collect()
     }
 
     /// Returns the overall result and a summary of the counts.
     fn headline(&self) -> (&'static str, String) {
-        let (exits, planned) = (self.summary.exits(), self.summary.planned);
+        let exits = self.summary.exits();
+        let planned = self.summary.planned;
         let all = counted(planned, "run");
         let done = match exits.len() {
             done if done == planned => all,
@@ -220,7 +226,7 @@ impl<'a> CampaignView<'a> {
             title(self.summary.exit())
         };
         let runs = self.summary.runs.iter();
-        let limit = match runs.filter(|it| it.unprivileged).count() {
+        let limit = match runs.filter(|run| run.unprivileged).count() {
             0 => String::new(),
             count => format!("; {count} had no namespaces, and so no power loss or file damage"),
         };
@@ -240,7 +246,10 @@ fn tally(exits: &[Exit]) -> String {
 
 /// Describes all findings of `run`, new ones first, or else the reason for its status.
 fn result_of(run: &CaseOutcome) -> String {
-    let (known, new): (Vec<_>, Vec<_>) = run.findings.iter().partition(|one| one.known.is_some());
+    let (known, new): (Vec<_>, Vec<_>) = run
+        .findings
+        .iter()
+        .partition(|finding| finding.known.is_some());
     match run.ended() {
         _ if run.findings.is_empty() => run.summary.clone(),
         Exit::Known => listed(&known),
@@ -329,15 +338,18 @@ mod tests {
         let (mut cases, mut outcomes) = sample();
         cases[2].case = hostile.into();
         let run = &mut outcomes[2];
-        (run.case, run.summary) = (hostile.into(), hostile.into());
+        run.case = hostile.into();
+        run.summary = hostile.into();
         run.kept = Some(hostile.into());
         let signature = &mut run.findings[0].signature;
-        (signature.message, signature.cause) = (Some(hostile.into()), Some(hostile.into()));
+        signature.message = Some(hostile.into());
+        signature.cause = Some(hostile.into());
         let state = serde_json::json!({
             "builds": { hostile: { "version": hostile, "digest": hostile } },
             "known": [{ "kind": hostile, "reason": hostile }],
         });
-        let (summary, state) = (Summary::of(&cases, &outcomes), crate::tests::parse(state));
+        let summary = Summary::of(&cases, &outcomes);
+        let state = crate::tests::parse(state);
         let text = markdown(&CampaignView::new(hostile, &summary, &state, None));
         for active in "![|s://|www.c.invalid |**| $|<|\u{1b}|\n# ".split('|') {
             assert!(!text.contains(active), "{active:?} in {text}");

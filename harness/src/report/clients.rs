@@ -72,7 +72,8 @@ impl HistoryView {
             statistics.record(&event?);
         }
         let mut view = HistoryView::empty(&statistics, until);
-        let (mut pairing, mut placeholders) = (Pairing::default(), Placeholders::default());
+        let mut pairing = Pairing::default();
+        let mut placeholders = Placeholders::default();
         for event in history()? {
             let event = restore_values(event?, &mut placeholders);
             if let Some(operation) = pairing.observe(event) {
@@ -85,7 +86,7 @@ impl HistoryView {
         view.phases
             .sort_by_key(|(name, start)| (*start, name.clone()));
         view.operations
-            .sort_by_key(|one| (one.invoked(), one.invocation.index));
+            .sort_by_key(|operation| (operation.invoked(), operation.invocation.index));
         view.outcomes = statistics.tally.finish();
         Ok(view)
     }
@@ -110,13 +111,15 @@ impl HistoryView {
 
     /// Adds `operation` to its lane, the plots and, if needed, the kept operations.
     fn add(&mut self, operation: Operation, statistics: &HistoryStatistics) {
-        let (from, phase) = (operation.invoked(), operation.phase().unwrap_or("main"));
+        let from = operation.invoked();
+        let phase = operation.phase().unwrap_or("main");
         match self.phases.iter_mut().find(|(name, _)| name == phase) {
             Some((_, start)) => *start = from.min(*start),
             None => self.phases.push((phase.to_owned(), from)),
         }
         self.series.add(&operation);
-        let (index, span) = (operation.invocation.index, self.span());
+        let index = operation.invocation.index;
+        let span = self.span();
         let is_witness = statistics.witnesses.contains(&index);
         // Boxes that are less than `gap` milliseconds apart are merged.
         let gap = if self.are_all_kept() {
@@ -127,7 +130,7 @@ impl HistoryView {
         let to = operation.completed().map_or(span, millis);
         let lane = self.lane_of(&operation);
         let lane = &mut self.lanes[lane];
-        lane.add((millis(from), to), operation.status(), is_witness, gap);
+        lane.add(millis(from), to, operation.status(), is_witness, gap);
         if self.selection.select(operation.status(), is_witness) {
             lane.lines.add(&operation, is_witness);
         }
@@ -188,7 +191,9 @@ impl HistoryStatistics {
         let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
         HistoryStatistics {
             witnesses: anomalies.iter().flat_map(events).collect(),
-            explained: examples(verdict).flat_map(|it| it.events.clone()).collect(),
+            explained: examples(verdict)
+                .flat_map(|anomaly| anomaly.events.clone())
+                .collect(),
             ..HistoryStatistics::default()
         }
     }
@@ -202,7 +207,9 @@ impl HistoryStatistics {
     fn record(&mut self, event: &Event) {
         self.tally.count(event);
         self.end = self.end.max(event.time);
-        self.succeeded += u64::from(event.kind == EventKind::Ok);
+        if event.kind == EventKind::Ok {
+            self.succeeded += 1;
+        }
         if event.kind == EventKind::Invoke {
             self.invocations += 1;
             // A process with a pending operation has no end time.
@@ -251,7 +258,10 @@ mod tests {
             completion(5, 11, EventKind::Ok, 50),
         ];
         let clients = sample.clients();
-        let lanes = clients.operations.iter().map(|it| clients.lane_of(it));
+        let lanes = clients
+            .operations
+            .iter()
+            .map(|operation| clients.lane_of(operation));
         assert_eq!(lanes.collect::<Vec<_>>(), [0, 1, 0]);
         assert_eq!(clients.lanes.len(), 2);
     }
@@ -279,7 +289,10 @@ mod tests {
         violated.consistency.findings[0].anomalies[0].events = vec![40_004];
         sample.verdict = violated;
         let kept = sample.clients().operations;
-        let indices: Vec<u64> = kept.iter().map(|it| it.invocation.index).collect();
+        let indices: Vec<u64> = kept
+            .iter()
+            .map(|operation| operation.invocation.index)
+            .collect();
         assert_eq!(kept.len(), 10, "{indices:?}");
         assert!(indices.contains(&40_004));
     }

@@ -26,12 +26,13 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     }
     let all = readings
         .iter()
-        .flat_map(|one| [one.set_ns, one.reported_ns]);
+        .flat_map(|reading| [reading.set_ns, reading.reported_ns]);
     let heights = all.flatten().map(decades);
     let (low, high) = heights.fold((0.0_f64, 0.0_f64), |(low, high), at| {
         (low.min(at), high.max(at))
     });
-    let (low, high) = (low.floor(), high.ceil().max(low.floor() + 1.0));
+    let low = low.floor();
+    let high = high.ceil().max(low + 1.0);
     let height = |ns: i64| HEIGHT * (high - decades(ns)) / (high - low);
     let levels: Vec<(f64, String)> = (1..=STEPS)
         .flat_map(|step| [step_ns(step), -step_ns(step)])
@@ -50,9 +51,9 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     let shapes = html! {
         @for (index, readings) in nodes.values().enumerate() {
             path class={ "line set clock-" (index % COLORS) }
-                d=(line(readings, |one| one.set_ns, height)) {}
+                d=(line(readings, |reading| reading.set_ns, height)) {}
             path class={ "line told clock-" (index % COLORS) }
-                d=(line(readings, |one| one.reported_ns, height)) {}
+                d=(line(readings, |reading| reading.reported_ns, height)) {}
         }
     };
     plot(span, &legend, &levels, &shapes)
@@ -137,7 +138,7 @@ mod tests {
     fn line_breaks_at_gaps() {
         let readings = [0, 50, 100, 2000].map(|ms| reading(ms, "n1", 0));
         let readings: Vec<_> = readings.iter().collect();
-        let path = line(&readings, |one| one.set_ns, |_| 1.0);
+        let path = line(&readings, |reading| reading.set_ns, |_| 1.0);
         assert_eq!(path, "M0 1.00L50 1.00L100 1.00M2000 1.00");
     }
 

@@ -14,7 +14,8 @@ fn file_name(number: usize) -> String {
 /// Returns the name and the contents of a DOT file for each explained anomaly that has a cycle.
 pub(crate) fn graphs(report: &Report<'_>) -> impl Iterator<Item = (String, String)> {
     let numbered = (1..).zip(&report.anomalies);
-    numbered.filter_map(|(number, it)| Some((file_name(number), it.cycle.as_ref()?.to_dot())))
+    numbered
+        .filter_map(|(number, anomaly)| Some((file_name(number), anomaly.cycle.as_ref()?.to_dot())))
 }
 
 /// Renders `cycle` of the anomaly `number` as a column of operations, with an arrow to the top.

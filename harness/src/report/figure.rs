@@ -25,7 +25,8 @@ pub(super) fn at(time: Time) -> String {
 
 /// Formats a duration of `nanos` nanoseconds: `850 µs`, `4.2 ms`, `1.30 s`.
 pub(super) fn length(nanos: u64) -> String {
-    let (ms, tenths) = (nanos / 1_000_000, nanos / 100_000 % 10);
+    let ms = nanos / 1_000_000;
+    let tenths = nanos / 100_000 % 10;
     match ms {
         0 => format!("{} µs", nanos / 1_000),
         1..100 if !nanos.is_multiple_of(1_000_000) => format!("{ms}.{tenths} ms"),
@@ -76,7 +77,7 @@ mod tests {
         let steps = [0.7, 1.0, 1.1, 30.0, 501.0].map(|least| format!("{:.9}", nice(least)));
         assert_eq!(
             steps,
-            [1.0, 1.0, 2.0, 50.0, 1000.0].map(|it| format!("{it:.9}"))
+            [1.0, 1.0, 2.0, 50.0, 1000.0].map(|step| format!("{step:.9}"))
         );
     }
 }

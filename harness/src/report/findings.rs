@@ -13,7 +13,7 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         notes.push(("not known", listed(&new)));
     } else if new
         .iter()
-        .any(|one| one.signature.symptom() != new[0].signature.symptom())
+        .any(|finding| finding.signature.symptom() != new[0].signature.symptom())
     {
         notes.push(("findings", listed(&new)));
     }

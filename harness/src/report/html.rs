@@ -33,7 +33,8 @@ const SCRIPT: &str = concat!(
 
 /// Renders the report of a run as an HTML document.
 pub(crate) fn html(report: &Report<'_>) -> String {
-    let (run, verdict) = (&report.run, report.run.verdict);
+    let run = &report.run;
+    let verdict = report.run.verdict;
     let word = title(report.summary.exit);
     let title = format!("{word}: {} under {}", verdict.workload, verdict.nemesis);
     let head = html! { meta name="generator" content={ "ordeal " (verdict.ordeal) }; };
@@ -88,7 +89,8 @@ pub(super) fn document(title: &str, head: &Markup, body: &Markup) -> String {
 
 /// Renders the page header: the same headline and tables as the terminal verdict.
 fn verdict_section(report: &Report<'_>) -> Markup {
-    let (verdict, summary) = (report.run.verdict, &report.summary);
+    let verdict = report.run.verdict;
+    let summary = &report.summary;
     html! {
         header class=(status_class(summary.exit)) {
             p.run {
@@ -118,7 +120,9 @@ fn verdict_section(report: &Report<'_>) -> Markup {
 fn results(summary: &Summary) -> Markup {
     let rows = summary.rows.iter().map(|row| {
         let [name, property, operations, _] = row.cells();
-        let result = html! { (badge(row.validity)) @if let Some(it) = &row.detail { ": " (it) } };
+        let result = html! {
+            (badge(row.validity)) @if let Some(detail) = &row.detail { ": " (detail) }
+        };
         cells![name, property, figure(operations), result]
     });
     html! {
@@ -149,14 +153,17 @@ fn badge(validity: Validity) -> Markup {
 fn crash_points_section(run: &RunView<'_>) -> Markup {
     let mut findings = run.verdict.coverage.findings.iter();
     let finding = findings.find(|finding| Check::CrashPoints.produced(finding));
-    let Some(seen) = finding.and_then(|it| it.details.get::<CrashPointCoverage>()) else {
+    let Some(seen) = finding.and_then(|finding| finding.details.get::<CrashPointCoverage>()) else {
         return html! {};
     };
-    let rows = seen.points.iter().map(|one| {
-        let faults = run.faults.iter().filter(|it| one.faults.contains(&it.id));
+    let rows = seen.points.iter().map(|coverage| {
+        let faults = run
+            .faults
+            .iter()
+            .filter(|fault| coverage.faults.contains(&fault.id));
         let faults = Vec::from_iter(faults.map(FaultView::label));
-        let point = html! { code { (one.point) } };
-        cells![point, figure(grouped(one.passes)), faults.join(", ")]
+        let point = html! { code { (coverage.point) } };
+        cells![point, figure(grouped(coverage.passes)), faults.join(", ")]
     });
     html! {
         section #crash-points {
@@ -291,13 +298,16 @@ mod tests {
             .with_key(evil())
             .with_events([0, 2, 4]);
         for event in &mut sample.history {
-            (event.f, event.node, event.value) = (evil(), Some(evil()), evil().into());
+            event.f = evil();
+            event.node = Some(evil());
+            event.value = evil().into();
         }
         for fault in &mut sample.faults {
             fault.evidence = evil();
         }
         for node in &mut sample.nodes {
-            (node.name, node.log_tail) = (evil(), evil());
+            node.name = evil();
+            node.log_tail = evil();
         }
         sample.observations[0].role = evil();
         sample.plan = evil();

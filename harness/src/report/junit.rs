@@ -19,7 +19,9 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     let verdict = report.run.verdict;
     let checking = seconds(verdict.timing.checking_ms);
     let known = verdict.findings.iter();
-    let known = Vec::from_iter(known.filter_map(|one| Some((&one.signature, one.known.as_ref()?))));
+    let known = Vec::from_iter(
+        known.filter_map(|finding| Some((&finding.signature, finding.known.as_ref()?))),
+    );
     let results = verdict
         .all_axes()
         .map(|(name, axis)| axis_result(verdict, name, axis));
@@ -49,7 +51,8 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     let run = escaped(&verdict.run);
     for (name, axis) in verdict.all_axes() {
         let case = format!("classname=\"{class}\" name=\"{name} ({run})\"");
-        let (kind, details) = (axis.validity.to_string(), details(report, name));
+        let kind = axis.validity.to_string();
+        let details = details(report, name);
         let result = axis_result(verdict, name, axis);
         out += &testcase(&case, result, [&kind, &axis.summary, &details]);
     }
@@ -98,7 +101,12 @@ impl From<Exit> for CaseResult {
 /// Returns the result of the case for the `axis` with this `name`. A run that exits with 0 has no
 /// failure and no error.
 fn axis_result(verdict: &Verdict, name: Axis, axis: &AxisVerdict) -> CaseResult {
-    let own = Vec::from_iter(verdict.findings.iter().filter(|one| one.axis == name));
+    let own = Vec::from_iter(
+        verdict
+            .findings
+            .iter()
+            .filter(|finding| finding.axis == name),
+    );
     let has_only_known = !own.is_empty() && own.iter().all(|finding| finding.known.is_some());
     match (axis.validity, verdict.with_known) {
         (Validity::Valid, _) => CaseResult::Passed,
@@ -131,7 +139,7 @@ fn details(report: &Report<'_>, axis: Axis) -> String {
         report
             .anomalies
             .iter()
-            .any(|it| std::ptr::eq(it.anomaly, anomaly))
+            .any(|example| std::ptr::eq(example.anomaly, anomaly))
     };
     let others = anomalies(report.run.verdict).into_iter();
     let others = others.filter(|(.., anomaly)| !is_example(*anomaly));
@@ -151,7 +159,8 @@ fn details(report: &Report<'_>, axis: Axis) -> String {
 pub(super) fn counts(cases: impl Iterator<Item = CaseResult>) -> String {
     let cases = Vec::from_iter(cases);
     let count = |result| cases.iter().filter(|case| **case == result).count();
-    let (failures, errors) = (count(CaseResult::Failure), count(CaseResult::Error));
+    let failures = count(CaseResult::Failure);
+    let errors = count(CaseResult::Error);
     let skipped = match count(CaseResult::Skipped) {
         0 => String::new(),
         skipped => format!(" skipped=\"{skipped}\""),

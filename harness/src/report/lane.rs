@@ -38,7 +38,8 @@ impl Lane {
     /// `gap` milliseconds apart are merged.
     pub(super) fn add(
         &mut self,
-        (from, to): (f64, f64),
+        from: f64,
+        to: f64,
         status: OperationStatus,
         is_witness: bool,
         gap: f64,
@@ -52,7 +53,7 @@ impl Lane {
     /// Records that the lane has `client`, which `is_named` by an explained anomaly or not.
     pub(super) fn name(&mut self, client: Process, is_named: bool) {
         if is_named {
-            self.clients.retain(|it| *it != client);
+            self.clients.retain(|other| *other != client);
             self.clients.insert(0, client);
         } else if self.clients.len() <= NAMES_MAX && !self.clients.contains(&client) {
             self.clients.push(client);

@@ -49,12 +49,13 @@ impl<'a> LinearizablePrefix<'a> {
         if AnomalyKind::named(&anomaly.kind) != AnomalyKind::NotLinearizable {
             return None;
         }
-        let is_witness = |one: &&Operation| anomaly.events.contains(&one.invocation.index);
+        let is_witness =
+            |operation: &&Operation| anomaly.events.contains(&operation.invocation.index);
         let witness = all.iter().find(is_witness)?;
         let key = &witness.invocation.key;
         let operations: Vec<&Operation> = all
             .iter()
-            .filter(|one| one.invocation.key == *key)
+            .filter(|operation| operation.invocation.key == *key)
             .collect();
         if operations.len() > OPERATIONS_MAX {
             return None;
@@ -76,8 +77,8 @@ impl<'a> LinearizablePrefix<'a> {
     /// Returns the first operation whose result cannot follow the prefix.
     pub(super) fn impossible(&self) -> Option<&'a Operation> {
         let mut stuck = self.found.prefix.stuck.iter();
-        let one = stuck.find(|one| !one.can_follow)?;
-        Some(self.operation(&one.telling))
+        let impossible = stuck.find(|candidate| !candidate.can_follow)?;
+        Some(self.operation(&impossible.telling))
     }
 
     /// Returns the operation that `summary` refers to. Its id is an index into `operations`.
@@ -146,10 +147,17 @@ impl<'a> LinearizablePrefix<'a> {
     }
 
     fn row(&self, rank: &Markup, summary: &OperationSummary, last: &Markup) -> TableRow {
-        let one = self.operation(summary);
-        let text = html! { strong { (with_result(one, &Subject::default())) } };
-        let node = with_term(one.node().unwrap_or("–"), one.term());
-        cells![rank, text, one.process(), node, figure(timing(one)), last]
+        let operation = self.operation(summary);
+        let text = html! { strong { (with_result(operation, &Subject::default())) } };
+        let node = with_term(operation.node().unwrap_or("–"), operation.term());
+        cells![
+            rank,
+            text,
+            operation.process(),
+            node,
+            figure(timing(operation)),
+            last
+        ]
     }
 }
 
@@ -160,19 +168,23 @@ const ANY_TIME: &str = "The history does not determine whether or when this oper
 /// Converts `operations` to a register history in which each operation's id is its index.
 fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>> {
     let mut history = HistoryBuilder::new();
-    for one in operations {
-        let request = Request::from_invocation(&one.invocation)?;
+    for operation in operations {
+        let request = Request::from_invocation(&operation.invocation)?;
         history
-            .invoke(one.process(), one.invoked(), request.register_op()?)
+            .invoke(
+                operation.process(),
+                operation.invoked(),
+                request.register_op()?,
+            )
             .ok()?;
-        if let (Some(event), Some(time)) = (&one.completion, one.completed()) {
+        if let (Some(event), Some(time)) = (&operation.completion, operation.completed()) {
             let reason = || Reason(String::new());
-            let outcome = match one.status() {
+            let outcome = match operation.status() {
                 OperationStatus::Ok => Outcome::Ok(request.register_result(&event.value)?),
                 OperationStatus::Fail => Outcome::Fail(reason()),
                 OperationStatus::Info => Outcome::Info(reason()),
             };
-            history.complete(one.process(), time, outcome).ok()?;
+            history.complete(operation.process(), time, outcome).ok()?;
         }
     }
     Some(history.finish())
@@ -210,11 +222,11 @@ mod tests {
         let script = "write 2 ok; write 1 info; read null 1; read null 2; read null 2";
         let mut sample = Sample::violated();
         sample.history.clear();
-        for one in operations(script) {
-            let mut completion = one.completion.unwrap();
-            completion.f.clone_from(&one.invocation.f);
-            completion.key.clone_from(&one.invocation.key);
-            sample.history.extend([one.invocation, completion]);
+        for operation in operations(script) {
+            let mut completion = operation.completion.unwrap();
+            completion.f.clone_from(&operation.invocation.f);
+            completion.key.clone_from(&operation.invocation.key);
+            sample.history.extend([operation.invocation, completion]);
         }
         let check = WorkloadName::REGISTER.build(2).checks().remove(0);
         let finding = check.run(&sample.history, &DEFAULT_BUDGET).unwrap().finding;

@@ -23,7 +23,12 @@ const RADIUS_MIN: u64 = 5_000_000;
 
 /// Returns the disjoint intervals that are within `radius` nanoseconds of `moments`.
 fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
-    let around = |it: &Time| (it.0.saturating_sub(radius), it.0.saturating_add(radius));
+    let around = |moment: &Time| {
+        (
+            moment.0.saturating_sub(radius),
+            moment.0.saturating_add(radius),
+        )
+    };
     let merged = Intervals::merged(moments.iter().map(around)).0.into_iter();
     merged.map(|(start, end)| Time(start)..Time(end)).collect()
 }
@@ -31,10 +36,12 @@ fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
 /// Returns the lines of `node` nearest to `moments`, within a `share`-th of the limits, and the
 /// distance in nanoseconds beyond which lines are missing.
 fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], share: usize) -> (Vec<LogLine>, u64) {
-    let (bytes_max, lines_max) = (BYTES_MAX / share, (LINES_MAX / share).max(1));
+    let bytes_max = BYTES_MAX / share;
+    let lines_max = (LINES_MAX / share).max(1);
     let fits = |radius: &u64| {
         let intervals = near(moments, *radius);
-        intervals.iter().map(|it| logs.bytes(node, it)).sum::<u64>() <= BYTES_MAX as u64
+        let sizes = intervals.iter().map(|interval| logs.bytes(node, interval));
+        sizes.sum::<u64>() <= BYTES_MAX as u64
     };
     let radii = std::iter::successors(Some(u64::MAX), |radius| Some(radius / 5 * 4));
     let mut radii = radii.take_while(|radius| *radius > RADIUS_MIN);
@@ -96,15 +103,14 @@ pub(super) fn logs(
         .iter()
         .zip(&radii)
         .filter(|(_, radius)| **radius < u64::MAX);
-    let trimmed = trimmed.map(|(node, it)| format!("{} to {}", run.names.of(*node), length(*it)));
-    let (count, trimmed) = (
-        counted(lines.len(), "line"),
-        Vec::from_iter(trimmed).join(", "),
-    );
+    let trimmed =
+        trimmed.map(|(node, radius)| format!("{} to {}", run.names.of(*node), length(*radius)));
+    let count = counted(lines.len(), "line");
+    let trimmed = Vec::from_iter(trimmed).join(", ");
     let shown = near(&moments, radii.into_iter().fold(1, u64::max));
     let events = events
         .iter()
-        .filter(|it| shown.iter().any(|part| part.contains(&it.time)));
+        .filter(|event| shown.iter().any(|part| part.contains(&event.time)));
     let entries = merged(lines, run.names, events.cloned());
     let part = |entry: &Entry| shown.iter().position(|part| entry.time <= part.end);
     html! {
@@ -180,7 +186,7 @@ mod tests {
         ]);
         let page = sample.render(html);
         let counts =
-            ["noise<", "quiet<", "after<", "more bytes)<"].map(|it| page.matches(it).count());
+            ["noise<", "quiet<", "after<", "more bytes)<"].map(|text| page.matches(text).count());
         assert_eq!(counts, [1_000, 1, 1, 1]);
     }
 }

@@ -13,8 +13,10 @@ const ANOMALIES_MAX: usize = 10;
 
 /// Renders the verdict as Markdown.
 pub(crate) fn markdown(report: &Report<'_>) -> String {
-    let (run, summary) = (&report.run, &report.summary);
-    let (word, headline) = (title(summary.exit), escaped(&summary.headline));
+    let run = &report.run;
+    let summary = &report.summary;
+    let word = title(summary.exit);
+    let headline = escaped(&summary.headline);
     let mut out = format!("## ordeal: {word}: {headline}\n\n");
     if let Some(lead) = summary.lead() {
         let _ = writeln!(out, "**{}**\n", escaped(lead));
@@ -72,7 +74,8 @@ fn write_tables(out: &mut String, summary: &Summary) {
     }
     out.push_str("\n| check | result | details |\n|---|---|---|\n");
     for line in &summary.lines {
-        let (mark, status) = (mark(line.validity), status(line.validity));
+        let mark = mark(line.validity);
+        let status = status(line.validity);
         let _ = writeln!(
             out,
             "| {} | {mark} {status} | {} |",

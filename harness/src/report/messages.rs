@@ -23,27 +23,31 @@ struct Arrow {
 ///
 /// Only nodes have a journal, so a message from or to another party has one time for both ends.
 fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arrow> {
-    let distance = |it: &MessageRecord| moments.iter().map(|at| at.0.abs_diff(it.time.0)).min();
+    let distance =
+        |message: &MessageRecord| moments.iter().map(|at| at.0.abs_diff(message.time.0)).min();
     let mut nearest = BTreeMap::new();
     let firsts = logs
         .messages()
-        .filter(|it| it.sent || !nodes.contains(&*it.src));
+        .filter(|message| message.sent || !nodes.contains(&*message.src));
     for (number, message) in firsts.enumerate() {
         nearest.insert((distance(&message), number), message);
         if nearest.len() > MESSAGES_MAX {
             nearest.pop_last();
         }
     }
-    let arrow = |message: MessageRecord| Arrow {
-        arrived: Some(message.time).filter(|_| !message.sent || !nodes.contains(&*message.dest)),
-        message,
+    let arrow = |message: MessageRecord| {
+        let is_only_record = !message.sent || !nodes.contains(&*message.dest);
+        Arrow {
+            arrived: is_only_record.then_some(message.time),
+            message,
+        }
     };
     let mut arrows = Vec::from_iter(nearest.into_values().map(arrow));
-    arrows.sort_by_key(|it| it.message.time);
-    for receipt in logs.messages().filter(|it| !it.sent) {
-        let open = arrows.iter_mut().filter(|it| it.arrived.is_none());
-        let mut sent = open.filter(|it| it.message.time <= receipt.time);
-        if let Some(arrow) = sent.find(|it| it.message.text == receipt.text) {
+    arrows.sort_by_key(|arrow| arrow.message.time);
+    for receipt in logs.messages().filter(|message| !message.sent) {
+        let open = arrows.iter_mut().filter(|arrow| arrow.arrived.is_none());
+        let mut sent = open.filter(|arrow| arrow.message.time <= receipt.time);
+        if let Some(arrow) = sent.find(|arrow| arrow.message.text == receipt.text) {
             arrow.arrived = Some(receipt.time);
         }
     }
@@ -64,15 +68,16 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
     };
     let ends = arrows
         .iter()
-        .flat_map(|it| [&it.message.src, &it.message.dest]);
+        .flat_map(|arrow| [&arrow.message.src, &arrow.message.dest]);
     let parties = BTreeSet::from_iter(ends.map(|id| party(id)));
     let times = arrows
         .iter()
-        .flat_map(|it| [Some(it.message.time), it.arrived]);
+        .flat_map(|arrow| [Some(arrow.message.time), arrow.arrived]);
     let times = BTreeSet::from_iter(times.flatten());
     let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..party(id)).count() * COLUMN;
     let y = |time: Time| (3 + times.range(..time).count()) * ROW;
-    let (width, height) = (MARGIN + parties.len() * COLUMN, (times.len() + 4) * ROW);
+    let width = MARGIN + parties.len() * COLUMN;
+    let height = (times.len() + 4) * ROW;
     html! {
         details.messages {
             summary { "The " (arrows.len()) " nearest messages" }
@@ -85,13 +90,15 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
                     path.life d={ "M" (x) " " (2 * ROW) "V" (height) } {}
                 }
                 @for Arrow { message, arrived } in &arrows {
-                    @let (x1, y1) = (x(&message.src), y(message.time));
-                    @let (x2, y2) = (x(&message.dest), arrived.map_or(y1 + ROW / 2, y));
+                    @let x1 = x(&message.src);
+                    @let y1 = y(message.time);
+                    @let x2 = x(&message.dest);
+                    @let y2 = arrived.map_or(y1 + ROW / 2, y);
                     @let x2 = if arrived.is_some() { x2 } else { x1.midpoint(x2) };
                     g.lost[arrived.is_none()] {
                         title { (message.text) }
                         text.time x="0" y=(y1) { (at(message.time)) }
-                        @let body = message.text.split_once("\"body\":").map_or("", |it| it.1);
+                        @let (_, body) = message.text.split_once("\"body\":").unwrap_or_default();
                         text.time x=(width - COLUMN / 2) y=(y1) { (format!("{body:.80}")) }
                         path d={ "M" (x1) " " (y1) "L" (x2) " " (y2) } {}
                         text.back[x2 < x1] x=(x1) y=(y1 - 3) { (format!("{:.20}", message.kind)) }

@@ -22,7 +22,7 @@ pub(super) fn key_text(operation: &Operation) -> Option<String> {
 /// Formats the invocation: `write k3 = 5`.
 pub(super) fn invocation_text(operation: &Operation) -> String {
     // A custom workload's `txn` need not have steps.
-    if let Some(text) = describe_invocation(&operation.invocation).filter(|it| !it.is_empty()) {
+    if let Some(text) = describe_invocation(&operation.invocation).filter(|text| !text.is_empty()) {
         return text;
     }
     let mut text = operation.invocation.f.clone();
@@ -38,7 +38,8 @@ pub(super) fn invocation_text(operation: &Operation) -> String {
 /// Formats the result of a successful operation, or returns `None` if it only acknowledges.
 /// A long list keeps the elements of `subject`.
 pub(super) fn result_text(operation: &Operation, subject: &Subject) -> Option<String> {
-    let (invocation, completion) = (&operation.invocation, operation.success()?);
+    let invocation = &operation.invocation;
+    let completion = operation.success()?;
     if let Some(steps) = steps(operation) {
         let reads = steps.iter().filter(|step| step.is_read());
         let results = reads.filter_map(|read| Some(brief_with(read.value?, &subject.elements)));

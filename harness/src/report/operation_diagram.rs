@@ -34,10 +34,12 @@ impl CompressedAxis {
     /// Creates an axis on which all `times` are visibly distinct.
     fn of(times: impl IntoIterator<Item = Time>) -> Self {
         let mut positions = BTreeMap::from_iter(times.into_iter().map(|time| (time, 0.0)));
-        let (mut last, mut position) = (None::<Time>, 0.0);
+        let mut last = None::<Time>;
+        let mut position = 0.0;
         for (time, at) in &mut positions {
             position += last.map_or(0.0, |last| width(time.0 - last.0));
-            (*at, last) = (position, Some(*time));
+            *at = position;
+            last = Some(*time);
         }
         // Leave margins for faults that start before the first time or end after the last.
         let total = if position > 0.0 { position } else { 1.0 };
@@ -77,8 +79,10 @@ pub(super) fn diagram(
     let shown = &operations[..operations.len().min(DIAGRAM_OPERATIONS_MAX)];
     let times = shown
         .iter()
-        .flat_map(|(it, _)| [Some(it.invoked()), it.completed()]);
-    let ends = cause.into_iter().flat_map(|it| [it.installed, it.healed]);
+        .flat_map(|(operation, _)| [Some(operation.invoked()), operation.completed()]);
+    let ends = cause
+        .into_iter()
+        .flat_map(|fault| [fault.installed, fault.healed]);
     let moments = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {
@@ -113,11 +117,12 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>
     let joined = FaultView::joined(run.faults);
     let effective = joined
         .iter()
-        .filter(|it| it.status != FaultStatus::NoEffect);
-    let windows = effective.filter_map(|it| Some((it.window(run.clients.end)?, it)));
+        .filter(|fault| fault.status != FaultStatus::NoEffect);
+    let windows = effective.filter_map(|fault| Some((fault.window(run.clients.end)?, fault)));
     let mut all = Vec::from_iter(windows.filter(|((from, to), _)| *from <= last && *to >= first));
-    let center = cause.and_then(|it| it.installed).unwrap_or(first);
-    all.sort_by_key(|((from, _), it)| (Some(*it) != cause, from.0.abs_diff(center.0)));
+    let center = cause.and_then(|fault| fault.installed).unwrap_or(first);
+    // The likely cause comes first, then the faults that began nearest to `center`.
+    all.sort_by_key(|((from, _), fault)| (Some(*fault) != cause, from.0.abs_diff(center.0)));
     let more = all.len().saturating_sub(FAULTS_MAX);
     all.truncate(FAULTS_MAX);
     html! {
@@ -127,8 +132,11 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>
             (lane(
                 if is_cause { "witness" } else { "around" },
                 if is_cause { "likely cause" } else { "fault" },
-                (&bar, moments.position(from), moments.position(to)),
-                [fault.label(), format!("{} – {}", at(from), at(to))],
+                &bar,
+                moments.position(from),
+                moments.position(to),
+                &fault.label(),
+                &format!("{} – {}", at(from), at(to)),
             ))
         }
         @if more > 0 {
@@ -141,8 +149,11 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>
 fn lane(
     class: &str,
     name: &str,
-    (bar, left, right): (&str, f64, f64),
-    [title, note]: [String; 2],
+    bar: &str,
+    left: f64,
+    right: f64,
+    title: &str,
+    note: &str,
 ) -> Markup {
     // Anchor the labels at the end of the bar that leaves them more space.
     let (side, position) = if left <= 100.0 - right || left < 40.0 {
@@ -174,18 +185,20 @@ fn operation_lane(
     subject: &Subject,
 ) -> Markup {
     let is_indeterminate = operation.status() == OperationStatus::Info;
-    let to = operation.completed().filter(|_| !is_indeterminate);
+    let to = if is_indeterminate {
+        None
+    } else {
+        operation.completed()
+    };
     let left = moments.position(operation.invoked());
     let right = moments.position(to.unwrap_or(Time(u64::MAX)));
     let node = operation.node().map(|node| format!(" at {node}"));
     let name = format!("{}{}", operation.process(), node.unwrap_or_default());
     let term = known_term(operation.term()).map(|term| format!(" · term {term}"));
-    let labels = [
-        with_result(operation, subject),
-        timing(operation) + &term.unwrap_or_default(),
-    ];
-    let bar = (operation.status().as_str(), left, right);
-    lane(role, &name, bar, labels)
+    let title = with_result(operation, subject);
+    let note = timing(operation) + &term.unwrap_or_default();
+    let bar = operation.status().as_str();
+    lane(role, &name, bar, left, right, &title, &note)
 }
 
 #[cfg(test)]

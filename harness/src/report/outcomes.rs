@@ -39,9 +39,12 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
         counts.filter(|(f, count)| is_mostly_failing(f, count) && total(count) * 10 >= all);
     let parts = failing.map(|(f, count)| {
         let error = outcomes.errors.iter().find(|error| error.f == *f);
-        let error = error.map_or(String::new(), |it| {
-            let (count, code, message) = (grouped(it.count), &it.code, &it.message);
-            let rest = message.chars().nth(60).map_or("", |_| "…");
+        let error = error.map_or(String::new(), |error| {
+            let count = grouped(error.count);
+            let code = &error.code;
+            let message = &error.message;
+            let is_cut = message.chars().count() > 60;
+            let rest = if is_cut { "…" } else { "" };
             format!(", {count} with {code}: {message:.60}{rest}")
         });
         let [some, all] = [count.fail + count.info, total(count)].map(grouped);
@@ -52,23 +55,25 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
 
 /// Renders the tables of outcomes and errors.
 pub(super) fn outcomes_section(clients: &HistoryView) -> Markup {
-    let (by_operation, errors) = (&clients.outcomes.by_operation, &clients.outcomes.errors);
+    let by_operation = &clients.outcomes.by_operation;
+    let errors = &clients.outcomes.errors;
     let rows = clients.latencies.iter().filter_map(|(f, latencies)| {
         let OutcomeCount { ok, fail, info } = *by_operation.get(f)?;
         let cell = |count: u64, index: usize| {
-            let it = &latencies[index];
+            let latency = &latencies[index];
+            let percentiles = latency.percentile(50).zip(latency.percentile(99));
             html! {
                 (figure(grouped(count)))
-                @if let Some((median, p99)) = it.percentile(50).zip(it.percentile(99)) {
+                @if let Some((median, p99)) = percentiles {
                     " " span.note { "in " (length(median)) ", " (length(p99)) }
                 }
             }
         };
         Some(cells![f, cell(ok, 0), cell(fail, 1), cell(info, 2)])
     });
-    let error_rows = errors.iter().map(|it| {
-        let count = figure(grouped(it.count));
-        cells![count, it.f, outcome(it), it.code, it.message]
+    let error_rows = errors.iter().map(|error| {
+        let count = figure(grouped(error.count));
+        cells![count, error.f, outcome(error), error.code, error.message]
     });
     html! {
         @if clients.count > 0 {

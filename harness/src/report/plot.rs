@@ -42,8 +42,10 @@ impl Series {
     pub(super) fn add(&mut self, operation: &Operation) {
         self.slowest = self.slowest.max(operation.latency().unwrap_or(0));
         // Exclude the burst of recovery probes and final reads, which would dwarf the workload.
-        let is_excluded = matches!(operation.phase(), Some("recovery" | "final"));
-        let Some(completed) = operation.completed().filter(|_| !is_excluded) else {
+        if matches!(operation.phase(), Some("recovery" | "final")) {
+            return;
+        }
+        let Some(completed) = operation.completed() else {
             return;
         };
         let index = index(millis(completed), self.step).min(self.counts.len() - 1);

@@ -63,8 +63,11 @@ impl Selection {
         let kind = usize::from(status != OperationStatus::Ok);
         let is_next = self.counted[kind].is_multiple_of(self.every[kind]);
         self.counted[kind] += 1;
-        self.taken += u64::from(is_next || is_witness);
-        is_next || is_witness
+        let is_selected = is_next || is_witness;
+        if is_selected {
+            self.taken += 1;
+        }
+        is_selected
     }
 
     /// Describes the sampling, or returns `None` if all `count` operations are embedded.
@@ -234,8 +237,11 @@ mod tests {
         let count = |all: u64, succeeded: u64| {
             let mut selection = Selection::of(all, succeeded);
             for at in 0..all {
-                let status =
-                    [OperationStatus::Fail, OperationStatus::Ok][usize::from(at < succeeded)];
+                let status = if at < succeeded {
+                    OperationStatus::Ok
+                } else {
+                    OperationStatus::Fail
+                };
                 selection.select(status, false);
             }
             (selection.taken, selection.every)

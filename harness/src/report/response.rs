@@ -31,10 +31,16 @@ impl Voice {
 /// Describes the response to `operation`: `n3 returned 3032 for key 2 at 6.020 s`, or
 /// `read k2 (sent to n3) returned 3032 at 6.020 s`.
 pub(super) fn response(operation: &Operation, subject: &Subject, voice: Voice) -> String {
-    let (node, time) = (node(operation), time(operation));
-    let (invocation, request) = (&operation.invocation, write_text(operation, subject));
+    let node = node(operation);
+    let time = time(operation);
+    let invocation = &operation.invocation;
+    let request = write_text(operation, subject);
     // The text of a transaction already has the results of its reads.
-    let result = result_text(operation, subject).filter(|_| steps(operation).is_none());
+    let result = if steps(operation).is_some() {
+        None
+    } else {
+        result_text(operation, subject)
+    };
     let Some(success) = operation.success() else {
         let outcome = completion_text(operation, subject);
         return format!("{request} (sent to {node}) ended at {time} ({outcome})");
@@ -56,7 +62,8 @@ pub(super) fn response(operation: &Operation, subject: &Subject, voice: Voice) -
             format!("{node} rejected {request} at {time}")
         }
         ("acquire", _) => {
-            let (lock, holder) = (key(operation), brief(&invocation.value));
+            let lock = key(operation);
+            let holder = brief(&invocation.value);
             format!("{node} granted the lock on {lock} to {holder} at {time}")
         }
         ("read", Some(value)) if invocation.key.is_some() => {

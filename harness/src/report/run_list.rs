@@ -71,7 +71,7 @@ impl ListedRun {
         };
         let failed = self
             .worst_axis()
-            .filter(|it| it.validity != Validity::Valid);
+            .filter(|axis| axis.validity != Validity::Valid);
         let headline = Summary::of_run(verdict, Vec::new()).headline;
         (headline, failed.map_or("", |axis| &axis.summary))
     }
@@ -108,15 +108,21 @@ impl Filter {
             || has(&run.summary().0) || run.worst_axis().is_some_and(|axis| has(&axis.summary));
         let has_text = self.text.is_empty() || has(&run.id) || in_facts || in_summary();
         let is = |wanted: &str, matches: fn(&Verdict, &str) -> bool| {
-            wanted.is_empty() || run.verdict.as_ref().is_some_and(|it| matches(it, wanted))
+            wanted.is_empty()
+                || run
+                    .verdict
+                    .as_ref()
+                    .is_some_and(|verdict| matches(verdict, wanted))
         };
         (self.verdict.is_empty() || self.verdict == run.word())
-            && is(&self.target, |it, wanted| it.target == wanted)
-            && is(&self.workload, |it, wanted| it.workload == wanted)
-            && is(&self.nemesis, |it, wanted| it.nemesis == wanted)
-            && is(&self.seed, |it, wanted| it.seed.to_string() == wanted)
-            && is(&self.defect, |it, wanted| {
-                it.defects.iter().any(|defect| defect == wanted)
+            && is(&self.target, |verdict, wanted| verdict.target == wanted)
+            && is(&self.workload, |verdict, wanted| verdict.workload == wanted)
+            && is(&self.nemesis, |verdict, wanted| verdict.nemesis == wanted)
+            && is(&self.seed, |verdict, wanted| {
+                verdict.seed.to_string() == wanted
+            })
+            && is(&self.defect, |verdict, wanted| {
+                verdict.defects.iter().any(|defect| defect == wanted)
             })
             && has_text
     }
@@ -194,7 +200,9 @@ fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
                 label { (name) " "
                     select name=(name) {
                         option value="" { "any" }
-                        @for one in known { option value=(one) selected[one == chosen] { (one) } }
+                        @for choice in known {
+                            option value=(choice) selected[choice == chosen] { (choice) }
+                        }
                     }
                 }
             }
@@ -291,9 +299,9 @@ mod tests {
             Vec::from_iter(found.map(ListedRun::name)).join(" ")
         };
         assert_eq!(matching(|_| {}), "2026-1 2026-2");
-        assert_eq!(matching(|it| it.seed = "2".into()), "2026-2");
-        assert_eq!(matching(|it| it.text = "A1B2".into()), "2026-1");
-        assert_eq!(matching(|it| it.verdict = "none".into()), "");
+        assert_eq!(matching(|filter| filter.seed = "2".into()), "2026-2");
+        assert_eq!(matching(|filter| filter.text = "A1B2".into()), "2026-1");
+        assert_eq!(matching(|filter| filter.verdict = "none".into()), "");
     }
 
     #[test]

@@ -128,7 +128,13 @@ impl Sample {
     /// Returns a 30-second run with five nodes, ten workers and `operations` operations.
     pub(super) fn large(operations: u64) -> Self {
         let mut sample = Sample::of(operations, 30_000, 10);
-        let kinds = |kind| sample.history.iter().filter(|it| it.kind == kind).count() as u64;
+        let kinds = |kind| {
+            sample
+                .history
+                .iter()
+                .filter(|event| event.kind == kind)
+                .count() as u64
+        };
         sample.verdict.operations = OperationCounts {
             ok: kinds(EventKind::Ok),
             fail: kinds(EventKind::Fail),
@@ -141,7 +147,8 @@ impl Sample {
     fn of(operations: u64, ms: u64, workers: u64) -> Self {
         let axis = |finding| AxisVerdict::of(vec![finding]);
         let mut durability = valid("lost_writes", "no writes were lost");
-        (durability.counts.acknowledged, durability.counts.lost) = (Some(2), Some(0));
+        durability.counts.acknowledged = Some(2);
+        durability.counts.lost = Some(0);
         let mut coverage = valid("faults", "3 faults were confirmed");
         let class = |name: &str| (name.to_owned(), json!({ "planned": 1, "proven": 1 }));
         coverage.statistics = ["kill", "partition", "pause"].map(class).into();
@@ -235,7 +242,7 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
         };
         let current = &mut process[usize::try_from(worker).unwrap()];
         let index = operation * 2;
-        let f = ["read", "write"][usize::from(troubled)];
+        let f = if troubled { "write" } else { "read" };
         let mut request = invocation(index, *current, f, at);
         request.value = json!(troubled.then_some(operation));
         history.extend([request, completion(index + 1, *current, kind, at + took)]);

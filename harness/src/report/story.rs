@@ -73,7 +73,8 @@ impl Entry {
     pub(super) fn of_invocation(write: &Operation, subject: &Subject) -> Self {
         let node = write.invocation.node.as_ref();
         let node = node.map_or(String::new(), |node| format!(" at {node}"));
-        let (process, request) = (write.process(), write_text(write, subject));
+        let process = write.process();
+        let request = write_text(write, subject);
         let text = format!("{process}{node}: {request} begins");
         Entry::new(write.invoked(), Source::Anomaly, text)
     }
@@ -89,7 +90,8 @@ impl Entry {
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (time, source) = (at(self.time), self.node().unwrap_or(">>"));
+        let time = at(self.time);
+        let source = self.node().unwrap_or(">>");
         write!(f, "{time:>10}  {source:<3} {}", self.text)
     }
 }
@@ -100,7 +102,7 @@ pub(crate) fn merged(
     names: &NodeNames,
     events: impl Iterator<Item = Entry>,
 ) -> Vec<Entry> {
-    let entry = |it: LogLine| Entry::new(it.time, Source::Node(names.of(it.node)), it.text);
+    let entry = |line: LogLine| Entry::new(line.time, Source::Node(names.of(line.node)), line.text);
     let mut all = Vec::from_iter(events.chain(lines.into_iter().map(entry)));
     all.sort_by_key(|entry| entry.time);
     all
@@ -124,7 +126,7 @@ fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = E
         .verdict
         .lost_files
         .iter()
-        .filter(|it| it.fault == fault.id)
+        .filter(|lost| lost.fault == fault.id)
     {
         let nodes = nodes_by_files.entry(&lost.files).or_default();
         nodes.push(run.names.of(lost.node));
@@ -206,7 +208,9 @@ pub(super) fn sequence(
     let Some((first, last)) = times.clone().min().zip(times.max()) else {
         return moments;
     };
-    let faults = cause.into_iter().flat_map(|it| fault_entries(run, it));
+    let faults = cause
+        .into_iter()
+        .flat_map(|fault| fault_entries(run, fault));
     let others = other_faults(run, cause, write);
     let starts = others
         .iter()
@@ -223,7 +227,9 @@ pub(super) fn sequence(
     between.retain(|entry| (from.0..=until.saturating_add(POLL_LAG_NS)).contains(&entry.time.0));
     let more = between.len().saturating_sub(ELECTIONS_MAX);
     between.truncate(ELECTIONS_MAX);
-    if let Some(entry) = between.last_mut().filter(|_| more > 0) {
+    if more > 0
+        && let Some(entry) = between.last_mut()
+    {
         entry.text += &format!(", before {}", counted(more, "more election"));
     }
     moments.extend(between);
@@ -243,7 +249,8 @@ pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView
         return text.to_owned();
     };
     let nodes = listed(&fault.nodes);
-    let (label, time) = (fault.label(), at(fault.installed.unwrap_or(fault.planned)));
+    let label = fault.label();
+    let time = at(fault.installed.unwrap_or(fault.planned));
     let evidence = match link {
         Link::AnsweredAlone => format!(", which cut {nodes} off from the majority"),
         Link::Destroyed => format!(", which destroyed data on {}", listed(&fault.lost_data)),

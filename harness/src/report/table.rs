@@ -54,9 +54,15 @@ pub(super) fn figure(text: impl Render) -> Markup {
 /// Renders the outcome of each scenario step, or nothing if the run had no scenario.
 pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
     let finished = steps.iter().filter(|event| event.what != StepStatus::Begun);
-    let rows = finished.map(|it| {
-        let time = figure(at(Time(it.time_ns)));
-        cells![time, figure(it.step), it.text, outcome(it.what), it.message]
+    let rows = finished.map(|event| {
+        let time = figure(at(Time(event.time_ns)));
+        cells![
+            time,
+            figure(event.step),
+            event.text,
+            outcome(event.what),
+            event.message
+        ]
     });
     html! {
         @if !steps.is_empty() {
@@ -81,7 +87,7 @@ fn outcome(what: StepStatus) -> Markup {
 pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
     let confirmed = faults
         .iter()
-        .filter(|it| it.status == FaultStatus::Confirmed);
+        .filter(|fault| fault.status == FaultStatus::Confirmed);
     html! {
         section #faults {
             h2 { "Faults" }

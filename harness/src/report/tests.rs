@@ -23,7 +23,9 @@ fn mixed() -> Sample {
     let verdict = &mut sample.verdict;
     let mut queue = consistency("queue", "at-least-once delivery", 379);
     let counts = &mut queue.counts;
-    (counts.lost, counts.unexpected, counts.duplicated) = (Some(0), Some(0), Some(2));
+    counts.lost = Some(0);
+    counts.unexpected = Some(0);
+    counts.duplicated = Some(2);
     verdict.workload = "mixed".into();
     verdict.not_exercised = Some(NotExercised {
         fault_classes: vec![FaultKind::Memory, FaultKind::Clock],
@@ -134,7 +136,10 @@ fn worst_verdict_fits_in_thirty_lines() {
             text.lines().count() <= 30 && text.contains("Likely cause"),
             "{text}"
         );
-        assert!(text.lines().all(|it| it.chars().count() <= 100), "{text}");
+        assert!(
+            text.lines().all(|line| line.chars().count() <= 100),
+            "{text}"
+        );
     }
 }
 

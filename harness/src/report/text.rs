@@ -67,14 +67,21 @@ impl Layout {
 /// Renders the verdict of a run in at most [`LINES_MAX`] lines. The last is the command that
 /// repeats the run.
 pub(crate) fn text(report: &Report<'_>) -> String {
-    let (run, summary) = (&report.run, &report.summary);
-    let (directory, program) = (run.directory, run.program);
-    let builds = run.verdict.build.iter();
-    let mut footer = Vec::from_iter(builds.map(|build| ("build", build.to_string())));
+    let run = &report.run;
+    let summary = &report.summary;
+    let directory = run.directory;
+    let program = run.program;
+    let mut footer = Vec::new();
+    if let Some(build) = &run.verdict.build {
+        footer.push(("build", build.to_string()));
+    }
     footer.push(("operations", outcomes(run.verdict)));
     footer.push(("report", format!("{directory}/report.html")));
     let time = run.verdict.groups.first().and_then(|group| group.time);
-    if let Some(time) = time.filter(|_| summary.lead().is_some() && run.logs.has_times()) {
+    if let Some(time) = time
+        && summary.lead().is_some()
+        && run.logs.has_times()
+    {
         let time = at(time).replace(' ', "");
         footer.push((
             "logs",
@@ -84,6 +91,7 @@ pub(crate) fn text(report: &Report<'_>) -> String {
     footer.push(("reproduce", run.reproduce.to_owned()));
     let footer = footer_lines(&footer);
     let room = LINES_MAX - 1 - footer.lines().count();
+    // Each cut leaves out more detail. They are applied in order until the text fits.
     let cuts: [fn(&mut Layout); 13] = [
         |layout| layout.word_chars = COLUMNS - INDENT - 2,
         |layout| layout.merges_rows = true,
@@ -94,12 +102,19 @@ pub(crate) fn text(report: &Report<'_>) -> String {
         |layout| layout.lines = 2,
         |layout| layout.lines = 1,
         |layout| layout.failed_lines = 3,
-        |layout| (layout.anomalies, layout.anomaly_lines) = (2, 4),
-        |layout| (layout.anomalies, layout.anomaly_lines) = (1, 3),
+        |layout| {
+            layout.anomalies = 2;
+            layout.anomaly_lines = 4;
+        },
+        |layout| {
+            layout.anomalies = 1;
+            layout.anomaly_lines = 3;
+        },
         |layout| layout.failed_lines = 1,
         |layout| layout.anomaly_lines = 1,
     ];
-    let (mut layout, mut text) = (FULL, String::new());
+    let mut layout = FULL;
+    let mut text = String::new();
     for cut in cuts {
         cut(&mut layout);
         text = body(summary, layout, "the report and verdict.json");
@@ -140,7 +155,7 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
             &format!("{word}: {}{}", summary.headline, exit.unwrap_or_default()),
         ),
         clip(
-            &summary.lead().map_or(String::new(), |it| wrap("", it)),
+            &summary.lead().map_or(String::new(), |lead| wrap("", lead)),
             layout.anomaly_lines.max(5),
         ),
     ];
@@ -152,7 +167,7 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
     let hides_limits = layout.hides_limits && summary.lead().is_some();
     let is_limit =
         |label| hides_limits && ["early stop", "tested", "not tested", "points"].contains(&label);
-    let notes = summary.notes.iter().filter(|it| !is_limit(it.0));
+    let notes = summary.notes.iter().filter(|&&(label, _)| !is_limit(label));
     let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines.max(2)));
     blocks.push(notes.collect());
     let is_merged = |row: &&Row| layout.merges_rows && row.is_plain && summary.rows.len() > 1;
@@ -187,7 +202,7 @@ fn anomaly_blocks(summary: &Summary, layout: Layout, source: &str) -> Vec<String
     let paragraph = |label: &str, text: &str| {
         let words = text
             .split(' ')
-            .map(|it| printable::excerpt(it, layout.word_chars));
+            .map(|word| printable::excerpt(word, layout.word_chars));
         let text = wrap(&margin(label), &Vec::from_iter(words).join(" "));
         clip(&text, layout.anomaly_lines)
     };
@@ -292,7 +307,9 @@ fn table(summary: &Summary, rows: &[&Row], layout: Layout) -> String {
         let widths = rows.iter().map(|row| row[column].chars().count());
         widths.max().unwrap_or(0)
     };
-    let (first, second, third) = (INDENT.max(width(0) + 2), width(1), width(2));
+    let first = INDENT.max(width(0) + 2);
+    let second = width(1);
+    let third = width(2);
     let lines = rows.iter().zip(limits).map(|(row, lines_max)| {
         let [name, property, operations, result] = row;
         let cells = format!("{name:<first$}{property:<second$}   {operations:>third$}   ");
@@ -335,7 +352,8 @@ fn wrap(prefix: &str, text: &str) -> String {
             _ => tokens.push(token.to_owned()),
         }
     }
-    let (mut out, mut line) = (String::new(), prefix.to_owned());
+    let mut out = String::new();
+    let mut line = prefix.to_owned();
     for token in tokens {
         let filled = line.chars().count();
         if filled > indent && filled + token.chars().count() > COLUMNS {

@@ -33,7 +33,8 @@ use std::collections::BTreeSet;
 /// Renders the timeline with its legend and search form, and a mark for each of `anomalies`.
 pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
     let clients = run.clients;
-    let (end, span) = (clients.end, clients.span());
+    let end = clients.end;
+    let span = clients.span();
     html! {
         section #timeline {
             h2 { "Timeline" }
@@ -67,10 +68,8 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
 
 fn legend(run: &RunView<'_>) -> Markup {
     let injected = run.faults.iter().filter(|fault| fault.installed.is_some());
-    let (clients, classes) = (
-        run.clients,
-        BTreeSet::from_iter(injected.map(|it| it.what.class())),
-    );
+    let clients = run.clients;
+    let classes = BTreeSet::from_iter(injected.map(|fault| fault.what.class()));
     html! {
         p.legend {
             span.item { span.swatch.ok {} "ok: succeeded" }
@@ -173,7 +172,8 @@ fn axis_row(span: f64) -> Markup {
 /// Renders the phases. Each lasts from its first operation to the first one of the next phase.
 fn phase_row(clients: &HistoryView) -> Markup {
     let phases = &clients.phases;
-    let ends = phases.iter().skip(1).map(|it| it.1).chain([clients.end]);
+    let starts = phases.iter().map(|(_, start)| *start);
+    let ends = starts.skip(1).chain([clients.end]);
     let track = html! {
         @for ((phase, start), end) in phases.iter().zip(ends) {
             div.phase style=(interval_style((*start, end))) title=(phase) { (phase) }
@@ -185,8 +185,8 @@ fn phase_row(clients: &HistoryView) -> Markup {
 /// Renders a link to each anomaly at its last operation before the final reads.
 fn anomaly_row(anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
     let marks = (1_usize..).zip(anomalies).filter_map(|(number, anomaly)| {
-        let steps = anomaly.steps.iter().rev().filter(|it| !it.is_final());
-        let end = steps.filter_map(|it| it.completed()).max();
+        let steps = anomaly.steps.iter().rev().filter(|step| !step.is_final());
+        let end = steps.filter_map(|step| step.completed()).max();
         let last = anomaly.text.sequence.last()?;
         Some((number, anomaly, end.unwrap_or(last.time)))
     });
@@ -207,13 +207,16 @@ fn anomaly_row(anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
 fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
     html! {
         @for node in run.nodes {
-            @let seen = Vec::from_iter(run.observations.iter().filter(|it| it.node == node.name));
+            @let all = run.observations.iter();
+            @let seen = Vec::from_iter(all.filter(|observed| observed.node == node.name));
             // Each role lasts until the node reports the next one.
             @let ends = seen.iter().skip(1).map(|next| next.time).chain([end]);
             (row("node", &node.label(), 26, &html! {
-                @for (it, until) in seen.iter().zip(ends) {
-                    @let (label, window) = (with_term(&it.role, it.term), (it.time, until));
-                    div class={ "role " (class_of_role(&it.role)) } style=(interval_style(window))
+                @for (observed, until) in seen.iter().zip(ends) {
+                    @let label = with_term(&observed.role, observed.term);
+                    @let window = (observed.time, until);
+                    div class={ "role " (class_of_role(&observed.role)) }
+                        style=(interval_style(window))
                         title={ (node.name) ": " (label) "\n" (at(window.0)) " – " (at(window.1)) }
                         { (label) }
                 }

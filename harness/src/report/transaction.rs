@@ -25,7 +25,8 @@ pub(super) fn steps(operation: &Operation) -> Option<Vec<Step<'_>>> {
         .filter(|steps| !steps.is_empty())?;
     let results = operation.success().map(|completion| &completion.value);
     let steps = requested.iter().enumerate().map(|(index, step)| {
-        let (name, key) = (step.get(0)?.as_str()?, step.get(1)?);
+        let name = step.get(0)?.as_str()?;
+        let key = step.get(1)?;
         let value = match name {
             "r" => results.and_then(|results| results.get(index)?.get(2)),
             "w" | "append" => step.get(2),

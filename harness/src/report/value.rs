@@ -36,7 +36,8 @@ fn shortened(list: &[Value], marked: &[Value]) -> String {
     let tail = if shown.is_empty() { TAIL_MAX } else { 1 };
     shown.extend(list.len().saturating_sub(tail)..list.len());
     shown.dedup();
-    let (mut words, mut next) = (Vec::new(), 0);
+    let mut words = Vec::new();
+    let mut next = 0;
     for position in shown {
         if position > next {
             words.push("…".to_owned());

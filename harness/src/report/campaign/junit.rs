@@ -17,9 +17,11 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
     let name = escaped(view.name);
     let mut out = properties(view);
     for run in runs {
-        let (case, time) = (escaped(&run.case), seconds(run.took_ms));
+        let case = escaped(&run.case);
+        let time = seconds(run.took_ms);
         let case = format!("classname=\"ordeal.{name}\" name=\"{case}\" time=\"{time}\"");
-        let (exit, report) = (run.ended(), report_of(run).unwrap_or_default());
+        let exit = run.ended();
+        let report = report_of(run).unwrap_or_default();
         out += &testcase(&case, exit.into(), [word(exit), &result_of(run), &report]);
     }
     if let Some(result) = missing {

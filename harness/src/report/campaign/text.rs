@@ -9,7 +9,8 @@ use std::fmt::Write as _;
 
 /// Formats the progress line for a finished run.
 pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
-    let (case, word) = (&run.case, word(run.ended()));
+    let case = &run.case;
+    let word = word(run.ended());
     let summary = match result_of(run).as_str() {
         "" => String::new(),
         summary => format!(": {}", printable::line(summary)),
@@ -44,7 +45,8 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
         for line in view.details(group) {
             let _ = writeln!(out, "  {}", printable::line(&line));
         }
-        let (runs, took) = (counted(group.runs.len(), "run"), length_ms(first.took_ms));
+        let runs = counted(group.runs.len(), "run");
+        let took = length_ms(first.took_ms);
         let _ = writeln!(out, "  {runs}; the shortest is {} ({took})", first.case);
         if let Some(report) = report_of(first) {
             let _ = writeln!(out, "  {}", printable::line(&report));

@@ -50,7 +50,7 @@ fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], only_differing: bo
     let lines = names.into_iter().filter_map(|name| {
         let [one, other] = entries
             .each_ref()
-            .map(|it| it.get(name).map(String::as_str));
+            .map(|values| values.get(name).map(String::as_str));
         let class = if one == other { "" } else { "differs" };
         let row = cells![name, one.unwrap_or("–"), other.unwrap_or("–")];
         (!only_differing || one != other).then_some(TableRow { class, ..row })

@@ -18,7 +18,7 @@ pub(crate) struct Listing {
 
 /// Renders `listing`, with links to its entries and to its parents within the run.
 pub(crate) fn listing_page(listing: &Listing) -> String {
-    let parts = Vec::from_iter(listing.path.split('/').filter(|it| !it.is_empty()));
+    let parts = Vec::from_iter(listing.path.split('/').filter(|part| !part.is_empty()));
     let link = |parts: &[&str]| {
         let all = [&["/results", &listing.run], parts].concat();
         encode_path(&all.join("/"))

@@ -51,7 +51,9 @@ fn disk_proofs(killed: &Killed) -> Vec<Confirmation> {
 }
 
 fn process_proofs(killed: &Killed) -> Vec<Confirmation> {
-    let (node, pid, successor) = (killed.node, killed.pid, &killed.successor);
+    let node = killed.node;
+    let pid = killed.pid;
+    let successor = &killed.successor;
     let processes = vec![killed.clone()];
     let mut proofs = vec![Confirmation::Killed { processes }];
     let processes = vec![Paused {
@@ -138,7 +140,9 @@ fn reference_documents_every_stored_key() {
     let mut run = Sample::violated();
     run.verdict.not_exercised = Some(NotExercised::default());
     let mut event = completion(0, 1, EventKind::Info, 1);
-    (event.key, event.term, event.log_index) = (Some(json!(1)), Some(1), Some(1));
+    event.key = Some(json!(1));
+    event.term = Some(1);
+    event.log_index = Some(1);
     event.phase = Some("final".into());
     let proofs = [disk_proofs(&killed), process_proofs(&killed)];
     let lines = json!([event, run.verdict, run.observations, fault, proofs, step]);
