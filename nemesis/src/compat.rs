@@ -52,7 +52,8 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
                 .filter(is_power_loss)
                 .filter(|loss| start_ns(loss) > start_ns(failure));
             if let Some(loss) = later.find(|loss| loss.nodes.contains(&node)) {
-                let (first, second) = (failure.planned.id, loss.planned.id);
+                let first = failure.planned.id;
+                let second = loss.planned.id;
                 losses.push(format!(
                     "{node} lost power (fault {second}) after a failed fsync (fault {first})"
                 ));
@@ -92,7 +93,9 @@ mod tests {
     fn reports_power_loss_after_failed_fsync() {
         let mut failure = record("disk n1 n2: fsync-error", &[(Node(2), 7)]);
         let mut loss = record("power-loss leader", &[]);
-        (loss.planned.id, loss.nodes, loss.window_ns) = (2, vec![Node(2)], Some((5, 6)));
+        loss.planned.id = 2;
+        loss.nodes = vec![Node(2)];
+        loss.window_ns = Some((5, 6));
         let losses = trusted_caches(&[failure.clone(), loss.clone()]).unwrap();
         insta::assert_snapshot!(losses);
         assert_eq!(trusted_caches(&[failure.clone()]), None);
@@ -102,7 +105,8 @@ mod tests {
             None,
             "n1 did not hit the fsync error"
         );
-        (loss.nodes, failure.window_ns) = (vec![Node(2)], Some((7, 8)));
+        loss.nodes = vec![Node(2)];
+        failure.window_ns = Some((7, 8));
         assert_eq!(
             trusted_caches(&[failure, loss]),
             None,

@@ -102,7 +102,8 @@ pub(crate) fn is_pattern(text: &str) -> bool {
 
 /// Returns true if the last components of `path` match those of `pattern`.
 pub(crate) fn matches_path(pattern: &str, path: &str) -> bool {
-    let (mut patterns, mut components) = (pattern.rsplit('/'), path.rsplit('/'));
+    let mut patterns = pattern.rsplit('/');
+    let mut components = path.rsplit('/');
     patterns.all(|pattern| components.next().is_some_and(|name| glob(pattern, name)))
 }
 

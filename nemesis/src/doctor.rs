@@ -98,7 +98,7 @@ fn examine_effects(
         return Vec::new();
     }
     let switch = with_retry(|_| Ok(Switch::create(sandbox, 1, &SwitchOptions::default())?));
-    let network = switch.as_ref().map(|it| it as &dyn Network);
+    let network = switch.as_ref().map(|switch| switch as &dyn Network);
     let probe = |class: &FaultClass| probe_class(*class, Some(sandbox), network, effects);
     classes.iter().filter_map(probe).collect()
 }
@@ -166,7 +166,8 @@ pub fn choose_network(
     preference: BackendPreference,
     schedule: &FaultPlan,
 ) -> (Choice, Vec<Row>) {
-    let (mut classes, effects) = (probed_classes(schedule), schedule.effects());
+    let mut classes = probed_classes(schedule);
+    let effects = schedule.effects();
     // `choose_disks` selects the disk backend separately.
     classes.retain(|class| !class.needs_disk());
     let kernel = match preference {

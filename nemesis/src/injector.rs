@@ -47,7 +47,7 @@ impl FaultDriver<'_> {
         }
         let faults = schedule.faults.iter();
         let faults: Vec<_> = faults
-            .map(|one| Progress::new(&self.model.topology, one, pacing))
+            .map(|planned| Progress::new(&self.model.topology, planned, pacing))
             .collect();
         let reservations = NodeReservations::default();
         let mut run = PacedRun::default();
@@ -80,7 +80,8 @@ impl FaultDriver<'_> {
         // The time from which the schedule counts. It moves whenever the pacer delays a fault.
         let mut origin = Instant::now();
         let mut pacer = Pacer::new(self, pacing);
-        let (mut running, mut lag) = (Vec::<Running<'_>>::new(), Lag::default());
+        let mut running = Vec::<Running<'_>>::new();
+        let mut lag = Lag::default();
         for fault in faults {
             let planned = fault.planned;
             let due = origin + Duration::from_millis(lag.due_ms(planned));

@@ -30,7 +30,9 @@ pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::R
     // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
     // so a node never sees a false success.
     Filter::new(&rules, is_required, move |listener| {
-        all.iter_mut().for_each(|(_, it)| it.begin());
+        for (_, interceptor) in &mut all {
+            interceptor.begin();
+        }
         let mut timeout = None;
         while let Ok(call) = sys::receive_syscall(listener, timeout) {
             for (rules, interceptor) in &mut all {
@@ -42,7 +44,9 @@ pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::R
                     interceptor.handle(listener, call);
                 }
             }
-            let waits = all.iter_mut().filter_map(|(_, it)| it.resume(listener));
+            let waits = all
+                .iter_mut()
+                .filter_map(|(_, interceptor)| interceptor.resume(listener));
             timeout = waits.min();
         }
     })

@@ -62,13 +62,14 @@ impl Mark {
 
     /// Returns true if the process `pid` belongs to the same run as this mark.
     pub fn includes(self, pid: i32) -> bool {
-        Self::of_process(pid).is_some_and(|it| it.0 | NODE_BITS == self.0 | NODE_BITS)
+        Self::of_process(pid).is_some_and(|mark| mark.0 | NODE_BITS == self.0 | NODE_BITS)
     }
 
     /// Returns the pid and a pidfd of each process of the run that has not exited. The children
     /// of `parent` count too.
     fn processes(self, parent: Option<u32>) -> impl Iterator<Item = (i32, OwnedFd)> {
-        let belongs = move |pid| self.includes(pid) || parent.is_some_and(|it| is_child(pid, it));
+        let belongs =
+            move |pid| self.includes(pid) || parent.is_some_and(|parent| is_child(pid, parent));
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         pids.filter(move |pid| belongs(*pid))
@@ -92,7 +93,8 @@ impl Mark {
     ///
     /// Fails if a process cannot be killed or does not exit. The others are killed regardless.
     pub fn destroy(self, parent: Option<u32>) -> io::Result<()> {
-        let (mut has_exited, mut empty_scans) = (BTreeMap::new(), 0);
+        let mut has_exited = BTreeMap::new();
+        let mut empty_scans = 0;
         // One empty scan is not enough: a process can fork and exit during a scan.
         while empty_scans < 2 {
             let found = self.processes(parent);
@@ -111,12 +113,10 @@ impl Mark {
         for (id, _) in unused.filter(|(_, creator)| has_exited.contains_key(creator)) {
             sys::remove_shared_memory(id);
         }
-        let survived = |(pid, _)| io::Error::other(format!("process {pid} survived SIGKILL"));
-        has_exited
-            .into_iter()
-            .find(|it| !it.1)
-            .map(survived)
-            .map_or(Ok(()), Err)
+        match has_exited.into_iter().find(|&(_, exited)| !exited) {
+            Some((pid, _)) => Err(io::Error::other(format!("process {pid} survived SIGKILL"))),
+            None => Ok(()),
+        }
     }
 }
 

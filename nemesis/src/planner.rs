@@ -174,9 +174,11 @@ impl<'a> ScheduleBuilder<'a> {
     }
 
     fn schedule(mut self) -> FaultPlan {
-        let (soonest, latest) = (*self.pace.interval_ms.start(), *self.pace.interval_ms.end());
+        let soonest = *self.pace.interval_ms.start();
+        let latest = *self.pace.interval_ms.end();
         let end_ms = self.spec.time_ms - FINAL_IDLE_MS;
-        let (first_ms, shortest) = (self.pace.first_ms, *self.pace.duration_ms.start());
+        let first_ms = self.pace.first_ms;
+        let shortest = *self.pace.duration_ms.start();
         let mut at_ms = self.rng.random_range(first_ms.div_ceil(2)..=first_ms);
         while at_ms.saturating_add(shortest) <= end_ms {
             self.busy.retain(|(until_ms, _)| *until_ms > at_ms);

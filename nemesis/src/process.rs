@@ -432,7 +432,10 @@ mod tests {
 
     #[test]
     fn error_messages() {
-        let (node, pid, verb, source) = (Node(2), 7, "stop", || io::Error::other("cause"));
+        let node = Node(2);
+        let pid = 7;
+        let verb = "stop";
+        let source = || io::Error::other("cause");
         let clock = |source| ProcessError::Clock { node, source };
         let errors = [
             ProcessError::NoSuchNode(node),

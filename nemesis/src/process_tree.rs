@@ -77,7 +77,9 @@ impl ProcessTree {
     ///
     /// Fails if `/proc` cannot be read or the root has been reaped.
     pub(crate) fn scan(&self) -> io::Result<ProcessScan> {
-        let (root, harness, parents) = (raw(self.root), raw(getpid()), parents()?);
+        let root = raw(self.root);
+        let harness = raw(getpid());
+        let parents = parents()?;
         let pids = if let Some(mark) = self.namespace.mark() {
             let is_marked = |pid| Mark::of_process(pid) == Some(mark);
             descendants(root, [harness, INIT], &parents, is_marked)
@@ -161,8 +163,8 @@ impl ProcessTree {
             processes.reverse();
         }
         for (pid, threads) in processes {
-            let other = *pid != raw(self.root) && threads.values().any(wanted);
-            if let Some(pid) = Pid::from_raw(*pid).filter(|_| other) {
+            let needs_signal = *pid != raw(self.root) && threads.values().any(wanted);
+            if needs_signal && let Some(pid) = Pid::from_raw(*pid) {
                 // The process may have exited since the scan.
                 let _ = kill_process(pid, signal);
             }

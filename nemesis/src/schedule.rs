@@ -118,7 +118,9 @@ impl FaultPlan {
     /// Returns the kinds of disk faults in the schedule.
     pub fn disk_fault_kinds(&self) -> BTreeSet<DiskFaultKind> {
         let faults = self.faults.iter();
-        faults.filter_map(|it| it.fault.disk_fault_kind()).collect()
+        faults
+            .filter_map(|planned| planned.fault.disk_fault_kind())
+            .collect()
     }
 
     /// Returns the packet effects in the schedule.
@@ -151,7 +153,8 @@ impl FaultPlan {
     ///
     /// Returns the first problem found, with the id of the fault.
     pub(crate) fn validate_uniform(&self, count: u16, time_ms: u64) -> Result<(), ScheduleError> {
-        let (mut ids, topology) = (BTreeSet::new(), Topology::uniform(count));
+        let mut ids = BTreeSet::new();
+        let topology = Topology::uniform(count);
         let mut previous_ms = 0;
         for planned in &self.faults {
             let id = planned.id;
@@ -201,8 +204,10 @@ impl FaultPlan {
 
 /// Returns an error if the two faults must not be active at the same time.
 fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<ScheduleError> {
-    let (first, second) = (one.id, other.id);
-    let (one, other) = (&one.fault, &other.fault);
+    let first = one.id;
+    let second = other.id;
+    let one = &one.fault;
+    let other = &other.fault;
     let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
     Some(match (&one.action, &other.action) {
         (FaultAction::Member(_), FaultAction::Member(_)) => {

@@ -237,7 +237,8 @@ fn quantity(text: &str, units: [(&str, u64); 3]) -> Option<u64> {
 
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (percent, rest) = (self.0 / 10_000, self.0 % 10_000);
+        let percent = self.0 / 10_000;
+        let rest = self.0 % 10_000;
         let decimals = format!("{rest:04}");
         match decimals.trim_end_matches('0') {
             "" => write!(f, "{percent}%"),

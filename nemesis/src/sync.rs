@@ -24,8 +24,11 @@ pub(crate) fn in_parallel<K: Copy + Ord + Send, T: Send>(
         let work = &work;
         let start = |&key: &K| (key, scope.spawn(move || work(key)));
         let threads: Vec<_> = keys.iter().map(start).collect();
-        let ended = threads.into_iter().map(|(key, it)| (key, it.join()));
-        let ended = ended.map(|(key, it)| (key, it.unwrap_or_else(|panic| resume_unwind(panic))));
+        let ended = threads
+            .into_iter()
+            .map(|(key, thread)| (key, thread.join()));
+        let ended =
+            ended.map(|(key, result)| (key, result.unwrap_or_else(|panic| resume_unwind(panic))));
         ended.collect()
     })
 }

@@ -57,15 +57,20 @@ pub(crate) fn counted(count: impl fmt::Display, noun: &str) -> String {
 
 /// Parses a number without a sign. `str::parse` also accepts `+5`, which would not round-trip.
 pub(crate) fn unsigned<T: FromStr>(text: &str) -> Option<T> {
-    text.parse().ok().filter(|_| !text.starts_with(['+', '-']))
+    if text.starts_with(['+', '-']) {
+        return None;
+    }
+    text.parse().ok()
 }
 
 /// Parses a decimal number with at most `decimals` decimals, scaled to an integer. With four
 /// decimals, `1.05` becomes 10500.
 pub(crate) fn fixed_point(text: &str, decimals: usize) -> Option<u32> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let is_well_formed = !whole.is_empty() && fraction.len() <= decimals;
-    unsigned(&format!("{whole}{fraction:0<decimals$}")).filter(|_| is_well_formed)
+    if whole.is_empty() || fraction.len() > decimals {
+        return None;
+    }
+    unsigned(&format!("{whole}{fraction:0<decimals$}"))
 }
 
 /// Declares an enum whose variants have text names, and implements `ALL`, `name` and `Display`.

@@ -272,8 +272,11 @@ pub(crate) mod tests {
             count,
             serves_clients: is_router,
             reports_leader: !is_router,
-            availability: [Availability::Majority, Availability::AtLeast(1)]
-                [usize::from(is_router)],
+            availability: if is_router {
+                Availability::AtLeast(1)
+            } else {
+                Availability::Majority
+            },
         };
         Topology {
             roles: vec![

@@ -26,8 +26,8 @@ pub fn create_relay(
     clocks: Option<Arc<VdsoClocks>>,
 ) -> Result<Relay, NetworkError> {
     Relay::create(mark, nodes, move |node| {
-        let disk = disks.as_ref().and_then(|it| it.interceptor(node));
-        let clock = clocks.as_ref().and_then(|it| it.interceptor(node));
+        let disk = disks.as_ref().and_then(|disks| disks.interceptor(node));
+        let clock = clocks.as_ref().and_then(|clocks| clocks.interceptor(node));
         disk.into_iter().chain(clock).collect()
     })
 }
@@ -39,8 +39,8 @@ pub fn needs_namespaces(fault: &FaultSpec) -> Option<String> {
         FaultAction::Chase(chase) => chase.shaping.as_ref(),
         _ => None,
     };
-    let mut effects = shaping.iter().flat_map(|it| it.effects());
-    if let Some(effect) = effects.find(|it| !Relay::EFFECTS.contains(it)) {
+    let mut effects = shaping.iter().flat_map(|shaping| shaping.effects());
+    if let Some(effect) = effects.find(|effect| !Relay::EFFECTS.contains(effect)) {
         return Some(format!("the packet effect `{effect}` needs namespaces"));
     }
     let needs_fuse = matches!(fault.class(), FaultKind::PowerLoss | FaultKind::Damage)

@@ -29,7 +29,7 @@ pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     let mut plan = fill_gaps(schedule.into(), spec, &["restart leader", "isolate leader"]);
     let end_ms = spec.time_ms.saturating_sub(SLOT_MS);
     plan.faults
-        .extend(scheduled("packets all: delay 3ms ±1ms", spec, (0, end_ms)));
+        .extend(scheduled("packets all: delay 3ms ±1ms", spec, 0, end_ms));
     plan.numbered().released()
 }
 
@@ -46,22 +46,24 @@ pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
 /// close to that damage are removed. Runs shorter than 20 s are unchanged.
 #[must_use]
 pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+    if spec.seed % 3 != 1 || spec.time_ms < 20_000 {
+        return schedule;
+    }
     let text = format!("damage {}: bit-flip 3", spaced(atlas::expendable(spec)));
     let at_ms = spec.time_ms.saturating_sub(3 * SLOT_MS);
-    let damage = scheduled(&text, spec, (at_ms, 2 * SLOT_MS));
-    let Some(damage) = damage.filter(|_| spec.seed % 3 == 1 && spec.time_ms >= 20_000) else {
+    let Some(damage) = scheduled(&text, spec, at_ms, 2 * SLOT_MS) else {
         return schedule;
     };
     let mut plan = FaultPlan::from(schedule);
-    plan.faults.retain(|it| {
-        atlas::is_damage_safe(&it.fault) || it.heal_ms() + atlas::CATCH_UP_MS <= at_ms
+    plan.faults.retain(|other| {
+        atlas::is_damage_safe(&other.fault) || other.heal_ms() + atlas::CATCH_UP_MS <= at_ms
     });
     plan.faults.push(damage);
     plan.numbered().released()
 }
 
 /// Returns the fault `text` at these times, unless `spec` does not permit it.
-fn scheduled(text: &str, spec: &PlanSpec, (at_ms, for_ms): (u64, u64)) -> Option<ScheduledFault> {
+fn scheduled(text: &str, spec: &PlanSpec, at_ms: u64, for_ms: u64) -> Option<ScheduledFault> {
     let fault: FaultSpec = text.parse().ok()?;
     fault.check_nodes(0, &Topology::uniform(spec.nodes)).ok()?;
     (for_ms > 0 && !spec.excludes(fault.class())).then_some(ScheduledFault {
@@ -79,7 +81,7 @@ fn fill_gaps(mut plan: FaultPlan, spec: &PlanSpec, texts: &[&str]) -> FaultPlan 
         for other in plan
             .faults
             .iter()
-            .filter(|it| !it.fault.is_background_latency())
+            .filter(|other| !other.fault.is_background_latency())
         {
             let is_damage = other.fault.class() == FaultKind::Damage;
             let margin_ms = if is_damage {
@@ -92,8 +94,9 @@ fn fill_gaps(mut plan: FaultPlan, spec: &PlanSpec, texts: &[&str]) -> FaultPlan 
             }
         }
         let fits = at_ms.saturating_add(2 * SLOT_MS) <= spec.time_ms;
-        plan.faults
-            .extend(scheduled(text, spec, (at_ms, SLOT_MS)).filter(|_| fits));
+        if fits && let Some(fault) = scheduled(text, spec, at_ms, SLOT_MS) {
+            plan.faults.push(fault);
+        }
         plan = plan.numbered();
     }
     plan

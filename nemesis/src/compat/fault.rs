@@ -124,7 +124,9 @@ released_classes! {
 impl FaultKind {
     /// Returns the released class, if this is one.
     pub fn released(self) -> Option<FaultClass> {
-        FaultClass::ALL.into_iter().find(|it| self == (*it).into())
+        FaultClass::ALL
+            .into_iter()
+            .find(|class| self == (*class).into())
     }
 }
 

@@ -52,7 +52,7 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
     let original = |fault| {
         schedule
             .faults
-            .get(plan.faults.iter().position(|it| it == fault)?)
+            .get(plan.faults.iter().position(|planned| planned == fault)?)
     };
     original(one).zip(original(other))
 }

@@ -72,7 +72,10 @@ pub struct Schedule {
 impl Schedule {
     /// Returns the fault classes in the schedule.
     pub fn classes(&self) -> BTreeSet<FaultClass> {
-        self.faults.iter().map(|it| it.fault.class()).collect()
+        self.faults
+            .iter()
+            .map(|planned| planned.fault.class())
+            .collect()
     }
 
     /// Returns the kinds of disk faults in the schedule.
@@ -93,7 +96,7 @@ impl Schedule {
 
     /// Returns the kinds of admin commands that the target must support to run the schedule.
     pub fn admin_command_kinds(&self) -> BTreeSet<AdminCommandKind> {
-        let kinds = self.faults.iter().flat_map(|it| match &it.fault {
+        let kinds = self.faults.iter().flat_map(|planned| match &planned.fault {
             Fault::Member(_) => &[AdminCommandKind::Membership][..],
             Fault::Admin(fault) => fault.kinds(),
             _ => &[],
@@ -133,12 +136,12 @@ impl From<Schedule> for FaultPlan {
 impl FaultPlan {
     /// Returns the released faults, without their scopes and triggers.
     pub(super) fn released(self) -> Schedule {
-        let faults = self.faults.into_iter().filter_map(|one| {
+        let faults = self.faults.into_iter().filter_map(|scheduled| {
             Some(PlannedFault {
-                id: one.id,
-                at_ms: one.at_ms,
-                for_ms: one.for_ms,
-                fault: one.fault.released()?,
+                id: scheduled.id,
+                at_ms: scheduled.at_ms,
+                for_ms: scheduled.for_ms,
+                fault: scheduled.fault.released()?,
             })
         });
         let faults = faults.collect();

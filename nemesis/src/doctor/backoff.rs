@@ -38,12 +38,12 @@ fn attempt(sandbox: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
     let no_thread = ProbeError::of("cannot start a thread in n1's namespace");
     let bound = switch.namespace(N1).run(read).map_err(no_thread)?.ok();
     let resumed = resumed(&switch, budget)?.as_millis();
-    Ok(match bound.filter(|_| switch.bounds_tcp_backoff()) {
-        Some(ms) => format!(
+    Ok(match bound {
+        Some(ms) if switch.bounds_tcp_backoff() => format!(
             "capped at {} ms; the connection resumed {resumed} ms after the heal",
             ms.trim()
         ),
-        None => format!(
+        _ => format!(
             "the connection resumed {resumed} ms after the heal; the cap needs Linux 6.15, so \
              runs measure the backoff, record it with the fault and exclude it from recovery \
              time"

@@ -89,7 +89,7 @@ pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
         let disks = scratch_disks()?;
         let filter = Arc::clone(&disks);
         let prepare: Prepare = Arc::new(move |node, command| filter.filter(node, command));
-        attempt((&switch, Some(prepare)), &disks, budget)
+        attempt(&switch, Some(prepare), &disks, budget)
     }))
 }
 
@@ -98,7 +98,7 @@ pub(super) fn examine_with_relay(mark: Mark) -> Row {
     row(with_retry(|budget| {
         let disks = scratch_disks()?;
         let relay = create_relay(mark, 1, Some(Arc::clone(&disks)), None)?;
-        attempt((&relay, None), &disks, budget)
+        attempt(&relay, None, &disks, budget)
     }))
 }
 
@@ -130,7 +130,8 @@ fn scratch_disks() -> Result<Arc<SeccompDisks>, ProbeError> {
 }
 
 fn attempt(
-    (network, prepare): (&dyn Network, Option<Prepare>),
+    network: &dyn Network,
+    prepare: Option<Prepare>,
     disks: &SeccompDisks,
     budget: &ProbeBudget,
 ) -> ProbeResult {
@@ -148,7 +149,8 @@ fn attempt(
     let id = disks.install(N1, DiskFaultKind::FsyncError)?;
     let during = run_sync();
     let hits = disks.heal(id)?;
-    let (during, after) = (during?, run_sync()?);
+    let during = during?;
+    let after = run_sync()?;
     match (hits, Ending::of(&during), Ending::of(&after)) {
         (1.., Ending::Code(1), Ending::Code(0)) => {
             Ok("`sync` failed with EIO until healed, as expected".to_owned())

@@ -39,7 +39,11 @@ pub(super) fn random(
 ) -> Vec<FaultSpec> {
     let count = model.topology.size(group);
     // The first node of a group is the one that themes call `$expendable`.
-    let expendable = BTreeSet::from_iter(Some(Node(1)).filter(|_| count > 2));
+    let expendable = if count > 2 {
+        BTreeSet::from([Node(1)])
+    } else {
+        BTreeSet::new()
+    };
     let view = ClusterView {
         count,
         nodes: Node::first(count).collect(),
@@ -53,10 +57,10 @@ pub(super) fn random(
         has_damaged_node: false,
     };
     let mut generators = Nemesis::Swarm.generators();
-    generators.retain(|it| {
-        matches!(it.class, FaultKind::Partition | FaultKind::Packet) == is_network
-            && (it.nodes_min..=it.nodes_max).contains(&count)
-            && it.is_possible(&view)
+    generators.retain(|generator| {
+        matches!(generator.class, FaultKind::Partition | FaultKind::Packet) == is_network
+            && (generator.nodes_min..=generator.nodes_max).contains(&count)
+            && generator.is_possible(&view)
     });
     generators.shuffle(rng);
     let mut draw = Draw {
@@ -64,7 +68,9 @@ pub(super) fn random(
         strength: Strength::Preset,
         rng,
     };
-    let faults = generators.iter().map(|it| (it.draw)(&mut draw).into());
+    let faults = generators
+        .iter()
+        .map(|generator| (generator.draw)(&mut draw).into());
     let faults = faults.filter_map(|fault| within(&fault, &model.topology, group));
     faults.collect()
 }

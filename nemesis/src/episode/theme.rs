@@ -122,7 +122,9 @@ impl Theme {
             return Err("the name must consist of lowercase letters, digits and `-`".to_owned());
         }
         if !ROUNDS.contains(&self.rounds) {
-            let (least, most, rounds) = (ROUNDS.start(), ROUNDS.end(), self.rounds);
+            let least = ROUNDS.start();
+            let most = ROUNDS.end();
+            let rounds = self.rounds;
             return Err(format!("`rounds` must be {least} to {most}, got {rounds}"));
         }
         let in_rounds = total_size(&self.steps).saturating_mul(self.rounds);

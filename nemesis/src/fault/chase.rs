@@ -50,7 +50,10 @@ const FORM: &str = "chase 3` (1 to 1000 leaders) or `chase 4: delay 20ms";
 impl fmt::Display for Chase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "chase {}", self.leaders)?;
-        self.shaping.iter().try_for_each(|it| write!(f, ": {it}"))
+        if let Some(shaping) = &self.shaping {
+            write!(f, ": {shaping}")?;
+        }
+        Ok(())
     }
 }
 
@@ -105,7 +108,8 @@ impl Injection<'_> {
         let delay = fault.shaping.as_ref().and_then(Shaping::delay);
         let grace_max = delay.map_or(Duration::ZERO, |(delay, _)| delay * GRACE_DELAYS);
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(Node(0)));
-        let (mut total, mut healed) = (Dropped::default(), true);
+        let mut total = Dropped::default();
+        let mut healed = true;
         let mut reconnect = |(cut, grudge): (PartitionId, Grudge)| {
             let (dropped, is_healed) = heal(network, cut, &grudge)?;
             for (edge, packets) in dropped.packets {
@@ -116,22 +120,29 @@ impl Injection<'_> {
             Ok::<_, Abort>(())
         };
 
-        let (mut leader, mut chased, mut active) = (self.leaders[0], BTreeSet::new(), None);
+        let mut leader = self.leaders[0];
+        let mut chased = BTreeSet::new();
+        let mut active = None;
         for round in 1..=fault.leaders {
             let others = group - &BTreeSet::from([leader]);
-            let armed = events.arm(self.planned.id, (&Occurrence::NewLeader, 1), &others);
+            let armed = events.arm(self.planned.id, &Occurrence::NewLeader, 1, &others);
             let grudge = Grudge::isolate(leader, self.node_count());
             chased.insert(leader);
             let action = format!("isolate {leader}, leader {round} of {}", fault.leaders);
             self.injecting_at(&chased, &action);
             let cut = self.install_partition(network, &grudge);
-            active.take().map(&mut reconnect).transpose()?;
-            let (cut, _) = *active.insert((cut?, grudge));
+            // The previous leader is reconnected even if the new partition failed.
+            if let Some(previous) = active.take() {
+                reconnect(previous)?;
+            }
+            let cut = cut?;
+            active = Some((cut, grudge));
             if round == 1 {
                 self.mark_active();
             }
             let next = self.await_trap(&armed, Instant::now() + self.driver.timeouts.leader);
-            if let Some(dropped) = network.dropped(cut).ok().filter(|it| it.total() > 0)
+            if let Ok(dropped) = network.dropped(cut)
+                && dropped.total() > 0
                 && (next.is_none() || round == fault.leaders)
             {
                 self.installed(&Confirmation::Cut(dropped));
@@ -141,7 +152,9 @@ impl Injection<'_> {
             self.wait_to_poll_after(grace_max.mul_f64(rng.random()));
         }
         self.await_healing();
-        active.map(&mut reconnect).transpose()?;
+        if let Some(last) = active {
+            reconnect(last)?;
+        }
         Ok((total, healed))
     }
 }

@@ -112,6 +112,9 @@ fn offset_ns(text: &str) -> Option<i64> {
 
 /// Parses a rate such as `1.05` into millionths. Rejects 1 and more than six decimals.
 fn millionths(text: &str) -> Option<u32> {
-    let rate = fixed_point(text, 6).filter(|_| !text.ends_with('.'))?;
+    if text.ends_with('.') {
+        return None;
+    }
+    let rate = fixed_point(text, 6)?;
     (rate != 1_000_000 && RATE.contains(&rate)).then_some(rate)
 }

@@ -98,10 +98,8 @@ impl Tap for HoldTap {
             return TapVerdict::Forward;
         };
         let (edge, [source, destination]) = (segment.edge, segment.ports);
-        let (flow, reverse) = (
-            (edge, segment.ports),
-            (edge.reversed(), [destination, source]),
-        );
+        let flow = (edge, segment.ports);
+        let reverse = (edge.reversed(), [destination, source]);
         let mut held = lock(&self.state);
         if !held.connections.contains(&flow) && !held.connections.contains(&reverse) {
             let is_full = held.connections.len() == self.connections_max;
@@ -138,7 +136,8 @@ impl HoldTap {
 
 impl Injection<'_> {
     pub(super) fn hold_connections(&mut self, _: &BTreeSet<Node>, fault: &Hold) -> FaultResult {
-        let (network, edges) = (self.network()?, self.edges_of(&fault.scope)?);
+        let network = self.network()?;
+        let edges = self.edges_of(&fault.scope)?;
         let tap = Arc::new(HoldTap {
             edges: edges.clone(),
             connections_max: fault.connections.into(),
@@ -155,7 +154,9 @@ impl Injection<'_> {
         while tap.confirmation().is_none() && !self.is_due_unhit(&senders) {
             self.wait_to_poll();
         }
-        tap.confirmation().iter().for_each(|it| self.installed(it));
+        if let Some(confirmation) = tap.confirmation() {
+            self.installed(&confirmation);
+        }
         self.await_healing();
         network.untap(self.planned.id);
         let idle = || FaultEffect::NoEffect("no TCP connection sent data".to_owned());
@@ -179,7 +180,8 @@ mod tests {
             state: Mutex::default(),
         };
         let is_held = |edge, ports, sequence: u8, payload| {
-            let (tcp, bytes) = (Some((sequence.into(), 0, 16)), &[sequence][..]);
+            let tcp = Some((sequence.into(), 0, 16));
+            let bytes = &[sequence][..];
             let segment = Segment {
                 edge,
                 ports,

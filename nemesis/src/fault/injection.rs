@@ -253,7 +253,8 @@ impl<'a> Injection<'a> {
 
     /// Records the affected nodes and edges, and emits the `injecting` event.
     pub(crate) fn injecting(&mut self, nodes: Vec<Node>, edges: Vec<Edge>, action: &str) {
-        (self.nodes, self.edges) = (nodes, edges);
+        self.nodes = nodes;
+        self.edges = edges;
         self.began_ns.get_or_insert_with(|| (self.driver.clock)());
         self.emit(FaultPhase::Injecting, None, self.annotate(action));
     }
@@ -295,8 +296,11 @@ impl<'a> Injection<'a> {
     /// Starts the fault's active window at `time_ns` on the harness's clock.
     pub(crate) fn mark_active_since(&mut self, time_ns: u64) {
         // The window of a fault that restarted its nodes to reach a crash point is already open.
-        let earlier = self.window_ns.filter(|_| self.reached.is_some());
-        self.window_ns = Some((earlier.map_or(time_ns, |(start, _)| start), time_ns));
+        let start_ns = match self.window_ns {
+            Some((start_ns, _)) if self.reached.is_some() => start_ns,
+            _ => time_ns,
+        };
+        self.window_ns = Some((start_ns, time_ns));
         self.record_delay();
         self.release_trigger();
     }

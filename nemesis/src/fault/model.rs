@@ -160,7 +160,7 @@ impl ClusterModel {
             }
         }
         let is_relative = !is_listed || fault.class().uses_admin_commands();
-        let implied = home.filter(|_| is_relative);
+        let implied = if is_relative { home } else { None };
         let implied = implied.or(fault.needs_leader().then(|| topology.group(None)));
         if topology.roles.len() > 1 && fault.scope.is_none() {
             fault.scope = implied.map(str::to_owned);

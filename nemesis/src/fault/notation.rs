@@ -84,7 +84,8 @@ pub(super) fn sides<T: Name>(
     let (left, right) = text
         .split_once(separator)
         .ok_or(NotationError::Form(form))?;
-    let (left, right) = (name_set(left, form)?, name_set(right, form)?);
+    let left = name_set(left, form)?;
+    let right = name_set(right, form)?;
     disjoint(&left, &right)?;
     Ok([left, right])
 }

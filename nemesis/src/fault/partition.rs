@@ -198,15 +198,16 @@ fn edges(text: &str) -> Result<Grudge, NotationError> {
     const FORM: &str = "cut n1 -> n2 n3, n4 | clients";
     let mut grudge = Grudge::default();
     for term in text.split(',') {
-        let (separator, both) = match (term.contains("->"), term.contains('|')) {
+        let (separator, is_two_way) = match (term.contains("->"), term.contains('|')) {
             (true, false) => ("->", false),
             (false, true) => ("|", true),
             _ => return Err(NotationError::Form(FORM)),
         };
         let [from, to] = sides::<Endpoint>(term, separator, FORM)?;
-        let forward = product(&from, &to);
-        let back = product(&from, &to).map(Edge::reversed).filter(|_| both);
-        grudge = grudge.union(forward.chain(back).collect());
+        grudge = grudge.union(product(&from, &to).collect());
+        if is_two_way {
+            grudge = grudge.union(product(&from, &to).map(Edge::reversed).collect());
+        }
     }
     Ok(grudge)
 }

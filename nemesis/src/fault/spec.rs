@@ -202,8 +202,13 @@ impl fmt::Display for FaultSpec {
         let (nodes, rest) = text.split_at(end.unwrap_or(text.len()));
         let scope = self.scope.as_ref().map(|scope| format!(" of {scope}"));
         write!(f, "{nodes}{}{rest}", scope.unwrap_or_default())?;
-        self.aim.iter().try_for_each(|it| write!(f, " {it}"))?;
-        self.trigger.iter().try_for_each(|it| write!(f, " {it}"))
+        if let Some(aim) = &self.aim {
+            write!(f, " {aim}")?;
+        }
+        if let Some(trigger) = &self.trigger {
+            write!(f, " {trigger}")?;
+        }
+        Ok(())
     }
 }
 
@@ -219,9 +224,9 @@ impl FromStr for FaultSpec {
         };
         let (fault, trigger) = Trigger::split(text);
         let trigger = (!trigger.is_empty()).then(|| Trigger::parse(trigger));
-        let trigger = trigger.map(|it| it.ok_or_else(|| invalid(NotationError::Trigger)));
+        let trigger = trigger.map(|parsed| parsed.ok_or_else(|| invalid(NotationError::Trigger)));
         let (before, aim) = fault.split_once(" in ").unzip();
-        let aim = aim.map(|it| Aim::parse(it).ok_or_else(|| invalid(NotationError::Form(AIM))));
+        let aim = aim.map(|aim| Aim::parse(aim).ok_or_else(|| invalid(NotationError::Form(AIM))));
         let (fault, selector) = without_selector(before.unwrap_or(fault));
         let (action, scope) = match fault.split_once(" of ") {
             None => (fault.parse(), None),

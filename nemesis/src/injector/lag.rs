@@ -33,7 +33,8 @@ impl Lag {
     pub(super) fn due_ms(&mut self, next: &ScheduledFault) -> u64 {
         // The fault-free interval around disk damage cannot be shortened, because nodes need it to
         // catch up.
-        let needed_ms = u64::from(next.fault.class() == FaultKind::Damage) * CATCH_UP_MS;
+        let is_damage = next.fault.class() == FaultKind::Damage;
+        let needed_ms = if is_damage { CATCH_UP_MS } else { 0 };
         let idle_ms = next.at_ms.saturating_sub(self.busy_until_ms);
         self.ms = self.ms.saturating_sub(idle_ms.saturating_sub(needed_ms));
         let until_ms = if next.fault.is_background_latency() {
@@ -73,7 +74,8 @@ mod tests {
 
     #[test]
     fn lag_shifts_overlapping_faults_then_shrinks() {
-        let (mut lag, cut) = (Lag::default(), planned(400, 1000, "isolate n1"));
+        let mut lag = Lag::default();
+        let cut = planned(400, 1000, "isolate n1");
         assert_eq!(lag.due_ms(&planned(0, 9000, "packets all: delay 1ms")), 0);
         assert_eq!(lag.due_ms(&planned(0, 300, "transfer n1")), 0);
         assert_eq!(lag.due_ms(&cut), 400);
@@ -85,7 +87,8 @@ mod tests {
 
     #[test]
     fn catch_up_interval_around_damage_is_preserved() {
-        let (mut lag, cut) = (Lag::default(), planned(0, 1000, "isolate n1"));
+        let mut lag = Lag::default();
+        let cut = planned(0, 1000, "isolate n1");
         lag.due_ms(&cut);
         lag.grows(&cut, 500);
         assert_eq!(lag.due_ms(&planned(5100, 900, "damage n2: wipe")), 5500);

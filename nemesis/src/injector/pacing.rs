@@ -121,14 +121,14 @@ impl<'a> Progress<'a> {
             let outcome = election.outcome.get();
             outcome.map_or(end.is_none(), |(ended, _)| is_within(*ended, ms))
         });
-        let endangers = |one: &ScheduledFault, other: &ScheduledFault| {
-            one.fault.class() == FaultKind::Damage && !is_damage_safe(&other.fault)
+        let endangers = |damage: &ScheduledFault, other: &ScheduledFault| {
+            damage.fault.class() == FaultKind::Damage && !is_damage_safe(&other.fault)
         };
         let needs_gap = endangers(self.planned, next) || endangers(next, self.planned);
         let gap_ms = next.at_ms.checked_sub(self.planned.heal_ms());
-        let is_catching_up = gap_ms
-            .filter(|_| needs_gap)
-            .is_some_and(|ms| end.is_none_or(|end| is_within(end.time, ms.min(CATCH_UP_MS))));
+        let is_catching_up = needs_gap
+            && gap_ms
+                .is_some_and(|ms| end.is_none_or(|end| is_within(end.time, ms.min(CATCH_UP_MS))));
         is_electing || is_catching_up
     }
 
@@ -205,7 +205,8 @@ impl<'a> Pacer<'a> {
 
     /// Returns true if some group has no leader.
     fn lacks_leader(&self) -> bool {
-        let (topology, leaders) = (&self.driver.model.topology, self.driver.observer.leaders());
+        let topology = &self.driver.model.topology;
+        let leaders = self.driver.observer.leaders();
         let has_leader = |group| leaders.iter().any(|node| topology.contains(group, *node));
         !topology.groups().into_iter().all(has_leader)
     }

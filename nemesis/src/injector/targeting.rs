@@ -57,7 +57,8 @@ impl<'a> Injection<'a> {
     fn acquire_targets(
         &mut self,
     ) -> Result<(BTreeSet<Node>, Option<ReservationGuard<'a>>), String> {
-        let (started, mut has_waited) = (Instant::now(), false);
+        let started = Instant::now();
+        let mut has_waited = false;
         loop {
             let resolved = self
                 .resolve_targets()
@@ -118,10 +119,8 @@ impl<'a> Injection<'a> {
 
     /// Returns the nodes that `targets` selects within the fault's scope.
     pub(crate) fn resolve(&self, targets: &Targets) -> BTreeSet<Node> {
-        let (topology, scope) = (
-            &self.driver.model.topology,
-            self.planned.fault.scope.as_deref(),
-        );
+        let topology = &self.driver.model.topology;
+        let scope = self.planned.fault.scope.as_deref();
         let mut members = topology.members(scope);
         match (targets, self.planned.fault.selector, self.source) {
             // Until the trigger fires, any node may become `that`.
@@ -132,8 +131,11 @@ impl<'a> Injection<'a> {
         // `all` includes the spares, which may have become members. Only running ones have a
         // process to affect.
         if *targets == Targets::All {
-            let processes = self.driver.backends.processes.as_deref();
-            let processes = processes.filter(|_| self.planned.fault.targets().is_some());
+            let processes = if self.planned.fault.targets().is_some() {
+                self.driver.backends.processes.as_deref()
+            } else {
+                None
+            };
             let is_idle = |node| {
                 let state = processes.map(|processes| processes.state(node));
                 matches!(
@@ -156,10 +158,8 @@ impl<'a> Injection<'a> {
     fn most_advanced(&self) -> BTreeSet<Node> {
         let mut members = self.driver.model.topology.members(Some(self.group()));
         members.sort_by_cached_key(|node| {
-            let (leads, index) = (
-                self.leaders.first() == Some(node),
-                self.driver.observer.log_index(*node),
-            );
+            let leads = self.leaders.first() == Some(node);
+            let index = self.driver.observer.log_index(*node);
             Reverse((leads, index, self.seed_of(*node)))
         });
         let count = minority(members.len()).max(1);

@@ -94,8 +94,9 @@ impl FaultPlan {
     /// Returns every node whose disk the plan could destroy. A role such as `leader` can match
     /// any node.
     pub(crate) fn destroyed(&self, count: u16) -> BTreeSet<Node> {
-        let (mut destroyed, mut powered_off, mut lied_to) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut destroyed = BTreeSet::new();
+        let mut powered_off = BTreeSet::new();
+        let mut lied_to = BTreeSet::new();
         let mut unwritten = BTreeSet::new();
         for planned in &self.faults {
             let nodes = planned.fault.possible_targets(count);
@@ -146,16 +147,18 @@ impl FaultPlan {
         let recovered_ms = |planned: &ScheduledFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
         // The faults are sorted, so one that is too early for a loss is so for all later ones.
         let mut others = faults.as_slice();
-        faults.iter().filter(|one| loses_data(one)).find_map(|one| {
+        let mut losses = faults.iter().filter(|planned| loses_data(planned));
+        losses.find_map(|loss| {
             let is_near = |other: &ScheduledFault| {
-                one.at_ms < recovered_ms(other) && !is_damage_safe(&other.fault)
+                loss.at_ms < recovered_ms(other) && !is_damage_safe(&other.fault)
             };
-            others = &others[others.iter().take_while(|other| !is_near(other)).count()..];
+            let skipped = others.iter().take_while(|other| !is_near(other)).count();
+            others = &others[skipped..];
             let mut started = others
                 .iter()
-                .take_while(|other| other.at_ms < recovered_ms(one));
-            let close = started.find(|other| other.id != one.id && is_near(other));
-            close.map(|other| (one, other))
+                .take_while(|other| other.at_ms < recovered_ms(loss));
+            let close = started.find(|other| other.id != loss.id && is_near(other));
+            close.map(|other| (loss, other))
         })
     }
 
@@ -171,9 +174,11 @@ impl FaultPlan {
     /// Returns an upper bound on the number of disks that the plan destroys. A role such as
     /// `leader` may match different nodes in each fault.
     pub fn max_destroyed(&self, count: u16) -> usize {
-        let (mut named, mut unnamed) = (Self::default(), 0);
+        let mut named = Self::default();
+        let mut unnamed = 0;
         // The named nodes with fsync errors, and how many of them lose power afterward.
-        let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
+        let mut failing = BTreeSet::new();
+        let mut powered_off = 0;
         let faults = self.faults.iter().map(|planned| &planned.fault);
         let mut later_losses: VecDeque<&FaultSpec> = faults
             .filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)))
@@ -191,7 +196,8 @@ impl FaultPlan {
                 (FaultAction::Disk(disk), Some(targets))
                     if disk.ailment == DiskFaultKind::FsyncError =>
                 {
-                    let (most, mut taken) = (targets.max_nodes(count), 0);
+                    let most = targets.max_nodes(count);
+                    let mut taken = 0;
                     for loss in &later_losses {
                         taken = most.min(taken + max_powered_off(fault, loss, count));
                         if taken == most {
@@ -220,7 +226,7 @@ impl FaultPlan {
 /// `loss` both hit.
 fn max_powered_off(failing: &FaultSpec, loss: &FaultSpec, count: u16) -> usize {
     let both = &failing.possible_targets(count) & &loss.possible_targets(count);
-    let most = loss.targets().map_or(0, |it| it.max_nodes(count));
+    let most = loss.targets().map_or(0, |targets| targets.max_nodes(count));
     most.min(both.len())
 }
 
@@ -259,10 +265,8 @@ mod tests {
         ] {
             let (faults, _) = row.split_once(" => ").unwrap();
             let plan = FaultPlan::of(&Vec::from_iter(faults.split("; ")));
-            let (nodes, most) = (
-                crate::text::spaced(plan.destroyed(5)),
-                plan.max_destroyed(5),
-            );
+            let nodes = crate::text::spaced(plan.destroyed(5));
+            let most = plan.max_destroyed(5);
             assert_eq!(format!("{faults} => {nodes}, {most}"), row);
         }
     }
@@ -271,7 +275,8 @@ mod tests {
     /// given as start time, duration and notation.
     fn close(faults: &[(u64, u64, &str)]) -> Option<(u32, u32)> {
         let faults = (1..).zip(faults);
-        let faults = faults.map(|(id, it)| ScheduledFault::of(id, it.0, it.1, it.2));
+        let faults =
+            faults.map(|(id, &(at_ms, for_ms, text))| ScheduledFault::of(id, at_ms, for_ms, text));
         let faults = faults.collect();
         let schedule = FaultPlan { faults };
         schedule.too_close(3).map(|(one, other)| (one.id, other.id))
@@ -307,8 +312,9 @@ mod tests {
 
     #[test]
     fn power_loss_after_lying_fsync_counts_as_damage() {
-        let (lie, kill) = ((0, 20_000, "disk n1: lying-fsync"), (8000, 900, "kill n2"));
-        let [same, other] = ["power-loss n1", "power-loss n3"].map(|it| (9000, 1000, it));
+        let lie = (0, 20_000, "disk n1: lying-fsync");
+        let kill = (8000, 900, "kill n2");
+        let [same, other] = ["power-loss n1", "power-loss n3"].map(|text| (9000, 1000, text));
         assert_eq!(close(&[lie, same]), None);
         assert_eq!(close(&[lie, kill, same]), Some((3, 2)));
         assert_eq!(close(&[lie, kill, other]), None);

@@ -49,7 +49,7 @@ pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
         .iter()
         .filter(|(_, steps)| !steps(model, 0).is_empty());
     let custom = model.custom.keys().map(String::as_str);
-    custom.chain(added.map(|it| it.0)).collect()
+    custom.chain(added.map(|(name, _)| *name)).collect()
 }
 
 /// Returns true if the nemesis `name` is a sweep, which tests many cases in quick succession. It
@@ -81,11 +81,12 @@ pub fn named_bursts(
 ) -> Vec<Burst> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(Stream::Declared as u64);
-    let (mut bursts, mut total_ms) = (Vec::new(), 0);
+    let mut bursts = Vec::new();
+    let mut total_ms = 0;
     for turn in 0.. {
         let count = bursts.len();
         for name in names {
-            let next = match ADDED.iter().find(|it| it.0 == name) {
+            let next = match ADDED.iter().find(|(added, _)| *added == name) {
                 Some((_, steps)) if is_sweep(name) => {
                     steps(model, seed).into_iter().cycle().nth(turn)
                 }
@@ -149,7 +150,11 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
         1 => "all".to_owned(),
         _ => format!("all of {}", model.topology.group(None)),
     };
-    let all = at_point(&all, POINT_MS).filter(|_| model.topology.count() > 1);
+    let all = if model.topology.count() > 1 {
+        at_point(&all, POINT_MS)
+    } else {
+        None
+    };
     during
         .chain([at_point("that", POINT_MS), all])
         .flatten()

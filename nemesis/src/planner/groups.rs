@@ -49,9 +49,9 @@ impl Burst {
     /// Adds the faults of `other`, starting `after_ms` into this burst.
     pub fn overlay(&mut self, other: &Burst, after_ms: u64) {
         self.faults
-            .extend(other.faults.iter().map(|one| ScheduledFault {
-                at_ms: one.at_ms + after_ms,
-                ..one.clone()
+            .extend(other.faults.iter().map(|planned| ScheduledFault {
+                at_ms: planned.at_ms + after_ms,
+                ..planned.clone()
             }));
         self.length_ms = self.length_ms.max(other.length_ms + after_ms);
     }
@@ -64,11 +64,13 @@ impl Burst {
 
     /// Cuts `plan` into bursts. Omits background latency, which lasts for the whole run.
     pub fn all_of(plan: &FaultPlan) -> Vec<Self> {
-        let (mut bursts, mut start_ms, mut end_ms) = (Vec::<Self>::new(), 0, 0);
+        let mut bursts = Vec::<Self>::new();
+        let mut start_ms = 0;
+        let mut end_ms = 0;
         for fault in plan
             .faults
             .iter()
-            .filter(|it| !it.fault.is_background_latency())
+            .filter(|planned| !planned.fault.is_background_latency())
         {
             if fault.at_ms > end_ms || bursts.is_empty() {
                 if let Some(last) = bursts.last_mut() {
@@ -91,7 +93,7 @@ impl Burst {
     /// Returns true if nodes must be undisturbed before and after the burst; see the atlas.
     fn needs_catch_up(&self) -> bool {
         let mut faults = self.faults.iter();
-        faults.any(|one| one.fault.class() == FaultKind::Damage)
+        faults.any(|planned| planned.fault.class() == FaultKind::Damage)
     }
 }
 
@@ -107,7 +109,8 @@ pub fn in_turn(sources: Vec<Vec<Burst>>) -> Vec<Burst> {
 
 /// Returns a plan that runs `bursts` one after another for `time_ms`.
 pub fn sequence(bursts: Vec<Burst>, time_ms: u64) -> FaultPlan {
-    let (end_ms, mut plan) = (time_ms.saturating_sub(FINAL_IDLE_MS), FaultPlan::default());
+    let end_ms = time_ms.saturating_sub(FINAL_IDLE_MS);
+    let mut plan = FaultPlan::default();
     let mut start_ms = REST_MS.min(end_ms / 4);
     for burst in bursts {
         let margin_ms = u64::from(burst.needs_catch_up()) * CATCH_UP_MS;
@@ -165,7 +168,8 @@ mod tests {
 
     #[test]
     fn combined_plans_are_valid_and_survivable() {
-        let (model, time_ms) = (model(), 120_000);
+        let model = model();
+        let time_ms = 120_000;
         let topology = &model.topology;
         for (seed, nemesis) in (0..60).zip([Nemesis::Mixed, Nemesis::Swarm].iter().cycle()) {
             let of_group = |group: &str| {
@@ -173,7 +177,9 @@ mod tests {
                 spec.without = [crate::FaultClass::Admin, crate::FaultClass::Membership].into();
                 let plan = planner::internal::generate(&spec, &[*nemesis], Spacing::Overlapping);
                 let faults = plan.unwrap().faults.into_iter();
-                let moved = |it: ScheduledFault| Some(it.with(within(&it.fault, topology, group)?));
+                let moved = |planned: ScheduledFault| {
+                    Some(planned.with(within(&planned.fault, topology, group)?))
+                };
                 let faults = faults.filter_map(moved).collect();
                 Burst::all_of(&FaultPlan { faults })
             };

@@ -12,5 +12,8 @@ use crate::fault::FaultKind;
 
 /// Returns the classes of the faults that `nemesis` can generate.
 pub fn classes(nemesis: Nemesis) -> impl Iterator<Item = FaultKind> {
-    nemesis.generators().into_iter().map(|one| one.class)
+    nemesis
+        .generators()
+        .into_iter()
+        .map(|generator| generator.class)
 }

@@ -31,7 +31,8 @@ pub(super) fn one_of_each_member_first(
     members: &[Vec<Generator>],
     rng: &mut ChaCha8Rng,
 ) -> Vec<Generator> {
-    let (mut first, mut rest) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut rest = Vec::new();
     for mut generators in members.iter().cloned() {
         generators.shuffle(rng);
         first.extend(generators.pop());

@@ -29,17 +29,20 @@ pub(super) fn generators(
     };
     let mut all = members.iter().flat_map(|nemesis| supported(*nemesis));
     // This cluster cannot afford to lose a disk, as a failed fsync and a later power loss could do.
-    let is_fragile = atlas::max_expendable(nodes) == 0 && all.any(|one| one.takes_power());
-    let is_safe = |one: &Generator| !is_fragile || one.blast_radius != BlastRadius::Unsyncable;
+    let is_fragile =
+        atlas::max_expendable(nodes) == 0 && all.any(|generator| generator.takes_power());
+    let is_safe =
+        |generator: &Generator| !is_fragile || generator.blast_radius != BlastRadius::Unsyncable;
     let select = |&nemesis: &Nemesis| {
-        let (all, mut generators) = (nemesis.generators(), supported(nemesis));
+        let all = nemesis.generators();
+        let mut generators = supported(nemesis);
         generators.retain(is_safe);
         if (1..=NODES_MAX).contains(&nodes) && (!generators.is_empty() || all.is_empty()) {
             return Ok(generators);
         }
-        let least = all.iter().map(|one| {
-            if is_safe(one) {
-                one.nodes_min
+        let least = all.iter().map(|generator| {
+            if is_safe(generator) {
+                generator.nodes_min
             } else {
                 EXPENDABLE_NODES_MIN
             }

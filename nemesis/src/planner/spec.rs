@@ -94,7 +94,9 @@ pub(super) enum Stream {
 impl PlanSpec {
     /// Returns true if `without` has `class`.
     pub(crate) fn excludes(&self, class: FaultKind) -> bool {
-        self.without.iter().any(|it| class == (*it).into())
+        self.without
+            .iter()
+            .any(|excluded| class == (*excluded).into())
     }
 
     pub(super) fn rng(&self, stream: Stream) -> ChaCha8Rng {
@@ -117,7 +119,8 @@ pub(super) fn check_range(
     name: &'static str,
     range: &RangeInclusive<u64>,
 ) -> Result<(), PlanError> {
-    let (from, to) = (*range.start(), *range.end());
+    let from = *range.start();
+    let to = *range.end();
     if from == 0 || from > to {
         Err(PlanError::Range { name, from, to })
     } else {

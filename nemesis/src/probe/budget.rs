@@ -251,7 +251,8 @@ mod tests {
 
     #[test]
     fn reason_is_separate_from_remedy() {
-        let (source, advice) = (|| io::Error::from_raw_os_error(libc::ENOENT), "the advice");
+        let source = || io::Error::from_raw_os_error(libc::ENOENT);
+        let advice = "the advice";
         let errors: [ProbeError; 5] = [
             DiskError::Fuse {
                 source: source(),

@@ -41,15 +41,18 @@ pub(super) fn panic(path: &Path, from: u64) -> Option<String> {
 /// may print many lines of statistics after it.
 pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {
     let text = read_end(path, from, SEARCH_WINDOWS[0]);
-    let mut lines = text.lines().filter(|it| it.len() as u64 <= TAIL_BYTES_MAX);
-    let line = lines.rfind(|it| crash_message::is_out_of_memory(it));
+    let mut lines = text
+        .lines()
+        .filter(|line| line.len() as u64 <= TAIL_BYTES_MAX);
+    let line = lines.rfind(|line| crash_message::is_out_of_memory(line));
     line.map(str::to_owned)
 }
 
 /// Returns the message that explains an exit. An allocation that a memory limit has refused comes
 /// first, because other threads go on logging their exceptions while the process dies.
 pub(super) fn cause(crash: Option<String>, refusal: Option<String>) -> Option<String> {
-    let crash = crash.filter(|it| refusal.is_none() || crash_message::is_out_of_memory(it));
+    let crash =
+        crash.filter(|message| refusal.is_none() || crash_message::is_out_of_memory(message));
     crash.or(refusal)
 }
 
@@ -97,10 +100,8 @@ mod tests {
     fn refused_allocation_explains_an_exit_despite_later_exceptions() {
         let refusal = "# There is insufficient memory for the Java Runtime Environment.";
         assert!(crash_message::is_out_of_memory(refusal));
-        let (other, own) = (
-            "java.io.IOException: not running",
-            "fatal error: out of memory",
-        );
+        let other = "java.io.IOException: not running";
+        let own = "fatal error: out of memory";
         let cause = |crash: &str, refusal: Option<&str>| {
             cause(Some(crash.into()), refusal.map(Into::into)).unwrap()
         };

@@ -145,7 +145,8 @@ impl Supervisor {
             return Err(self.wrong_state("start", is));
         }
         let (tree, log_from) = self.spawn()?;
-        let (supervisor, watched) = (Arc::clone(self), tree.clone());
+        let supervisor = Arc::clone(self);
+        let watched = tree.clone();
         thread::Builder::new()
             .name(format!("watch {}", self.node))
             .spawn(move || supervisor.watch(&watched))

@@ -60,8 +60,9 @@ impl Supervisor {
         let cpu_before = self.scan(&tree)?.cpu_time();
         let stop = Stop::new();
         let stats = Arc::new(Mutex::new(ThrottleStats::default()));
-        let (supervisor, thread_stop, counts) =
-            (Arc::clone(self), stop.clone(), Arc::clone(&stats));
+        let supervisor = Arc::clone(self);
+        let thread_stop = stop.clone();
+        let counts = Arc::clone(&stats);
         let slowed = tree.clone();
         let thread = thread::Builder::new()
             .name(format!("slow {}", self.node))

@@ -86,7 +86,9 @@ impl Supervisor {
         };
         let was_requested =
             is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
-        let refusal = limits.as_ref().and_then(|it| self.allocation_failure(it));
+        let refusal = limits
+            .as_ref()
+            .and_then(|limits| self.allocation_failure(limits));
         let exit = (!was_requested).then(|| UnexpectedExit {
             node: self.node,
             pid,
@@ -109,7 +111,9 @@ impl Supervisor {
     /// Waits for the processes that outlive the root, for as long as they are allowed to run.
     /// Returns true if the root exited successfully and left processes behind.
     fn await_descendants(&self, tree: &ProcessTree, root_status: ExitStatus) -> bool {
-        let (ended, mut is_up, mut daemonized) = (Instant::now(), false, false);
+        let ended = Instant::now();
+        let mut is_up = false;
+        let mut daemonized = false;
         let mut empty_scans = 0;
         loop {
             let exit_request = match &*self.lock() {
@@ -146,7 +150,8 @@ impl Supervisor {
     /// Kills all descendants of the exited root, in any process group or session. Repeats until
     /// scans find none, because a process can fork between a scan and the signal.
     fn kill_descendants(&self, tree: &ProcessTree) {
-        let (began, mut empty_scans) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut empty_scans = 0;
         while empty_scans < 2 && began.elapsed() < SIGNAL_DEADLINE {
             let scan = tree.scan().unwrap_or_default();
             if scan.is_finished() {

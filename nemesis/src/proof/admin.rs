@@ -32,8 +32,10 @@ pub struct LogIndexes {
 
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (names, leader, term, index) =
-            (spaced(&self.voters), self.leader, self.term, self.index);
+        let names = spaced(&self.voters);
+        let leader = self.leader;
+        let term = self.term;
+        let index = self.index;
         write!(
             f,
             "voters {names} (leader {leader}, term {term}, index {index})"

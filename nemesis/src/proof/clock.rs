@@ -32,7 +32,8 @@ impl fmt::Display for SkewedClock {
             let seconds = Duration::from_nanos(ns.unsigned_abs()).as_secs_f64();
             format!("{seconds:.3} s {}", if ns < 0 { "behind" } else { "ahead" })
         };
-        let (node, pid) = (self.node, self.pid);
+        let node = self.node;
+        let pid = self.pid;
         write!(f, "{node} pid {pid} clock {}", offset(self.ahead_ns))?;
         for (label, ns) in [("node reported", self.told_ns), ("finally", self.end_ns)] {
             ns.map_or(Ok(()), |ns| write!(f, ", {label} {}", offset(ns)))?;

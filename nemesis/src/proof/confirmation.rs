@@ -258,7 +258,10 @@ impl fmt::Display for Confirmation {
                 after,
             } => {
                 write!(f, "{before}, then {during}")?;
-                after.iter().try_for_each(|it| write!(f, ", then {it}"))
+                if let Some(after) = after {
+                    write!(f, ", then {after}")?;
+                }
+                Ok(())
             }
             Self::AskedAlone {
                 node,
@@ -267,9 +270,10 @@ impl fmt::Display for Confirmation {
                 after,
             } => {
                 write!(f, "isolated leader {node} accepted `{order}`, {dropped}")?;
-                after
-                    .iter()
-                    .try_for_each(|it| write!(f, ", after healing {it}"))
+                if let Some(after) = after {
+                    write!(f, ", after healing {after}")?;
+                }
+                Ok(())
             }
             Self::Led { before, after } => {
                 let ((before, old), (after, new)) = (before, after);
@@ -303,7 +307,9 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Sent { edge, bytes } => {
-                let (from, to, bytes) = (edge.from, edge.to, counted(*bytes, "byte"));
+                let from = edge.from;
+                let to = edge.to;
+                let bytes = counted(*bytes, "byte");
                 write!(f, "after {from} sent {bytes} to {to}")
             }
             Self::Event { node, delay_us } => write!(f, "{delay_us} µs after the event on {node}"),

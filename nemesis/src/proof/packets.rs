@@ -51,10 +51,8 @@ impl Shaped {
 impl fmt::Display for Shaped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PacketCounts { packets, effects } = self.total();
-        let (packets, edges) = (
-            counted(packets, "packet"),
-            counted(self.edges.len(), "edge"),
-        );
+        let packets = counted(packets, "packet");
+        let edges = counted(self.edges.len(), "edge");
         let hits = effects
             .iter()
             .map(|(effect, hits)| format!("{effect} hit {hits}"));

@@ -199,7 +199,8 @@ impl fmt::Display for Killed {
 
 impl fmt::Display for Paused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (process, threads) = (process(self.node, self.pid), self.threads);
+        let process = process(self.node, self.pid);
+        let threads = self.threads;
         match self.processes {
             _ if threads == 0 => write!(f, "{process} paused"),
             1 => write!(f, "{process} paused ({})", counted(threads, "thread")),

@@ -24,7 +24,8 @@ pub(super) fn unshare_all() -> Result<bool, SandboxError> {
         Err(Errno::EPERM) => {}
         Err(errno) => return Err(explain("unshare", errno.into())),
     }
-    let (user, group) = (geteuid(), getegid());
+    let user = geteuid();
+    let group = getegid();
     unshare(wanted | CloneFlags::CLONE_NEWUSER)
         .map_err(|errno| explain("unshare with a user namespace", errno.into()))?;
     // The group map can be written only after setgroups has been denied.

@@ -212,7 +212,11 @@ mod tests {
         ] {
             script(steps).check(3).unwrap();
             let found = script(steps).too_close(3);
-            assert_eq!(found.map(|it| it.map(|it| it.0)), too_close, "{steps}");
+            assert_eq!(
+                found.map(|pair| pair.map(|(step, _)| step)),
+                too_close,
+                "{steps}"
+            );
         }
     }
 
@@ -220,7 +224,7 @@ mod tests {
     fn rejections(scripts: &[(&str, Option<usize>)]) -> String {
         for (steps, rejected) in scripts {
             let error = script(steps).check(3).err();
-            assert_eq!(error.map(|it| it.step), *rejected, "{steps}");
+            assert_eq!(error.map(|error| error.step), *rejected, "{steps}");
         }
         script(scripts[0].0).check(3).unwrap_err().to_string()
     }

@@ -29,13 +29,19 @@ pub struct FaultPlan {
 impl FaultPlan {
     /// Returns the fault classes in the plan.
     pub fn classes(&self) -> BTreeSet<FaultKind> {
-        self.faults.iter().map(|one| one.fault.class()).collect()
+        self.faults
+            .iter()
+            .map(|planned| planned.fault.class())
+            .collect()
     }
 
     /// Returns true if a fault waits for a disk operation or a packet, so that the simulated disk
     /// must be able to hold a node.
     pub fn holds_disks(&self) -> bool {
-        let mut triggers = self.faults.iter().flat_map(|one| &one.fault.trigger);
+        let mut triggers = self
+            .faults
+            .iter()
+            .flat_map(|planned| &planned.fault.trigger);
         triggers.any(|trigger| !matches!(trigger, Trigger::Event(..)))
     }
 
@@ -46,17 +52,23 @@ impl FaultPlan {
             FaultAction::Hold(_) | FaultAction::Chase(_) => None,
             action => Some(action.clone()),
         });
-        for one in &self.faults {
-            let mut texts =
-                Vec::from_iter(one.fault.watches_disk().then(|| "power-loss all".into()));
-            if let FaultAction::Chase(chase) = &one.fault.action {
+        for planned in &self.faults {
+            let mut texts = Vec::new();
+            if planned.fault.watches_disk() {
+                texts.push("power-loss all".to_owned());
+            }
+            if let FaultAction::Chase(chase) = &planned.fault.action {
                 texts.push("isolate leader".to_owned());
-                texts.extend(chase.shaping.iter().map(|it| format!("packets all: {it}")));
+                if let Some(shaping) = &chase.shaping {
+                    texts.push(format!("packets all: {shaping}"));
+                }
             }
             let faults = texts
                 .iter()
-                .map(|it| it.parse().expect("the notation is valid"));
-            schedule.faults.extend(faults.map(|fault| one.with(fault)));
+                .map(|text| text.parse().expect("the notation is valid"));
+            schedule
+                .faults
+                .extend(faults.map(|fault| planned.with(fault)));
         }
         schedule
     }
@@ -70,7 +82,10 @@ impl FaultPlan {
     /// Returns the faults that affect the nodes of `group`, as if that were the whole cluster.
     pub fn of_group(&self, topology: &Topology, group: &str) -> Self {
         let members = topology.members(Some(group));
-        let rename = |node| Some(Node((1..).zip(&members).find(|(_, it)| **it == node)?.0));
+        let rename = |node| {
+            let (number, _) = (1..).zip(&members).find(|(_, member)| **member == node)?;
+            Some(Node(number))
+        };
         self.with_actions(|fault| match &fault.scope {
             _ if topology.roles.len() == 1 => Some(fault.action.clone()),
             Some(scope) if topology.group(Some(scope)) != group => None,
@@ -81,7 +96,8 @@ impl FaultPlan {
     /// Replaces each fault by the action that `convert` returns, without a scope or a trigger.
     fn with_actions(&self, convert: impl Fn(&FaultSpec) -> Option<FaultAction>) -> Self {
         let faults = self.faults.iter();
-        let faults = faults.filter_map(|one| Some(one.with(convert(&one.fault)?.into())));
+        let faults =
+            faults.filter_map(|planned| Some(planned.with(convert(&planned.fault)?.into())));
         Self {
             faults: faults.collect(),
         }
@@ -93,8 +109,8 @@ impl FaultPlan {
     ///
     /// Returns the first problem found, with the id of the fault.
     pub fn validate(&self, topology: &Topology, time_ms: u64) -> Result<(), ScheduleError> {
-        for one in &self.faults {
-            one.fault.check_nodes(one.id, topology)?;
+        for planned in &self.faults {
+            planned.fault.check_nodes(planned.id, topology)?;
         }
         self.footprint(topology)
             .validate_uniform(topology.count(), time_ms)
@@ -103,10 +119,10 @@ impl FaultPlan {
     /// Sorts the faults by injection time and numbers them from 1.
     #[must_use]
     pub fn numbered(mut self) -> Self {
-        self.faults.sort_by_key(|one| one.at_ms);
-        (1..)
-            .zip(&mut self.faults)
-            .for_each(|(id, one)| one.id = id);
+        self.faults.sort_by_key(|planned| planned.at_ms);
+        for (id, planned) in (1..).zip(&mut self.faults) {
+            planned.id = id;
+        }
         self
     }
 }
@@ -157,7 +173,9 @@ impl FaultSpec {
             .scope
             .as_ref()
             .map_or(count, |scope| topology.size(scope));
-        let is_empty = self.targets().is_some_and(|it| it.max_nodes(size) == 0);
+        let is_empty = self
+            .targets()
+            .is_some_and(|targets| targets.max_nodes(size) == 0);
         let fault = self.to_string();
         match self.validate(count) {
             Err(InvalidFault::Members(why)) => Err(ScheduleError::Members {

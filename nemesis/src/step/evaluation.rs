@@ -46,8 +46,10 @@ impl Condition {
             self.holds(&now.within(&members), &then.within(&members), own)
         });
         let worst = results.min_by_key(|(holds, _)| *holds);
-        let worst = worst.filter(|_| topology.roles.len() > 1);
-        let (holds, state) = worst.unwrap_or_else(|| self.holds(now, then, nodes));
+        let (holds, state) = match worst {
+            Some(worst) if topology.roles.len() > 1 => worst,
+            _ => self.holds(now, then, nodes),
+        };
         Evaluation { holds, state }
     }
 
@@ -102,7 +104,8 @@ impl Condition {
             Self::TermSame => {
                 let term =
                     |observed: &Observation| observed.nodes.iter().map(|state| state.term).max();
-                let (before, after) = (term(then).unwrap_or(0), term(now).unwrap_or(0));
+                let before = term(then).unwrap_or(0);
+                let after = term(now).unwrap_or(0);
                 (after <= before, format!("term {before}, then {after}"))
             }
         }
@@ -135,7 +138,7 @@ fn caught_up(now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, St
 
 /// Compares the applied indexes of `nodes`, or of all nodes if the list is empty.
 fn converged(now: &Observation, nodes: &[Node]) -> (bool, String) {
-    let applied = |state: &NodeObservation| state.applied.filter(|_| state.answers);
+    let applied = |state: &NodeObservation| if state.answers { state.applied } else { None };
     let states = (1..).map(Node).zip(&now.nodes);
     let states = states.filter(|(node, _)| nodes.is_empty() || nodes.contains(node));
     let all: Option<Vec<u64>> = states.map(|(_, state)| applied(state)).collect();

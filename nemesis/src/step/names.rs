@@ -139,7 +139,8 @@ impl<'a> BoundNames<'a> {
 
     /// Returns the fault of `template` with example nodes for its names, distinct ones if possible.
     fn example(&self, template: &Template) -> Result<FaultSpec, String> {
-        let (topology, count) = (&self.model.topology, self.model.topology.count());
+        let topology = &self.model.topology;
+        let count = self.model.topology.count();
         let used: Vec<Node> = template.literals().collect();
         let leader = Node::first(count).find(|node| !used.contains(node));
         // Try several assignments, because a role and a name may resolve to the same node by

@@ -255,7 +255,8 @@ impl FromStr for Template {
     type Err = TemplateError;
 
     fn from_str(text: &str) -> Result<Self, TemplateError> {
-        let (mut words, mut joined) = (text.split_whitespace().peekable(), Vec::new());
+        let mut words = text.split_whitespace().peekable();
+        let mut joined = Vec::new();
         while let Some(word) = words.next() {
             let is_builtin = word.strip_prefix('$').is_some_and(is_role);
             joined.push(match words.next_if(|next| is_builtin && *next == "of") {

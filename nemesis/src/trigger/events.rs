@@ -111,7 +111,8 @@ impl EventTraps {
     pub(crate) fn arm(
         &self,
         id: u32,
-        (wanted, nth): (&Occurrence, u32),
+        wanted: &Occurrence,
+        nth: u32,
         nodes: &BTreeSet<Node>,
     ) -> ArmedTrap<'_> {
         let trap = Trap {
@@ -147,9 +148,10 @@ mod tests {
 
     #[test]
     fn trap_fires_at_the_nth_match_on_one_of_its_nodes() {
-        let (traps, line) = (EventTraps::default(), |it: &str| Occurrence::Log(it.into()));
+        let traps = EventTraps::default();
+        let line = |text: &str| Occurrence::Log(text.into());
         let nodes = BTreeSet::from([Node(1), Node(2)]);
-        let armed = traps.arm(7, (&line("saved *.snap"), 2), &nodes);
+        let armed = traps.arm(7, &line("saved *.snap"), 2, &nodes);
         for (node, text) in [
             (1, "I saved 1.snap"),
             (2, "I saved 1.snap"),

@@ -155,7 +155,9 @@ mod tests {
                 .iter()
                 .filter(|event| event.what != StepStatus::Begun)
             {
-                let (step, what, text) = (event.step, &event.what, &event.text);
+                let step = event.step;
+                let what = &event.what;
+                let text = &event.text;
                 lines.push(format!(
                     "{now_ms} {step} {what:?} {text}: {}",
                     event.message

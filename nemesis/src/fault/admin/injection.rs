@@ -46,7 +46,8 @@ impl Injection<'_> {
     fn transfer(&mut self, to: Follower, asked: CommandTarget) -> FaultResult {
         let admin = self.admin()?;
         if asked == CommandTarget::Isolated {
-            let (members, seed) = (self.original_members(), self.seed_of(Node(0)));
+            let members = self.original_members();
+            let seed = self.seed_of(Node(0));
             let command =
                 |leader| choose_other(to, leader, &members, seed).map(AdminCommand::Transfer);
             return self.send_to_isolated_leader(admin, command);
@@ -125,7 +126,11 @@ impl Injection<'_> {
         }
         self.mark_active();
         let entered_new_term = |reply: &Result<(), AdminError>, term: u64| {
-            let has_advanced = || admin.standing(recipient).is_ok_and(|it| it.term > term);
+            let has_advanced = || {
+                admin
+                    .standing(recipient)
+                    .is_ok_and(|status| status.term > term)
+            };
             *command == AdminCommand::Campaign && reply.is_ok() && has_advanced()
         };
         let mut has_campaigned = entered_new_term(&reply, before.1);
@@ -147,7 +152,7 @@ impl Injection<'_> {
             has_campaigned = entered_new_term(&reply, term);
             after = self.await_term_after(admin, term, new_leader).or(after);
         }
-        let new_leader = new_leader.filter(|_| !has_campaigned);
+        let new_leader = if has_campaigned { None } else { new_leader };
         let effect = new_term_effect(before, after, new_leader, reply);
         self.hold(effect)
     }

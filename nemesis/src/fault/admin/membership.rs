@@ -56,7 +56,8 @@ impl Backlog {
 
 impl Injection<'_> {
     pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultResult {
-        let (new, asked) = (&fault.joining(), fault.asked);
+        let new = &fault.joining();
+        let asked = fault.asked;
         let admin = self.admin()?;
         let original = self.original_members();
         let wanted = &(&original - old) | new;
@@ -88,7 +89,7 @@ impl Injection<'_> {
             self.installed(&proof(during.clone(), None));
         }
         self.await_healing();
-        let is_pending = change.as_ref().is_err_and(|it| it.may_have_begun);
+        let is_pending = change.as_ref().is_err_and(|error| error.may_have_begun);
         let restored = self.restore_members(admin, &|_| is_pending);
         let healed = restored.is_ok();
         // A removed node cannot serve before it is a member again.
@@ -196,7 +197,8 @@ impl Injection<'_> {
         admin: &dyn Admin,
         may_hold: &dyn Fn(Node) -> bool,
     ) -> Result<Members, String> {
-        let (driver, start) = (self.driver, Instant::now());
+        let driver = self.driver;
+        let start = Instant::now();
         let is_hopeless =
             || driver.is_overdue(start, driver.timeouts.members) || driver.observer.is_dead();
         self.change_to(admin, &self.original_members(), may_hold, &is_hopeless)
@@ -244,7 +246,7 @@ impl Injection<'_> {
                     if status.is_settled
                         && (!may_hold(leader) || backlog.is_applied(leader, &status)) =>
                 {
-                    let Some(command) = strategy.next((leader, &status), wanted, admin) else {
+                    let Some(command) = strategy.next(leader, &status, wanted, admin) else {
                         return Ok(members_of(leader, &status));
                     };
                     match admin.order(leader, &command) {

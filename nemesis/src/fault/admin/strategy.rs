@@ -23,14 +23,16 @@ impl ChangeStrategy {
     /// Returns the next command, or `None` if the membership already matches `wanted`.
     pub(super) fn next(
         &mut self,
-        (leader, status): (Node, &NodeStatus),
+        leader: Node,
+        status: &NodeStatus,
         wanted: &BTreeSet<Node>,
         admin: &dyn Admin,
     ) -> Option<AdminCommand> {
         let NodeStatus {
             voters, learners, ..
         } = status;
-        let (joining, leaving) = (wanted - voters, voters - wanted);
+        let joining = wanted - voters;
+        let leaving = voters - wanted;
         if self.staying_leader.take() == Some(leader) && leaving.contains(&leader) {
             let successor = voters.intersection(wanted).next();
             let transfer = successor.map(|node| AdminCommand::Transfer(*node));
@@ -39,7 +41,9 @@ impl ChangeStrategy {
                 return Some(command);
             }
         }
-        if let Some(learner) = learners.first().filter(|_| self.limits_learners) {
+        if self.limits_learners
+            && let Some(learner) = learners.first()
+        {
             return Some(if wanted.contains(learner) {
                 AdminCommand::Promote(*learner)
             } else {

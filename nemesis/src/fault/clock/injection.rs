@@ -32,8 +32,9 @@ impl Injection<'_> {
         };
         let action = format!("skew the clock of {}: {skew}", spaced(nodes));
         self.injecting_at(nodes, &action);
-        let (mut readings, mut failures, mut reports) =
-            (Vec::new(), Failures::default(), ReportsByNode::new());
+        let mut readings = Vec::new();
+        let mut failures = Failures::default();
+        let mut reports = ReportsByNode::new();
         for node in nodes {
             let before_ns = (self.driver.clock)();
             let set = clocks.set(*node, Some(skew));
@@ -123,7 +124,7 @@ impl Injection<'_> {
 fn reset_clocks(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Failures) {
     for node in nodes {
         match clocks.set(*node, None).and_then(|_| clocks.read(*node)) {
-            Ok(reading) => failures.note_healed(reading.is_none_or(|it| it.ahead_ns == 0)),
+            Ok(reading) => failures.note_healed(reading.is_none_or(|clock| clock.ahead_ns == 0)),
             Err(error) => failures.push_unhealed(error),
         }
     }
@@ -177,7 +178,7 @@ fn contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<St
 /// Returns an explanation if some nodes report their time but none reported a skewed one.
 fn unconfirmed(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
     let own = || readings.iter().map(|clock| &reports[&clock.node].1);
-    if !own().any(|it| it.has_reported) || own().any(|it| it.skewed_ns.is_some()) {
+    if !own().any(|report| report.has_reported) || own().any(|report| report.skewed_ns.is_some()) {
         return None;
     }
     let proof = Confirmation::Clocks {

@@ -31,12 +31,15 @@ impl<'a> Injection<'a> {
     /// Runs the commands of a custom fault. It is confirmed by its `confirm` command if it has
     /// one, and otherwise by the success of `inject`.
     pub(crate) fn custom(&mut self, nodes: &BTreeSet<Node>, fault: &CustomFault) -> FaultResult {
-        let (backend, processes) = (self.declared()?, self.processes()?);
+        let backend = self.declared()?;
+        let processes = self.processes()?;
         let run = |step, nodes: &BTreeSet<Node>| run_step(backend, &fault.name, step, nodes);
         self.injecting_at(nodes, &format!("{} on {}", fault.name, spaced(nodes)));
-        for &node in nodes.iter().filter(|_| fault.may_stop) {
-            if let State::Running { pid } = processes.state(node) {
-                self.record_hit(node, pid);
+        if fault.may_stop {
+            for &node in nodes {
+                if let State::Running { pid } = processes.state(node) {
+                    self.record_hit(node, pid);
+                }
             }
         }
         self.mark_active();
@@ -58,9 +61,11 @@ impl<'a> Injection<'a> {
             self.installed(confirmation);
         }
         self.await_healing();
-        for &node in nodes.iter().filter(|_| fault.may_stop) {
-            if let Err(reason) = self.settle(processes, node, false) {
-                failures.push(reason);
+        if fault.may_stop {
+            for &node in nodes {
+                if let Err(reason) = self.settle(processes, node, false) {
+                    failures.push(reason);
+                }
             }
         }
         self.heal_custom(backend, &fault.name, nodes, &mut failures);
@@ -103,7 +108,8 @@ impl<'a> Injection<'a> {
         nodes: &BTreeSet<Node>,
         fault: &VersionChange,
     ) -> FaultResult {
-        let (backend, processes) = (self.declared()?, self.processes()?);
+        let backend = self.declared()?;
+        let processes = self.processes()?;
         let mut nodes = nodes.clone();
         nodes.retain(|node| backend.is_upgraded(*node) != fault.is_upgrade);
         if nodes.is_empty() {
@@ -113,7 +119,8 @@ impl<'a> Injection<'a> {
         let action = format!("restart {} with the {version} command", spaced(&nodes));
         self.injecting_at(&nodes, &action);
         self.mark_active();
-        let (mut restarted, mut failures) = (Vec::new(), Failures::default());
+        let mut restarted = Vec::new();
+        let mut failures = Failures::default();
         for node in nodes {
             let mut stopped = match processes.terminate(node, self.driver.stop_timeout) {
                 Ok(stopped) => stopped,
@@ -150,7 +157,8 @@ fn run_step(
     step: CustomStep,
     nodes: &BTreeSet<Node>,
 ) -> Option<(Outputs, Failures)> {
-    let (mut outputs, mut failures) = (Vec::new(), Failures::default());
+    let mut outputs = Vec::new();
+    let mut failures = Failures::default();
     for (node, result) in in_parallel(nodes, |node| backend.run(name, step, node)) {
         match result? {
             Ok(output) => outputs.push((node, output)),

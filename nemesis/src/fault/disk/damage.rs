@@ -97,7 +97,8 @@ impl Injection<'_> {
     ) -> Vec<DamagedNode> {
         let mut results = Vec::new();
         for killed in killed {
-            let (node, seed) = (killed.node, self.seed_of(killed.node));
+            let node = killed.node;
+            let seed = self.seed_of(killed.node);
             // All nodes are damaged in the same class of files and the same region.
             let aim = match &self.cause {
                 Some(Cause::Place(aim)) => Some(aim),

@@ -20,7 +20,8 @@ pub(crate) const POWER_LOSS_ALL: Generator = blackout(|draw| power_loss(draw, Ta
 
 /// A power loss on all nodes in which no unsynced write survives.
 pub(crate) const BLACKOUT: Generator = blackout(|_| {
-    let (targets, keep) = (Targets::All, Keep::Nothing);
+    let targets = Targets::All;
+    let keep = Keep::Nothing;
     FaultAction::PowerLoss(PowerLoss { targets, keep })
 });
 

@@ -71,9 +71,11 @@ impl StrengthPoint {
     /// Returns the value at this position, interpolated linearly between the adjacent presets.
     pub(crate) fn of(self, strengths: &[u64]) -> u64 {
         let last = strengths.len() - 1;
-        let (step, fraction) = (self.0 / STEP, self.0 % STEP);
+        let step = self.0 / STEP;
+        let fraction = self.0 % STEP;
         let step = usize::try_from(step).map_or(last, |step| step.min(last));
-        let (here, next) = (strengths[step], strengths[(step + 1).min(last)]);
+        let here = strengths[step];
+        let next = strengths[(step + 1).min(last)];
         if next >= here {
             here + (next - here) * fraction / STEP
         } else {
@@ -114,7 +116,8 @@ mod tests {
             );
             parts.push(range);
         }
-        let (mild, hard) = (0..=700, 1300..=2000);
+        let mild = 0..=700;
+        let hard = 1300..=2000;
         let all_in = |range: &RangeInclusive<u64>| {
             let within = |part: &&RangeInclusive<u64>| {
                 range.contains(part.start()) && range.contains(part.end())

@@ -63,7 +63,8 @@ impl Injection<'_> {
             return;
         };
         let is_elected = self.await_new_leader();
-        let (writes, until) = ((election.writes)(), Instant::now() + FIRST_WRITE_TIMEOUT);
+        let writes = (election.writes)();
+        let until = Instant::now() + FIRST_WRITE_TIMEOUT;
         while is_elected && (election.writes)() == writes && Instant::now() < until {
             if self.wait_to_poll() {
                 break;

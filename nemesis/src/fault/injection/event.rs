@@ -17,7 +17,8 @@ impl<'a> Injection<'a> {
     /// Returns the nodes on which the fault's trigger may fire: those that it names, or else all
     /// in its scope.
     pub(super) fn watched_nodes(&self) -> BTreeSet<Node> {
-        let (fault, topology) = (&self.planned.fault, &self.driver.model.topology);
+        let fault = &self.planned.fault;
+        let topology = &self.driver.model.topology;
         let named = Some(fault.named()).filter(|named| !named.is_empty());
         named.unwrap_or_else(|| BTreeSet::from_iter(topology.members(fault.scope.as_deref())))
     }
@@ -26,14 +27,15 @@ impl<'a> Injection<'a> {
     /// if the event happened, and then restarts the duration.
     pub(crate) fn await_event(&mut self, wanted: &Occurrence, nth: u32) -> Result<bool, Abort> {
         let nodes = self.watched_nodes();
-        let armed = self.events()?.arm(self.planned.id, (wanted, nth), &nodes);
+        let armed = self.events()?.arm(self.planned.id, wanted, nth, &nodes);
         let mut until = self.heal_at;
         if *wanted == Occurrence::NewLeader {
             until = until.max(Instant::now() + self.driver.timeouts.leader);
         }
         let fired = self.await_trap(&armed, until);
         if let Some((node, time)) = fired {
-            (self.source, self.noticed) = (Some(node), Some(time));
+            self.source = Some(node);
+            self.noticed = Some(time);
             self.restart_duration(time);
         }
         Ok(fired.is_some())

@@ -107,7 +107,8 @@ pub(crate) fn each_in_parallel<T: Send>(
 }
 
 fn split<T, E>(results: impl Iterator<Item = Result<T, E>>) -> NodeResults<T, E> {
-    let (mut done, mut errors) = (Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut errors = Vec::new();
     for result in results {
         match result {
             Ok(value) => done.push(value),

@@ -51,7 +51,8 @@ impl<'a> Injection<'a> {
         let points = self.crash_points();
         let points =
             points.ok_or_else(|| Abort::skipped("crash points need the simulated disk"))?;
-        let (fault, start) = (&self.planned.fault, Instant::now());
+        let fault = &self.planned.fault;
+        let start = Instant::now();
         let is_first_start = fault.is_in_first_start();
         let trap = Trap {
             trigger: trigger.clone(),
@@ -127,7 +128,8 @@ impl<'a> Injection<'a> {
         points: &CrashPoints,
         nodes: &BTreeSet<Node>,
     ) -> Result<Waited, Abort> {
-        let (processes, since) = (self.processes()?, Instant::now());
+        let processes = self.processes()?;
+        let since = Instant::now();
         let scope = self.planned.fault.scope.as_deref();
         for node in self.driver.model.topology.members(scope) {
             if matches!(processes.state(node), State::Absent | State::Ended { .. }) {
@@ -160,7 +162,8 @@ impl<'a> Injection<'a> {
         if self.driver.stop.is_requested() || self.planned.fault.class() == FaultKind::Disk {
             return Ok(Waited::Missed((FaultEffect::NoEffect(missed), true)));
         }
-        let (processes, all) = (self.processes()?, Vec::from_iter(nodes.iter().copied()));
+        let processes = self.processes()?;
+        let all = Vec::from_iter(nodes.iter().copied());
         let nodes = &match self.held_count(nodes) {
             1 => Targets::One.among(&all, None, self.seed_of(Node(0))),
             _ => nodes.clone(),

@@ -98,7 +98,7 @@ impl NodeReservations {
     pub(crate) fn has_triggered(&self, nodes: &BTreeSet<Node>) -> bool {
         let reservations = lock(&self.0);
         let mut held = nodes.iter().filter_map(|node| reservations.get(node));
-        held.any(|one| one.is_triggered && one.released.is_none())
+        held.any(|reservation| reservation.is_triggered && reservation.released.is_none())
     }
 
     /// Returns a node whose reservation blocks `planned`, if there is one.
@@ -111,7 +111,7 @@ impl NodeReservations {
         let reservations = lock(&self.0);
         let is_held = |node| {
             let reservation: Option<&Reservation> = reservations.get(node);
-            reservation.is_some_and(|it| it.released.is_none() && it.fault != except)
+            reservation.is_some_and(|held| held.released.is_none() && held.fault != except)
         };
         !nodes.is_empty() && nodes.iter().all(is_held)
     }
@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn node_has_one_reservation_at_a_time() {
-        let (reservations, next) = (NodeReservations::default(), planned(3, 500));
+        let reservations = NodeReservations::default();
+        let next = planned(3, 500);
         let reserve = |numbers, fault| reservations.reserve(&nodes(numbers), &fault);
         let first = reserve(&[1, 2], planned(1, 0)).ok().unwrap();
         let reserved = |node, fault| Some(ReservedNode { node, fault });
@@ -176,7 +177,8 @@ mod tests {
 
     #[test]
     fn fault_at_an_event_does_not_wait_for_the_gap() {
-        let (reservations, mut next) = (NodeReservations::default(), planned(2, 3000));
+        let reservations = NodeReservations::default();
+        let mut next = planned(2, 3000);
         let held = reservations.reserve(&nodes(&[1]), &planned(1, 0)).ok();
         next.fault = "pause n1 on log saved".parse().unwrap();
         assert!(reservations.any_reserved(&next).is_some());

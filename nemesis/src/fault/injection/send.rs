@@ -45,20 +45,25 @@ struct SendState {
 
 impl Tap for SendTap {
     fn inspect(&self, segment: &Segment<'_>) -> TapVerdict {
-        let (edge, mut state) = (segment.edge, lock(&self.state));
+        let edge = segment.edge;
+        let mut state = lock(&self.state);
         let sender = match (state.sent, edge.from.node()) {
             (Some((sent, _)), _) if sent.from == edge.from => return TapVerdict::Withhold,
             (None, Some(sender)) => sender,
             _ => return TapVerdict::Forward,
         };
         let is_dirty = |files: &String| {
-            let mut points = self.points.iter();
-            points.any(|points| points.has_unsynced(sender, files))
+            self.points
+                .as_ref()
+                .is_some_and(|points| points.has_unsynced(sender, files))
         };
         let is_match = segment.ends_message()
             && (edge.to == Endpoint::Clients) == self.trigger.is_reply
             && self.trigger.unsynced.as_ref().is_none_or(is_dirty);
-        let Some(count) = state.counts.get_mut(&sender).filter(|_| is_match) else {
+        if !is_match {
+            return TapVerdict::Forward;
+        }
+        let Some(count) = state.counts.get_mut(&sender) else {
             return TapVerdict::Forward;
         };
         *count += 1;
@@ -66,7 +71,9 @@ impl Tap for SendTap {
             return TapVerdict::Forward;
         }
         state.sent = Some((edge, segment.payload));
-        if let Some(points) = self.points.as_ref().filter(|_| self.halts_disk) {
+        if self.halts_disk
+            && let Some(points) = &self.points
+        {
             points.halt(self.fault, sender);
         }
         TapVerdict::Track
@@ -102,7 +109,8 @@ impl Injection<'_> {
         nodes: &BTreeSet<Node>,
         trigger: &SendTrigger,
     ) -> FaultResult {
-        let (network, points) = (self.network()?, self.crash_points().cloned());
+        let network = self.network()?;
+        let points = self.crash_points().cloned();
         if trigger.unsynced.is_some() && points.is_none() {
             return Err(Abort::skipped("`with unsynced` needs the simulated disk"));
         }

@@ -80,7 +80,8 @@ impl Injection<'_> {
 
     /// Returns the zero-based round number if a stimulus is due, and schedules the next one.
     pub(crate) fn next_stimulus(&mut self) -> Option<usize> {
-        let (now, schedule) = (Instant::now(), &mut self.stimulus_schedule);
+        let now = Instant::now();
+        let schedule = &mut self.stimulus_schedule;
         let next = *schedule.next.get_or_insert(now + schedule.interval);
         if now < next || self.driver.stop.is_requested() {
             return None;

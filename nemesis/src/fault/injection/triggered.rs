@@ -20,7 +20,8 @@ const DOWNTIME: Duration = Duration::from_millis(10);
 impl Injection<'_> {
     /// Injects the fault on `nodes`, now that `source` is held at a crash point or a packet.
     pub(super) fn inject_triggered(&mut self, nodes: &BTreeSet<Node>, source: Node) -> FaultResult {
-        let (fault, now) = (&self.planned.fault, Instant::now());
+        let fault = &self.planned.fault;
+        let now = Instant::now();
         self.source = Some(source);
         self.restart_duration(now);
         if fault.restarts_at_once() {
@@ -44,12 +45,15 @@ impl Injection<'_> {
 
     /// Lets the nodes continue that the fault's trigger holds.
     pub(super) fn release_trigger(&self) {
-        let (id, fault) = (self.planned.id, &self.planned.fault);
+        let id = self.planned.id;
+        let fault = &self.planned.fault;
         // The tap goes first, because it can halt a disk for as long as it is installed.
         if let (Ok(network), Some(Trigger::Send(_))) = (self.network(), &fault.trigger) {
             network.untap(id);
         }
-        if let Some(points) = self.crash_points().filter(|_| fault.trigger.is_some()) {
+        if fault.trigger.is_some()
+            && let Some(points) = self.crash_points()
+        {
             points.disarm(id);
         }
     }

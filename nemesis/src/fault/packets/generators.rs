@@ -22,7 +22,8 @@ pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> FaultAction {
     let point = draw.point(StrengthStream(10 + effect as u64), 3);
     let value = match effect {
         PacketEffect::Delay => {
-            let (delay, jitter) = (point.of(&[10, 50, 250]), point.of(&[5, 10, 100]));
+            let delay = point.of(&[10, 50, 250]);
+            let jitter = point.of(&[5, 10, 100]);
             format!("{delay}ms ±{jitter}ms")
         }
         // Use lower rates: few clusters make progress if every fifth packet resets a connection.

@@ -53,8 +53,11 @@ impl Injection<'_> {
             Scope::Around(targets) => &Scope::Around(Targets::Nodes(self.resolve(targets))),
             between @ Scope::Between { .. } => between,
         };
-        let edges = Some(scope.edges(self.node_count(), None, 0)).filter(|it| !it.is_empty());
-        edges.ok_or_else(|| Abort::skipped("the fault matches no edge in this cluster"))
+        let edges = scope.edges(self.node_count(), None, 0);
+        if edges.is_empty() {
+            return Err(Abort::skipped("the fault matches no edge in this cluster"));
+        }
+        Ok(edges)
     }
 
     /// Polls the packet counts and reports the fault as confirmed once every effect has hit a
@@ -70,7 +73,9 @@ impl Injection<'_> {
                 return;
             }
             // A partition may be dropping all the traffic that this fault could affect.
-            let is_idle = shaped.as_ref().is_ok_and(|it| it.total().packets == 0);
+            let is_idle = shaped
+                .as_ref()
+                .is_ok_and(|counts| counts.total().packets == 0);
             if is_idle && !network.cuts().is_empty() {
                 self.postpone();
             }
@@ -100,7 +105,8 @@ impl Injection<'_> {
     }
 
     pub(crate) fn packet_seed(&self) -> PacketSeed {
-        let (seed, fault) = (self.driver.seed, self.planned.id);
+        let seed = self.driver.seed;
+        let fault = self.planned.id;
         PacketSeed { seed, fault }
     }
 }

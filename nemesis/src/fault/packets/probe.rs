@@ -129,7 +129,7 @@ fn await_hits(
     let network = sockets.network;
     let counted = || {
         let shaped = network.shapings().into_iter().map(|id| network.shaped(id));
-        let hits = |it: Shaped| it.total().effects.remove(&effect);
+        let hits = |counts: Shaped| counts.total().effects.remove(&effect);
         shaped.flatten().filter_map(hits).sum::<u64>()
     };
     let failure = format!("the fault affected fewer than {packets} packets");

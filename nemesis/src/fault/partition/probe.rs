@@ -39,7 +39,11 @@ pub(crate) fn cut_stream(network: &dyn Network, budget: &ProbeBudget) -> ProbeRe
     let cut = network.cut(&[Edge::new(Endpoint::Clients, N1)].into_iter().collect())?;
     // The loopback interface answers at once, if it does at all.
     let attempt = TcpStream::connect_timeout(&address, Duration::from_millis(1));
-    let has_dropped = || network.dropped(cut).is_ok_and(|it| it.total() > 0);
+    let has_dropped = || {
+        network
+            .dropped(cut)
+            .is_ok_and(|dropped| dropped.total() > 0)
+    };
     let stopped = budget.until(
         "the partition did not drop a connection attempt",
         has_dropped,

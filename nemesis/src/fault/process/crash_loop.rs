@@ -48,7 +48,10 @@ impl Injection<'_> {
         let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_active();
         let mut looped = Vec::new();
-        let first = killed.iter().map(|it| (it.node, it.pid)).collect();
+        let first = killed
+            .iter()
+            .map(|process| (process.node, process.pid))
+            .collect();
         let loops = in_parallel(&first, |(node, pid)| {
             let mut pids = vec![pid];
             let result = self.kill_again(processes, node, fault.kills, &mut pids);

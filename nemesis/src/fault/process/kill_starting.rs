@@ -114,7 +114,8 @@ impl Injection<'_> {
                     successor: None,
                 });
             }
-            (tries, after) = (tries + 1, after / 2);
+            tries += 1;
+            after /= 2;
         }
     }
 }

@@ -115,10 +115,10 @@ impl Injection<'_> {
         }
         // Check only for an exit: usage after the limit was lifted is not evidence.
         self.sample_exit(processes, process);
-        lifted
-            .err()
-            .filter(|_| is_up)
-            .map(|error| error.to_string())
+        match lifted {
+            Err(error) if is_up => Some(error.to_string()),
+            _ => None,
+        }
     }
 
     /// Records the node's memory usage, and any exit of its processes for lack of memory.

@@ -88,7 +88,8 @@ pub(crate) const PROBE: Probe = Probe {
         let _ = processes.kill(N1)?;
         seen?;
         let ms = |us: u64| us / 1000;
-        let (cpu_ms, total_ms) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
+        let cpu_ms = ms(slowed.cpu_us);
+        let total_ms = ms(slowed.lasted_us);
         Ok(format!(
             "the process was stopped {} times and used {cpu_ms} ms of CPU time in {total_ms} ms",
             slowed.stops
