@@ -121,9 +121,13 @@ fn convert(
     }
     let mut project = read_project(&mut top, directory)?;
     let mut services = read_services(top.remove("services"), &mut project)?;
-    let chosen = request.serves.iter().map(|it| {
-        names::exact("service", &it.service, services.iter().map(|it| &*it.name))?;
-        Ok(&*it.service)
+    let chosen = request.serves.iter().map(|serves| {
+        names::exact(
+            "service",
+            &serves.service,
+            services.iter().map(|service| &*service.name),
+        )?;
+        Ok(&*serves.service)
     });
     let chosen = chosen.collect::<Result<Vec<&str>, names::UnknownName>>();
     let chosen = chosen.map_err(|error| format!("--serves: {error}"))?;
@@ -143,7 +147,7 @@ fn convert(
     relations::classify(&mut services, &chosen, &mut import);
     let groups = groups::form(&services, &mut import);
     let entrances = clients::select(&groups, &services, request, &mut import)?;
-    import.roles = roles::write((&project.name, &services), &groups, &entrances, &mut import);
+    import.roles = roles::write(&project.name, &services, &groups, &entrances, &mut import);
     import.ignored.sort();
     Ok(import)
 }
@@ -167,19 +171,19 @@ fn read_project<'a>(
     };
     let declared = text("name", take("name", &mut variables)?)?;
     let canonical = directory.canonicalize().unwrap_or_default();
-    let default = canonical.file_name().map(|it| it.display().to_string());
+    let default = canonical.file_name().map(|name| name.display().to_string());
     let mut names = [variables.get(NAME), declared, default]
         .into_iter()
         .flatten();
     let mut name = names
-        .find(|it| !it.is_empty())
+        .find(|name| !name.is_empty())
         .unwrap_or_default()
         .to_lowercase();
     name.retain(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
     let name = name.trim_start_matches(['-', '_']).to_owned();
     variables.set(NAME, &name);
     let [configs, secrets] =
-        ["configs", "secrets"].map(|it| mapping(it, take(it, &mut variables)?));
+        ["configs", "secrets"].map(|key| mapping(key, take(key, &mut variables)?));
     Ok(Project {
         name,
         directory,
@@ -191,7 +195,8 @@ fn read_project<'a>(
 
 /// Reads the services that `docker compose up` would start.
 fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Service>, String> {
-    let (mut started, mut declared) = (Vec::new(), BTreeSet::new());
+    let mut started = Vec::new();
+    let mut declared = BTreeSet::new();
     for (name, mut value) in mapping("services", all)? {
         let key = format!("services.{name}");
         if name.is_empty()
@@ -210,7 +215,7 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
             count => started.push((name, count, keys)),
         }
     }
-    let nodes: u64 = started.iter().map(|it| u64::from(it.1)).sum();
+    let nodes: u64 = started.iter().map(|&(_, count, _)| u64::from(count)).sum();
     if nodes == 0 {
         return Err("services: there is no service without `profiles`".to_owned());
     } else if nodes > NODES_MAX.into() {
@@ -219,9 +224,11 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
              services, or lower their `replicas`"
         ));
     }
-    let services = started.into_iter().map(|it| keys::service(it, project));
+    let services = started
+        .into_iter()
+        .map(|(name, count, rest)| keys::service(name, count, rest, project));
     let mut services = services.collect::<Result<Vec<Service>, String>>()?;
-    let links = Vec::from_iter(services.iter().flat_map(|it| it.links.clone()));
+    let links = Vec::from_iter(services.iter().flat_map(|service| service.links.clone()));
     for service in &mut services {
         let aliases = links.iter().filter(|(other, _)| *other == service.name);
         service
@@ -230,9 +237,10 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
         if let Some(other) = service
             .dependencies
             .keys()
-            .find(|it| !declared.contains(*it))
+            .find(|name| !declared.contains(*name))
         {
-            let (name, other) = (&service.name, quote(&**other));
+            let name = &service.name;
+            let other = quote(&**other);
             return Err(format!(
                 "services.{name}.depends_on: there is no service {other}"
             ));
@@ -262,8 +270,12 @@ fn inspect_images(services: &mut [Service], inspect: Inspect<'_>, import: &mut I
                 service.health_test = config.health_test().to_vec();
             }
         }
-        let mut targets = service.attachments.iter().map(|it| &it.target);
-        service.has_test_commands |= targets.any(|it| it.starts_with("/opt/antithesis/test"));
+        let mut targets = service
+            .attachments
+            .iter()
+            .map(|attachment| &attachment.target);
+        service.has_test_commands |=
+            targets.any(|target| target.starts_with("/opt/antithesis/test"));
         import.has_test_commands |= service.has_test_commands;
         let key = format!("services.{}.volumes", service.name);
         let notes = service
@@ -296,7 +308,8 @@ fn literal(text: &str) -> String {
 
 fn read(path: &Path) -> Result<String, String> {
     let mut text = String::new();
-    let read = File::open(path).and_then(|it| it.take(FILE_BYTES_MAX).read_to_string(&mut text));
+    let read =
+        File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_string(&mut text));
     match read {
         Ok(length) if (length as u64) < FILE_BYTES_MAX => Ok(text),
         Ok(_) => Err(format!("{} exceeds the limit of 4 MiB", path.display())),
@@ -333,6 +346,8 @@ fn text(key: &str, value: Option<Value>) -> Result<Option<String>, String> {
 
 /// Returns the optional list of scalars `key`.
 fn texts(key: &str, value: Option<Value>) -> Result<Vec<String>, String> {
-    let each = list(value).into_iter().map(|it| text(key, Some(it)));
+    let each = list(value)
+        .into_iter()
+        .map(|element| text(key, Some(element)));
     each.filter_map(Result::transpose).collect()
 }

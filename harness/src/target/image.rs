@@ -48,7 +48,7 @@ pub(crate) fn locate(source: &str, directory: &Path) -> String {
     let path = split_tag(&source).0;
     let is_archive = [".tar", ".tar.gz", ".tgz"]
         .iter()
-        .any(|it| path.ends_with(it));
+        .any(|suffix| path.ends_with(suffix));
     let is_layout = directory.join(path).join("oci-layout").is_file();
     if is_archive || is_layout || path.starts_with('.') {
         let relative = source.trim_start_matches("./");

@@ -28,37 +28,43 @@ pub(super) fn select<'a>(
     request: &Request<'_>,
     import: &mut Import,
 ) -> Result<Entrances<'a>, String> {
-    let lasting = Vec::from_iter(groups.iter().filter(|it| it.kind() != Kind::Job));
+    let lasting = Vec::from_iter(groups.iter().filter(|group| group.kind() != Kind::Job));
     let mut servers = lasting.clone();
-    if servers.iter().any(|it| it.kind() == Kind::Server) {
-        servers.retain(|it| it.kind() == Kind::Server);
+    if servers.iter().any(|group| group.kind() == Kind::Server) {
+        servers.retain(|group| group.kind() == Kind::Server);
     }
     let mut chosen = Vec::new();
     for serves in request.serves {
-        let group = groups.iter().find(|it| it.contains(&serves.service));
-        chosen.extend(group.map(|it| (it, Some(&*serves.service), serves.port)));
+        let group = groups.iter().find(|group| group.contains(&serves.service));
+        chosen.extend(group.map(|group| (group, Some(&*serves.service), serves.port)));
     }
     if chosen.is_empty() {
-        // Test commands find the servers themselves.
-        let largest = servers.iter().rev().max_by_key(|it| it.size()).copied();
-        let largest = largest.filter(|_| import.has_test_commands);
-        let group = largest.or_else(|| front(&servers, all, request.client_port));
+        let group = if import.has_test_commands {
+            // Test commands find the servers themselves, so the largest group will do.
+            servers
+                .iter()
+                .rev()
+                .max_by_key(|group| group.size())
+                .copied()
+        } else {
+            front(&servers, all, request.client_port)
+        };
         let unclear = || question("which service clients connect to", &lasting, all);
         chosen.push((group.ok_or_else(unclear)?, None, None));
     }
     let mut entrances = Entrances::new();
     for (group, service, port) in chosen {
         let ports = Ports::of(group, service, all);
-        let names = group.services.iter().map(|it| &*it.name);
+        let names = group.services.iter().map(|service| &*service.name);
         let number = match port.or_else(|| ports.for_clients(request.client_port)) {
             Some(number) if port.is_some() || !import.has_test_commands => number,
             _ if import.has_test_commands || ports.candidates().is_empty() => {
                 let members = group.members();
                 let note =
                     format!("clients connect to {members}, whose port is unknown; set `port`");
-                import
-                    .notes
-                    .extend((!import.has_test_commands).then_some(note));
+                if !import.has_test_commands {
+                    import.notes.push(note);
+                }
                 entrances.extend(names.map(|name| (name, None)));
                 continue;
             }
@@ -67,20 +73,28 @@ pub(super) fn select<'a>(
         entrances.extend(names.zip(ports.corresponding(number).into_iter().map(Some)));
         import.notes.extend(notes(group, &ports, number));
     }
-    for serves in request.serves.iter().filter(|it| it.port.is_some()) {
-        let port = entrances.get_mut(&*serves.service);
-        port.into_iter().for_each(|it| *it = serves.port);
+    for serves in request.serves.iter().filter(|serves| serves.port.is_some()) {
+        if let Some(port) = entrances.get_mut(&*serves.service) {
+            *port = serves.port;
+        }
     }
+    if request.serves.is_empty() && !import.has_test_commands {
+        note_unused(&servers, &entrances, import);
+    }
+    Ok(entrances)
+}
+
+/// Adds a note about the `servers` to which no client connects.
+fn note_unused(servers: &[&Group<'_>], entrances: &Entrances<'_>, import: &mut Import) {
     let others = servers
         .iter()
-        .filter(|it| !entrances.contains_key(&*it.services[0].name));
-    let others = Vec::from_iter(others.map(|it| it.members())).join("; ");
-    if !others.is_empty() && request.serves.is_empty() && !import.has_test_commands {
+        .filter(|group| !entrances.contains_key(&*group.services[0].name));
+    let others = Vec::from_iter(others.map(|group| group.members())).join("; ");
+    if !others.is_empty() {
         let note =
             format!("clients do not connect to {others}; --serves SERVICE:PORT changes that");
         import.notes.push(note);
     }
-    Ok(entrances)
 }
 
 /// Returns the one of `servers` that faces clients, if the evidence points to only one. `usual` is
@@ -91,7 +105,7 @@ fn front<'a, 'b>(
     usual: Option<u16>,
 ) -> Option<&'b Group<'a>> {
     let has_usual = |group: &&&Group<'_>| {
-        let is_usual = |it: &Candidate| Some(it.port.number) == usual;
+        let is_usual = |candidate: &Candidate| Some(candidate.port.number) == usual;
         Ports::of(group, None, all)
             .candidates()
             .iter()
@@ -107,10 +121,10 @@ fn front<'a, 'b>(
         return Some(only);
     }
     let exposure = |group: &Group<'_>| {
-        let ports = group.services.iter().flat_map(|it| &it.ports);
-        ports.map(|it| it.exposure).max()
+        let ports = group.services.iter().flat_map(|service| &service.ports);
+        ports.map(|port| port.exposure).max()
     };
-    let best = servers.iter().map(|it| exposure(it)).max()?;
+    let best = servers.iter().map(|group| exposure(group)).max()?;
     let is_open = |group: &Group<'_>| exposure(group) == best;
     let uses = |a: &Group<'_>, b: &Group<'_>| {
         let mut pairs = a
@@ -123,22 +137,28 @@ fn front<'a, 'b>(
     let is_back_end = |group: &Group<'_>| {
         servers
             .iter()
-            .any(|it| uses(it, group) && (is_open(it) || it.size() > 1))
+            .any(|other| uses(other, group) && (is_open(other) || other.size() > 1))
     };
-    let fronts = Vec::from_iter(servers.iter().filter(|it| is_open(it) && !is_back_end(it)));
+    let fronts = Vec::from_iter(
+        servers
+            .iter()
+            .filter(|group| is_open(group) && !is_back_end(group)),
+    );
     let [&front] = fronts[..] else {
         return None;
     };
-    let (first, others) = (front.services[0], servers.iter());
-    let mut others = others.filter(|it| !std::ptr::eq(**it, front));
+    let first = front.services[0];
+    let mut others = servers.iter().filter(|group| !std::ptr::eq(**group, front));
     let is_clear = if is_follower(first) {
         false
     } else if front.size() > 1 {
-        let is_lesser =
-            |it: &Group<'_>| it.size() <= front.size() && it.services[0].origin != first.origin;
-        others.all(|it| !is_open(it) || is_lesser(it) && uses(front, it))
+        let is_lesser = |group: &Group<'_>| {
+            group.size() <= front.size() && group.services[0].origin != first.origin
+        };
+        others.all(|group| !is_open(group) || is_lesser(group) && uses(front, group))
     } else {
-        best == Some(Exposure::Fixed) && !others.any(|it| is_open(it) || is_rival(it, first, all))
+        best == Some(Exposure::Fixed)
+            && !others.any(|group| is_open(group) || is_rival(group, first, all))
     };
     is_clear.then_some(front)
 }
@@ -151,29 +171,36 @@ fn is_follower(service: &Service) -> bool {
 /// That may be a web page, an application or a tool next to a cluster.
 fn is_rival(group: &Group<'_>, front: &Service, all: &[Service]) -> bool {
     let members = || group.services.iter();
-    let is_web = front.ports.iter().any(|it| WEB_PORTS.contains(&it.number));
-    let mut named = front.settings.values.values().flat_map(|it| addresses(it));
-    let connects = named.any(|it| members().any(|other| other.has_host(it.host)));
+    let is_web = front
+        .ports
+        .iter()
+        .any(|port| WEB_PORTS.contains(&port.number));
+    let mut named = front
+        .settings
+        .values
+        .values()
+        .flat_map(|value| addresses(value));
+    let connects = named.any(|address| members().any(|other| other.has_host(address.host)));
     if group.size() > 1 && (is_web || connects) {
         return true;
     }
-    if members().any(|it| it.uses(front)) {
-        return members().any(|it| it.origin == front.origin && !is_follower(it));
+    if members().any(|member| member.uses(front)) {
+        return members().any(|member| member.origin == front.origin && !is_follower(member));
     }
     let behind = reachable(front, all, Service::uses);
-    let is_behind = members().any(|it| behind.contains(&it.name));
-    let is_used_at_port = members().any(|it| front.uses(it) && !it.ports.is_empty());
+    let is_behind = members().any(|member| behind.contains(&member.name));
+    let is_used_at_port = members().any(|member| front.uses(member) && !member.ports.is_empty());
     group.size() > 1 && (!is_behind || is_used_at_port)
 }
 
 /// Lists the port of each service of `group` that corresponds to `number`.
 fn describe(group: &Group<'_>, ports: &Ports, number: u16) -> String {
     let numbers = ports.corresponding(number);
-    if numbers.iter().all(|it| *it == number) {
+    if numbers.iter().all(|port| *port == number) {
         return format!("{} on port {number}", group.members());
     }
     let each = group.services.iter().zip(numbers);
-    Vec::from_iter(each.map(|(it, port)| format!("{}:{port}", it.name))).join(", ")
+    Vec::from_iter(each.map(|(service, port)| format!("{}:{port}", service.name))).join(", ")
 }
 
 /// Returns the notes about the choice of the port `number`.
@@ -183,12 +210,13 @@ fn notes(group: &Group<'_>, ports: &Ports, number: u16) -> Vec<String> {
         describe(group, ports, number)
     )];
     let name = &group.services[ports.reference].name;
-    let is_minor = |it: &Candidate| it.port.exposure == Exposure::Setting;
+    let is_minor = |candidate: &Candidate| candidate.port.exposure == Exposure::Setting;
     let has_major = !ports.candidates().iter().all(is_minor);
     for candidate in ports.candidates() {
         let other = candidate.port.number;
         if other != number && !(has_major && is_minor(candidate)) {
-            let (passed, evidence) = (describe(group, ports, other), candidate.evidence());
+            let passed = describe(group, ports, other);
+            let evidence = candidate.evidence();
             notes.push(format!(
                 "passed over: {passed} ({evidence}); --serves {name}:{other} selects that"
             ));
@@ -212,12 +240,15 @@ fn question(doubt: &str, groups: &[&Group<'_>], all: &[Service]) -> String {
         let ports = Ports::of(group, None, all);
         let name = &group.services[ports.reference].name;
         for candidate in ports.candidates() {
-            let (number, evidence) = (candidate.port.number, candidate.evidence());
-            let (flag, all) = (format!("{name}:{number}"), describe(group, &ports, number));
+            let number = candidate.port.number;
+            let evidence = candidate.evidence();
+            let flag = format!("{name}:{number}");
+            let all = describe(group, &ports, number);
             lines.push(format!("  --serves {flag:<24} {all} ({evidence})"));
         }
         if ports.candidates().is_empty() {
-            let (flag, all) = (format!("{name}:PORT"), group.members());
+            let flag = format!("{name}:PORT");
+            let all = group.members();
             lines.push(format!("  --serves {flag:<24} {all} (no port is known)"));
         }
     }

@@ -29,16 +29,16 @@ impl Group<'_> {
 
     /// Returns the number of nodes.
     pub(super) fn size(&self) -> u32 {
-        self.services.iter().map(|it| it.count).sum()
+        self.services.iter().map(|service| service.count).sum()
     }
 
     pub(super) fn contains(&self, name: &str) -> bool {
-        self.services.iter().any(|it| it.name == name)
+        self.services.iter().any(|service| service.name == name)
     }
 
     /// Lists the names of the services.
     pub(super) fn members(&self) -> String {
-        Vec::from_iter(self.services.iter().map(|it| &*it.name)).join(", ")
+        Vec::from_iter(self.services.iter().map(|service| &*service.name)).join(", ")
     }
 }
 
@@ -46,13 +46,20 @@ impl Group<'_> {
 pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'a>> = Vec::new();
     for service in services {
-        let is_similar = |it: &Service| {
-            it.kind == Kind::Server && service.kind == Kind::Server && it.origin == service.origin
+        let is_similar = |other: &Service| {
+            other.kind == Kind::Server
+                && service.kind == Kind::Server
+                && other.origin == service.origin
         };
-        let (mut home, mut reason) = (None, None);
-        for group in groups.iter_mut().filter(|it| is_similar(it.services[0])) {
+        let mut home = None;
+        let mut reason = None;
+        for group in groups
+            .iter_mut()
+            .filter(|group| is_similar(group.services[0]))
+        {
             let differs = |other: &&Service| {
-                let (name, what) = (&other.name, difference(service, other, services)?);
+                let name = &other.name;
+                let what = difference(service, other, services)?;
                 Some(format!("{} and {name} differ in {what}", service.name))
             };
             reason = group.services.iter().find_map(differs);
@@ -64,7 +71,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
         let advice = "so they are in different groups; if they replicate each other, set `group`";
         import
             .notes
-            .extend(reason.map(|it| format!("{it}, {advice}")));
+            .extend(reason.map(|reason| format!("{reason}, {advice}")));
         match home {
             Some(group) => group.services.push(service),
             None => groups.push(Group {
@@ -79,9 +86,9 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
 fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
     let is_numbered = stem(&a.name) == stem(&b.name);
     // A replica's script may wait for a peer or join it, and run the image's default command.
-    let is_delayed = |one: &Service, other: &Service| {
-        let mut texts = one.arguments().cloned().chain(one.script());
-        is_numbered && !other.has_command() && texts.any(|it| has_word(&it, "sleep join"))
+    let is_delayed = |replica: &Service, other: &Service| {
+        let mut texts = replica.arguments().cloned().chain(replica.script());
+        is_numbered && !other.has_command() && texts.any(|text| has_word(&text, "sleep join"))
     };
     if !a.settings.runs_same_program(&b.settings) && !is_delayed(a, b) && !is_delayed(b, a) {
         return Some("their command".to_owned());
@@ -91,27 +98,29 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
         return Some(format!("the setting {name}"));
     }
     let needs = |service: &Service| {
-        let needed = all.iter().filter(|it| service.ancestors.contains(&it.name));
-        let foreign = needed.filter(|it| it.kind == Kind::Server && it.origin != service.origin);
-        BTreeSet::from_iter(foreign.map(|it| &it.origin))
+        let needed = all
+            .iter()
+            .filter(|other| service.ancestors.contains(&other.name));
+        let foreign =
+            needed.filter(|other| other.kind == Kind::Server && other.origin != service.origin);
+        BTreeSet::from_iter(foreign.map(|other| &other.origin))
     };
     let is_ordered = a.ancestors.contains(&b.name) || b.ancestors.contains(&a.name);
     if needs(a) != needs(b) || is_ordered && !is_numbered && !are_peers(a, b) {
         return Some("their dependencies".to_owned());
     }
-    let (one, other) = (circle(a, all), circle(b, all));
-    let is_apart = one.zip(other).is_some_and(|(a, b)| a.is_disjoint(&b));
+    let circles = circle(a, all).zip(circle(b, all));
+    let is_apart = circles.is_some_and(|(a, b)| a.is_disjoint(&b));
     is_apart.then(|| "the peers that they name".to_owned())
 }
 
 /// Returns true if two services name the same cluster, or if one only joins the other.
 fn are_peers(a: &Service, b: &Service) -> bool {
-    let (one, other) = (&a.settings.values, &b.settings.values);
-    let roles = |it: &Service| Vec::from_iter(words(&it.name).filter(|it| is_among(it, ROLES)));
-    let joins = one
-        .keys()
-        .chain(other.keys())
-        .any(|it| has_word(it, JOINING));
+    let roles = |service: &Service| {
+        Vec::from_iter(words(&service.name).filter(|word| is_among(word, ROLES)))
+    };
+    let mut names = a.settings.values.keys().chain(b.settings.values.keys());
+    let joins = names.any(|name| has_word(name, JOINING));
     name_one_set(a, b) || joins && roles(a) == roles(b)
 }
 
@@ -139,26 +148,30 @@ fn circle(service: &Service, all: &[Service]) -> Option<BTreeSet<String>> {
 /// Returns true if the setting `name` gives the two services different roles. `is_numbered` says
 /// that their names differ only in a counter.
 fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Service]) -> bool {
-    let values = pair.map(|it| it.settings.values.get(name));
-    let is_host = |host: &str| all.iter().any(|it| it.has_host(host));
+    let values = pair.map(|service| service.settings.values.get(name));
+    let is_host = |host: &str| all.iter().any(|service| service.has_host(host));
     // A line of a configuration file may be an element of a list of peers.
     let is_peer = || is_host(name) && !is_among(name, ROLES);
     if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PERSONAL) || is_peer() {
         return false;
     }
-    let texts = values.map(|it| it.map_or("", String::as_str));
+    let texts = values.map(|value| value.map_or("", String::as_str));
     if ends_with_word(name, SELECTORS) {
-        let is_joining = texts.iter().any(|it| has_word(it, JOINING));
+        let is_joining = texts.iter().any(|text| has_word(text, JOINING));
         return !is_joining && !words(texts[0]).eq(words(texts[1]));
     }
     let names_other = |index: usize| {
-        addresses(texts[index]).any(|it| is_host(it.host) && !pair[index].has_host(it.host))
+        addresses(texts[index])
+            .any(|address| is_host(address.host) && !pair[index].has_host(address.host))
     };
-    let (has_both, has_peer) = (!values.contains(&None), names_other(0) || names_other(1));
+    let has_both = !values.contains(&None);
+    let has_peer = names_other(0) || names_other(1);
     let is_repeated = values.map(|value| {
-        let similar = all.iter().filter(|it| it.origin == pair[0].origin);
-        let holders = similar.filter(|it| it.settings.values.get(name) == value);
-        holders.map(|it| it.count).sum::<u32>() > 1
+        let similar = all
+            .iter()
+            .filter(|service| service.origin == pair[0].origin);
+        let holders = similar.filter(|service| service.settings.values.get(name) == value);
+        holders.map(|service| service.count).sum::<u32>() > 1
     });
     // A value that no two services share may identify a node instead, but never a shard's.
     let is_set = is_repeated.contains(&true) || has_word(name, "shard");
@@ -166,20 +179,24 @@ fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Servi
         return true;
     }
     let is_identity = has_word(name, IDENTITIES);
-    let [one, other] = texts.map(|text| {
+    let [words_a, words_b] = texts.map(|text| {
         let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c));
-        let kept = parts.filter(|it| !is_host(it) || !is_identity && is_among(it, ROLES));
+        let kept = parts.filter(|part| !is_host(part) || !is_identity && is_among(part, ROLES));
         BTreeSet::from_iter(kept.flat_map(words))
     });
-    if has_both && one == other {
+    if has_both && words_a == words_b {
         return false;
     }
-    let is_switch = |it: &&str| is_among(&it.to_lowercase(), " true false yes no on off 0 1");
+    let is_switch = |text: &&str| is_among(&text.to_lowercase(), " true false yes no on off 0 1");
     let has_role = texts.iter().all(is_switch) && ends_with_word(name, ROLES)
         || has_peer && !has_both && has_word(name, ROLES)
-        || !is_identity && (one.symmetric_difference(&other)).any(|it| is_among(it, ROLES));
-    let names_itself =
-        |index: usize| addresses(texts[index]).any(|it| it.port.is_some() && is_host(it.host));
+        || !is_identity
+            && words_a
+                .symmetric_difference(&words_b)
+                .any(|word| is_among(word, ROLES));
+    let names_itself = |index: usize| {
+        addresses(texts[index]).any(|address| address.port.is_some() && is_host(address.host))
+    };
     let is_unique = has_both && is_identity && !is_repeated.contains(&true)
         || !has_both && (names_itself(0) || names_itself(1));
     let is_extra = || !has_both && name_one_set(pair[0], pair[1]);

@@ -40,12 +40,13 @@ pub(super) fn count(name: &str, keys: &mut Options, project: &Project<'_>) -> Re
         .variables
         .get("COMPOSE_PROFILES")
         .unwrap_or_default();
-    let is_active = |it: &str| it == "*" || profiles.iter().any(|own| own == it.trim());
+    let is_active =
+        |profile: &str| profile == "*" || profiles.iter().any(|own| own == profile.trim());
     if !profiles.is_empty() && !active.split(',').any(is_active) {
         return Ok(0);
     }
     let deploy = keys.get_mut("deploy").and_then(Value::as_object_mut);
-    let replicas = deploy.and_then(|it| it.remove("replicas"));
+    let replicas = deploy.and_then(|deploy| deploy.remove("replicas"));
     let count = text(&key, replicas)?.or(text(&key, keys.remove("scale"))?);
     let count = count.as_deref().unwrap_or("1");
     let invalid = |_| format!("{key}: {} is not a number of replicas", quote(count));
@@ -54,7 +55,9 @@ pub(super) fn count(name: &str, keys: &mut Options, project: &Project<'_>) -> Re
 
 /// Reads the other keys of the service `name`, which has `count` containers.
 pub(super) fn service(
-    (name, count, rest): (String, u32, Options),
+    name: String,
+    count: u32,
+    rest: Options,
     project: &mut Project<'_>,
 ) -> Result<Service, String> {
     let mut keys = Keys {
@@ -104,7 +107,11 @@ pub(super) fn service(
         service.settings.add_file(&text);
     }
     let import = &mut keys.project.import;
-    if let Some(mode) = keys.rest.get("network_mode").filter(|it| *it != "bridge") {
+    if let Some(mode) = keys
+        .rest
+        .get("network_mode")
+        .filter(|mode| *mode != "bridge")
+    {
         import.notes.push(format!(
             "{}.network_mode: every node has its own address, despite {}; replace localhost with \
              the names of the services",
@@ -134,7 +141,7 @@ impl Keys<'_, '_> {
             (key, Some(names @ Value::Array(_))) => Map::from_iter(
                 texts(&key, Some(names))?
                     .into_iter()
-                    .map(|it| (it, Value::Null)),
+                    .map(|entry| (entry, Value::Null)),
             ),
             (key, value) => mapping(&key, value)?,
         };
@@ -153,7 +160,7 @@ impl Keys<'_, '_> {
         self.project.import.ignore_rest(&key, &deploy);
         let condition = deploy
             .get("restart_policy")
-            .map(|it| it["condition"].as_str());
+            .map(|policy| policy["condition"].as_str());
         let policy = condition.map(|condition| match condition {
             Some("none") => "no",
             Some("on-failure") => "on-failure",
@@ -176,11 +183,13 @@ impl Keys<'_, '_> {
                 let words = shlex::split(&line.replace('#', "\0"));
                 let words =
                     words.ok_or_else(|| format!("{key}: {} has an unclosed quote", quote(line)))?;
-                Ok(Some(words.iter().map(|it| it.replace('\0', "#")).collect()))
+                Ok(Some(
+                    words.iter().map(|word| word.replace('\0', "#")).collect(),
+                ))
             }
             // Docker reads `[""]` as an empty list.
             (key, words) => {
-                texts(&key, words).map(|it| Some(if it == [""] { Vec::new() } else { it }))
+                texts(&key, words).map(|words| Some(if words == [""] { Vec::new() } else { words }))
             }
         }
     }
@@ -199,7 +208,8 @@ impl Keys<'_, '_> {
     /// Returns the names by which other services reach this one. The first is its host name.
     /// Also returns its fixed IP addresses.
     fn hostnames(&mut self, service: &str) -> Result<(Vec<String>, Vec<String>), String> {
-        let (mut names, mut addresses) = (Vec::from_iter(self.text("hostname")?), Vec::new());
+        let mut names = Vec::from_iter(self.text("hostname")?);
+        let mut addresses = Vec::new();
         names.push(service.to_owned());
         names.extend(self.text("container_name")?);
         for (key, mut options) in self.named("networks")?.into_values() {
@@ -207,10 +217,9 @@ impl Keys<'_, '_> {
             addresses.extend(text(&key, options.remove("ipv4_address"))?);
             self.project.import.ignore_rest(&key, &options);
             // Every node can reach every other, whatever its networks are.
-            self.project
-                .import
-                .ignored
-                .extend((aliases.is_empty()).then_some(key));
+            if aliases.is_empty() {
+                self.project.import.ignored.push(key);
+            }
             names.extend(aliases);
         }
         if names.len() + addresses.len() > HOSTS_MAX {
@@ -223,11 +232,15 @@ impl Keys<'_, '_> {
     }
 
     fn environment(&mut self) -> Result<BTreeMap<String, String>, String> {
-        let ((key, files), mut env) = (self.take("env_file"), BTreeMap::new());
+        let (key, files) = self.take("env_file");
+        let mut env = BTreeMap::new();
         for mut file in list(files) {
-            let (mut is_required, mut format) = (true, None);
+            let mut is_required = true;
+            let mut format = None;
             if let Value::Object(mut options) = file {
-                is_required = options.remove("required").is_none_or(|it| it != "false");
+                is_required = options
+                    .remove("required")
+                    .is_none_or(|required| required != "false");
                 format = text(&key, options.remove("format"))?;
                 file = options.remove("path").unwrap_or_default();
                 self.project.import.ignore_rest(&key, &options);
@@ -236,7 +249,7 @@ impl Keys<'_, '_> {
                 .project
                 .directory
                 .join(text(&key, Some(file))?.unwrap_or_default());
-            if let Some(other) = format.as_deref().filter(|it| *it != "raw") {
+            if let Some(other) = format.as_deref().filter(|format| *format != "raw") {
                 return Err(format!(
                     "{key}: the only format is raw, got {}",
                     quote(other)
@@ -254,8 +267,8 @@ impl Keys<'_, '_> {
         let entries = match entries {
             Some(Value::Array(_)) => Map::from_iter(texts(&key, entries)?.iter().map(|entry| {
                 let pair = entry.split_once('=');
-                pair.map_or((entry.clone(), Value::Null), |(name, it)| {
-                    (name.into(), it.into())
+                pair.map_or((entry.clone(), Value::Null), |(name, value)| {
+                    (name.into(), value.into())
                 })
             })),
             entries => mapping(&key, entries)?,
@@ -273,12 +286,16 @@ impl Keys<'_, '_> {
     fn health_test(&mut self) -> Result<Vec<String>, String> {
         let (key, options) = self.take("healthcheck");
         let mut options = mapping(&key, options)?;
-        let is_disabled = options.remove("disable").is_some_and(|it| it == "true");
+        let is_disabled = options
+            .remove("disable")
+            .is_some_and(|disable| disable == "true");
         let is_line = options.get("test").is_some_and(Value::is_string);
         let mut words = texts(&format!("{key}.test"), options.remove("test"))?;
         self.project.import.ignore_rest(&key, &options);
-        if is_line || is_disabled {
-            words.insert(0, if is_disabled { "NONE" } else { "CMD-SHELL" }.to_owned());
+        if is_disabled {
+            words.insert(0, "NONE".to_owned());
+        } else if is_line {
+            words.insert(0, "CMD-SHELL".to_owned());
         }
         match words.first().map(String::as_str) {
             None | Some("CMD" | "CMD-SHELL" | "NONE") => Ok(words),
@@ -306,22 +323,27 @@ impl Keys<'_, '_> {
 
     /// Returns the container's side of each TCP port in the list `name`, or the first of a range.
     fn ports(&mut self, name: &str) -> Result<Vec<Port>, String> {
-        let ((key, entries), mut ports) = (self.take(name), Vec::new());
+        let (key, entries) = self.take(name);
+        let mut ports = Vec::new();
         for entry in list(entries) {
             let short = entry
                 .get("target")
                 .unwrap_or(&entry)
                 .as_str()
                 .unwrap_or_default();
-            if short.ends_with("/udp") || entry.get("protocol").is_some_and(|it| it == "udp") {
+            if short.ends_with("/udp")
+                || entry
+                    .get("protocol")
+                    .is_some_and(|protocol| protocol == "udp")
+            {
                 continue;
             }
-            let number = |it: &str| it.split(['-', '/']).next()?.parse::<u16>().ok();
+            let number = |field: &str| field.split(['-', '/']).next()?.parse::<u16>().ok();
             let mut fields = short.rsplit(':');
             let invalid = || format!("{key}: {} is not a port", quote(entry.clone()));
             let inside = fields.next().and_then(number).ok_or_else(invalid)?;
             let on_host = entry["published"].as_str().or(fields.next());
-            let on_host = on_host.and_then(number).filter(|it| *it != 0);
+            let on_host = on_host.and_then(number).filter(|port| *port != 0);
             ports.push(Port {
                 number: inside,
                 on_host,
@@ -337,7 +359,11 @@ impl Keys<'_, '_> {
 
     fn attachments(&mut self) -> Result<Vec<Attachment>, String> {
         let (key, paths) = self.take("tmpfs");
-        let mut all = Vec::from_iter(texts(&key, paths)?.iter().map(|it| Attachment::tmpfs(it)));
+        let mut all = Vec::from_iter(
+            texts(&key, paths)?
+                .iter()
+                .map(|path| Attachment::tmpfs(path)),
+        );
         let (key, entries) = self.take("volumes");
         for entry in list(entries) {
             let Project {
@@ -349,14 +375,11 @@ impl Keys<'_, '_> {
             let (key, entries) = self.take(name);
             let project = &mut *self.project;
             for entry in list(entries) {
-                let (defined, import) = ((&project.files[index], base), &mut project.import);
-                all.extend(Attachment::grant(
-                    &key,
-                    entry,
-                    defined,
-                    project.directory,
-                    import,
-                )?);
+                let defined = &project.files[index];
+                let import = &mut project.import;
+                let granted =
+                    Attachment::grant(&key, entry, defined, base, project.directory, import)?;
+                all.extend(granted);
             }
         }
         Ok(all)

@@ -35,7 +35,7 @@ impl Candidate {
 
     fn is_favored(&self) -> bool {
         let is_main = |label: &String| {
-            let is_plain = words(label).all(|it| is_among(&it, "port listen"));
+            let is_plain = words(label).all(|word| is_among(&word, "port listen"));
             is_plain || has_word(label, "client sql") && !has_word(label, INTERNAL)
         };
         self.is_used_natively || self.labels.iter().any(is_main)
@@ -49,7 +49,10 @@ impl Candidate {
             Exposure::Image => "exposed by the image",
             Exposure::Setting => "not published",
         };
-        let label = self.labels.first().map(|it| format!("in {}", it.trim()));
+        let label = self
+            .labels
+            .first()
+            .map(|label| format!("in {}", label.trim()));
         let used = self
             .is_used
             .then_some("used by a health check or a service");
@@ -64,11 +67,19 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
     let is_own = |host: &str| {
         is_among(host, " 0.0.0.0 HOSTNAME") || is_among(host, LOOPBACK) || service.has_host(host)
     };
-    let (mut labels, mut loopbacks) = (Vec::new(), BTreeSet::new());
+    let mut labels = Vec::new();
+    let mut loopbacks = BTreeSet::new();
     for (name, value) in &service.settings.values {
         for Address { scheme, host, port } in addresses(value) {
-            let bare = || host.parse().ok().filter(|_| has_word(name, "port"));
-            let Some(number) = port.filter(|_| is_own(host)).or_else(bare) else {
+            let number = if port.is_some() && is_own(host) {
+                port
+            } else if has_word(name, "port") {
+                // A bare number looks like a host without a port.
+                host.parse().ok()
+            } else {
+                None
+            };
+            let Some(number) = number else {
                 continue;
             };
             if is_among(host, LOOPBACK) && has_word(name, "advertise advertised") {
@@ -80,22 +91,22 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
     }
     let uses = uses(service, group, all);
     let exposed = service.image_ports.iter().flatten();
-    let exposed = exposed.map(|it| Port::new(*it, Exposure::Image));
+    let exposed = exposed.map(|number| Port::new(*number, Exposure::Image));
     let named = labels
         .iter()
-        .map(|it| it.0)
-        .chain(uses.iter().map(|it| it.0));
-    let named = named.map(|it| Port::new(it, Exposure::Setting));
+        .map(|&(number, _)| number)
+        .chain(uses.iter().map(|&(number, _)| number));
+    let named = named.map(|number| Port::new(number, Exposure::Setting));
     let mut ports = Vec::from_iter(service.ports.iter().copied().chain(exposed).chain(named));
-    ports.sort_by_key(|it| std::cmp::Reverse(it.exposure));
+    ports.sort_by_key(|port| std::cmp::Reverse(port.exposure));
     let mut seen = BTreeSet::from([0]);
-    ports.retain(|it| seen.insert(it.number));
+    ports.retain(|port| seen.insert(port.number));
     let candidate = |port: Port| {
-        let labels = labels.iter().filter(|it| it.0 == port.number);
+        let labels = labels.iter().filter(|&&(number, _)| number == port.number);
         let is_used_natively = uses.contains(&(port.number, true));
         Candidate {
             port,
-            labels: labels.map(|it| it.1.clone()).collect(),
+            labels: labels.map(|(_, label)| label.clone()).collect(),
             is_loopback: loopbacks.contains(&port.on_host.unwrap_or(port.number)),
             is_used: is_used_natively || uses.contains(&(port.number, false)),
             is_used_natively,
@@ -109,7 +120,7 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
 fn uses(service: &Service, group: &Group<'_>, all: &[Service]) -> BTreeSet<(u16, bool)> {
     let check = service.health_test.join(" ");
     let parts = check.split(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c));
-    let parts = Vec::from_iter(parts.filter(|it| !it.is_empty()));
+    let parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
     let is_native = !has_word(&check, "http https curl wget");
     let mut uses = BTreeSet::new();
     for pair in parts.windows(2) {
@@ -118,15 +129,19 @@ fn uses(service: &Service, group: &Group<'_>, all: &[Service]) -> BTreeSet<(u16,
             uses.extend(pair[1].parse().ok().map(|port| (port, is_native)));
         }
     }
-    let users = all.iter().filter(|it| !group.contains(&it.name));
-    for user in users.filter(|it| it.kind != Kind::Server) {
-        let is_native = |it: &Address<'_>| {
+    let users = all.iter().filter(|other| !group.contains(&other.name));
+    for user in users.filter(|user| user.kind != Kind::Server) {
+        let is_native = |address: &Address<'_>| {
             let mut programs = user.settings.programs.iter().flatten();
-            !it.scheme.starts_with("http") && !programs.any(|it| is_among(it, "curl wget"))
+            !address.scheme.starts_with("http") && !programs.any(|word| is_among(word, "curl wget"))
         };
-        let used = user.settings.values.values().flat_map(|it| addresses(it));
-        let used = used.filter(|it| service.has_host(it.host));
-        uses.extend(used.filter_map(|it| Some((it.port?, is_native(&it)))));
+        let used = user
+            .settings
+            .values
+            .values()
+            .flat_map(|value| addresses(value));
+        let used = used.filter(|address| service.has_host(address.host));
+        uses.extend(used.filter_map(|address| Some((address.port?, is_native(&address)))));
     }
     uses
 }
@@ -143,14 +158,16 @@ impl Ports {
     /// of those that declare the most.
     pub(super) fn of(group: &Group<'_>, preferred: Option<&str>, all: &[Service]) -> Self {
         let services = group.services.iter();
-        let rank = |it: &Service| (Some(&*it.name) == preferred, it.ports.len());
+        let rank = |service: &Service| (Some(&*service.name) == preferred, service.ports.len());
         let reference = services
             .clone()
             .enumerate()
             .rev()
-            .max_by_key(|it| rank(it.1));
+            .max_by_key(|&(_, service)| rank(service));
         Ports {
-            members: services.map(|it| candidates(it, group, all)).collect(),
+            members: services
+                .map(|service| candidates(service, group, all))
+                .collect(),
             reference: reference.map_or(0, |(index, _)| index),
         }
     }
@@ -163,23 +180,29 @@ impl Ports {
     /// Returns the port of each service that corresponds to the reference's port `number`: the one
     /// in the same setting, with the same number, or at the same position.
     pub(super) fn corresponding(&self, number: u16) -> Vec<u16> {
-        let Some(own) = self.candidates().iter().find(|it| it.port.number == number) else {
+        let Some(own) = self
+            .candidates()
+            .iter()
+            .find(|candidate| candidate.port.number == number)
+        else {
             return vec![number; self.members.len()];
         };
         let alike = |all: &[Candidate]| {
             let alike = all
                 .iter()
-                .filter(|it| it.port.exposure == own.port.exposure);
-            Vec::from_iter(alike.map(|it| it.port.number))
+                .filter(|candidate| candidate.port.exposure == own.port.exposure);
+            Vec::from_iter(alike.map(|candidate| candidate.port.number))
         };
         let own_list = alike(self.candidates());
         let of_member = |member: &Vec<Candidate>| {
-            let is_labeled = |it: &&Candidate| !own.labels.is_empty() && it.labels == own.labels;
-            let (labeled, list) = (
-                Vec::from_iter(member.iter().filter(is_labeled)),
-                alike(member),
-            );
-            match (&labeled[..], own_list.iter().position(|it| *it == number)) {
+            let is_labeled =
+                |candidate: &&Candidate| !own.labels.is_empty() && candidate.labels == own.labels;
+            let labeled = Vec::from_iter(member.iter().filter(is_labeled));
+            let list = alike(member);
+            match (
+                &labeled[..],
+                own_list.iter().position(|port| *port == number),
+            ) {
                 ([only], _) => only.port.number,
                 (_, Some(at)) if list.len() == own_list.len() && !list.contains(&number) => {
                     list[at]
@@ -193,20 +216,38 @@ impl Ports {
     /// Returns the reference's port for clients, unless the evidence is ambiguous. `usual` is the
     /// port of the client's protocol, if that is known.
     pub(super) fn for_clients(&self, usual: Option<u16>) -> Option<u16> {
-        let usable = Vec::from_iter(self.candidates().iter().filter(|it| it.is_usable()));
-        let is_numbered = |number| self.corresponding(number).iter().any(|it| *it != number);
-        let is_moved = |it: &&Candidate| it.is_favored() || is_numbered(it.port.number);
-        let is_usual = |it: &&Candidate| Some(it.port.number) == usual && it.is_favored();
-        let is_declared = |it: &&Candidate| Some(it.port.number) == usual && it.port.is_declared();
-        let confirms = usable.iter().any(|it| is_usual(it) || is_declared(it));
+        let usable = Vec::from_iter(
+            self.candidates()
+                .iter()
+                .filter(|candidate| candidate.is_usable()),
+        );
+        let is_numbered = |number| {
+            self.corresponding(number)
+                .iter()
+                .any(|port| *port != number)
+        };
+        let is_moved =
+            |candidate: &&Candidate| candidate.is_favored() || is_numbered(candidate.port.number);
+        let is_usual =
+            |candidate: &&Candidate| Some(candidate.port.number) == usual && candidate.is_favored();
+        let is_declared = |candidate: &&Candidate| {
+            Some(candidate.port.number) == usual && candidate.port.is_declared()
+        };
+        let confirms = usable
+            .iter()
+            .any(|candidate| is_usual(candidate) || is_declared(candidate));
         if usual.is_some() && (confirms || !usable.iter().any(is_moved)) {
             return usual;
         }
         let best = usable.first()?.port;
-        let top = Vec::from_iter(usable.iter().filter(|it| it.port.exposure == best.exposure));
-        let mut favored = Vec::from_iter(usable.iter().filter(|it| it.is_favored()));
+        let top = Vec::from_iter(
+            usable
+                .iter()
+                .filter(|candidate| candidate.port.exposure == best.exposure),
+        );
+        let mut favored = Vec::from_iter(usable.iter().filter(|candidate| candidate.is_favored()));
         let has_favorite = !favored.is_empty();
-        favored.retain(|it| !best.is_declared() || it.port.exposure == best.exposure);
+        favored.retain(|candidate| !best.is_declared() || candidate.port.exposure == best.exposure);
         let is_chosen = match (&favored[..], &top[..]) {
             ([only], _) => return Some(only.port.number),
             _ if has_favorite => false,
@@ -227,10 +268,10 @@ impl Ports {
     /// Returns true if every service is likely to listen on `candidate`, one of `count`.
     fn is_common(&self, candidate: &Candidate, count: usize) -> bool {
         self.members.iter().all(|member| {
-            let is_named = member.iter().any(|it| it.labels == candidate.labels);
+            let is_named = member.iter().any(|other| other.labels == candidate.labels);
             let is_declared = member
                 .iter()
-                .any(|it| it.port.exposure == candidate.port.exposure);
+                .any(|other| other.port.exposure == candidate.port.exposure);
             is_declared || count == 1 && (is_named || candidate.labels.is_empty())
         })
     }

@@ -28,10 +28,14 @@ pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
         }
         let service = &services[index];
         let values = service.settings.values.values();
-        let hosts = BTreeSet::from_iter(values.flat_map(|it| addresses(it)).map(|it| it.host));
+        let hosts = BTreeSet::from_iter(
+            values
+                .flat_map(|value| addresses(value))
+                .map(|address| address.host),
+        );
         let named =
             others(service, services).filter(|other| hosts.iter().any(|host| other.has_host(host)));
-        let mentions = named.map(|it| it.name.clone()).collect();
+        let mentions = named.map(|other| other.name.clone()).collect();
         let ancestors = reachable(service, services, Service::depends_on);
         if ancestors.contains(&service.name) {
             let name = &service.name;
@@ -39,11 +43,13 @@ pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
                 "services.{name}.depends_on: {name} depends on itself; remove an entry"
             ));
         }
-        let is_alike = |it: &&Service| it.build.is_some() && it.build == service.build;
+        let is_alike = |other: &&Service| other.build.is_some() && other.build == service.build;
         let origin = services.iter().find(is_alike).unwrap_or(service);
         let origin = origin.image.clone();
         let service = &mut services[index];
-        (service.mentions, service.ancestors, service.origin) = (mentions, ancestors, origin);
+        service.mentions = mentions;
+        service.ancestors = ancestors;
+        service.origin = origin;
     }
     Ok(())
 }
@@ -51,10 +57,10 @@ pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
 /// Returns the command in the script of `service` that starts the program which another service of
 /// its image runs directly. Such a script usually also forms the cluster.
 fn wrapped_command(service: &Service, all: &[Service]) -> Option<String> {
-    let is_direct = |it: &&Service| it.image == service.image && it.has_command();
+    let is_direct = |other: &&Service| other.image == service.image && other.has_command();
     let is_run_directly = |command: &String| {
         let own = Settings::new([command].into_iter(), &BTreeMap::new());
-        let is_same = |it: &Service| it.settings.programs == own.programs;
+        let is_same = |other: &Service| other.settings.programs == own.programs;
         !own.main_program().is_empty() && others(service, all).filter(is_direct).any(is_same)
     };
     let commands = commands(&service.script()?);
@@ -67,7 +73,8 @@ pub(super) fn reachable(
     services: &[Service],
     has_edge: impl Fn(&Service, &Service) -> bool,
 ) -> BTreeSet<String> {
-    let (mut reached, mut pending) = (BTreeSet::new(), vec![start]);
+    let mut reached = BTreeSet::new();
+    let mut pending = vec![start];
     while let Some(from) = pending.pop() {
         let next = services.iter().filter(|to| has_edge(from, to));
         pending.extend(next.filter(|to| reached.insert(to.name.clone())));
@@ -84,23 +91,26 @@ pub(super) fn classify(services: &mut [Service], chosen: &[&str], import: &mut I
         } else {
             kind(&services[index], services)
         };
-        import.notes.extend(doubt.map(|it| format!("{name} {it}")));
+        import
+            .notes
+            .extend(doubt.map(|doubt| format!("{name} {doubt}")));
         services[index].kind = kind;
     }
 }
 
 fn others<'a>(service: &'a Service, all: &'a [Service]) -> impl Iterator<Item = &'a Service> {
-    all.iter().filter(|it| it.name != service.name)
+    all.iter().filter(|other| other.name != service.name)
 }
 
 fn is_replicated(service: &Service, all: &[Service]) -> bool {
-    let is_replica = |it: &Service| service.is_like(it) && stem(&it.name) == stem(&service.name);
+    let is_replica =
+        |other: &Service| service.is_like(other) && stem(&other.name) == stem(&service.name);
     service.count > 1 || others(service, all).any(is_replica)
 }
 
 /// Returns true if a service other than a job depends on `service`, or names it.
 fn is_needed(service: &Service, all: &[Service]) -> bool {
-    others(service, all).any(|it| it.uses(service) && !has_word(&it.name, JOBS))
+    others(service, all).any(|other| other.uses(service) && !has_word(&other.name, JOBS))
 }
 
 fn is_viewer(service: &Service) -> bool {
@@ -112,14 +122,14 @@ fn is_viewer(service: &Service) -> bool {
 /// Returns true if the command of `service` ends with one that only keeps its container running.
 fn is_idle(service: &Service) -> bool {
     let last = service.settings.last_command.first();
-    last.is_some_and(|it| has_word(it, "sleep tail"))
+    last.is_some_and(|program| has_word(program, "sleep tail"))
 }
 
 /// Returns the kind of a service that keeps running.
 fn lasting_kind(service: &Service, all: &[Service]) -> Kind {
     let has_tests =
-        service.has_test_commands && others(service, all).any(|it| !it.has_test_commands);
-    let is_unused = !others(service, all).any(|it| it.uses(service));
+        service.has_test_commands && others(service, all).any(|other| !other.has_test_commands);
+    let is_unused = !others(service, all).any(|other| other.uses(service));
     let is_tool = has_word(&service.name, CLIENTS) || is_idle(service) && is_unused;
     let is_optional = !is_replicated(service, all) && !is_needed(service, all);
     if is_optional && is_viewer(service)
@@ -137,18 +147,21 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     const MAY_BE_JOB: &str = "may be a job; if it ends, set `one_shot = true`";
     const IS_AWAITED: &str = "may be a job, but others wait for its health check; if it ends, \
                               make its command sleep afterward";
-    let (others, lasting) = (|| others(service, all), lasting_kind(service, all));
-    let is_awaited = |how| others().any(|it| it.dependencies.get(&service.name) == Some(&how));
+    let others = || others(service, all);
+    let lasting = lasting_kind(service, all);
+    let is_awaited =
+        |how| others().any(|other| other.dependencies.get(&service.name) == Some(&how));
     let must_last = matches!(
         service.restart.as_deref(),
         Some("always" | "unless-stopped")
-    ) || others().any(|it| it.mentions.contains(&service.name))
+    ) || others().any(|other| other.mentions.contains(&service.name))
         || is_idle(service)
         || service.has_test_commands
         || !service.ports.is_empty();
-    let is_named = has_word(&service.name, JOBS) && others().any(|it| !has_word(&it.name, JOBS));
-    let has_twin = others().any(|it| service.is_like(it) && !has_word(&it.name, JOBS));
-    let is_leaf = !is_needed(service, all) && others().any(|it| service.uses(it));
+    let is_named =
+        has_word(&service.name, JOBS) && others().any(|other| !has_word(&other.name, JOBS));
+    let has_twin = others().any(|other| service.is_like(other) && !has_word(&other.name, JOBS));
+    let is_leaf = !is_needed(service, all) && others().any(|other| service.uses(other));
     let is_possible = is_named || is_leaf && !has_twin && !is_replicated(service, all);
     let is_likely = if is_named {
         !has_twin || !service.has_command()
@@ -173,18 +186,29 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
 fn seems_to_end(service: &Service, all: &[Service]) -> bool {
     let program = service.settings.main_program().join(" ");
     let title = format!("{} {program}", service.name);
-    let is_loop = |it: &Vec<String>| it.len() <= 2 && it.first().is_some_and(|it| it == "while");
-    let mut unnamed = others(service, all).filter(|it| !has_word(&it.name, JOBS));
-    let is_marked = service.restart.is_some() && unnamed.all(|it| it.restart != service.restart);
+    let is_loop = |command: &Vec<String>| {
+        command.len() <= 2 && command.first().is_some_and(|word| word == "while")
+    };
+    let mut unnamed = others(service, all).filter(|other| !has_word(&other.name, JOBS));
+    let is_marked =
+        service.restart.is_some() && unnamed.all(|other| other.restart != service.restart);
     let mut last = service.settings.last_command.iter();
-    if is_marked || last.any(|it| is_among(it, JOBS)) {
+    if is_marked || last.any(|word| is_among(word, JOBS)) {
         return true;
     }
     // Another service runs the same program with another subcommand.
-    let own = service.settings.main_program().split_last().map(|it| it.1);
-    let is_role = others(service, all).any(|it| {
-        let other = it.settings.main_program().split_last().map(|it| it.1);
-        it.origin == service.origin && it.has_command() && own.is_some() && other == own
+    let own = service
+        .settings
+        .main_program()
+        .split_last()
+        .map(|(_, start)| start);
+    let is_role = others(service, all).any(|peer| {
+        let other = peer
+            .settings
+            .main_program()
+            .split_last()
+            .map(|(_, start)| start);
+        peer.origin == service.origin && peer.has_command() && own.is_some() && other == own
     });
     let is_daemon = is_role
         || has_word(&title, ROLES)

@@ -35,7 +35,8 @@ fn claim(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
 
 /// Returns the `[roles]` tables of the `services` of `project`, which form `groups`.
 pub(super) fn write(
-    (project, services): (&str, &[Service]),
+    project: &str,
+    services: &[Service],
     groups: &[Group<'_>],
     entrances: &Entrances<'_>,
     import: &mut Import,
@@ -51,11 +52,13 @@ pub(super) fn write(
             format!("{members} are alike, so they form the group {name}, which needs a majority")
         }));
         for service in &group.services {
-            let (storage, is_job) = (&storage[&*service.name], service.kind == Kind::Job);
+            let storage = &storage[&*service.name];
+            let is_job = service.kind == Kind::Job;
             let entrance = entrances.get(&*service.name);
-            let port = match entrance.filter(|it| it.is_some() || !import.has_test_commands) {
+            let port = match entrance.filter(|port| port.is_some() || !import.has_test_commands) {
                 Some(port) => Some(port.unwrap_or(0)),
-                None => listening_port(service, group, services).filter(|_| !is_job),
+                None if is_job => None,
+                None => listening_port(service, group, services),
             };
             let after = writer.start_order(service, group, import);
             let ready = writer.templates(&service.health_command());
@@ -64,11 +67,11 @@ pub(super) fn write(
             let placement = [
                 ("count", Some(service.count.into())),
                 ("group", name.clone().map(Value::from)),
-                ("port", port.map(|it| u32::from(it).into())),
+                ("port", port.map(|port| u32::from(port).into())),
                 ("serves_clients", entrance.is_none().then_some(false.into())),
                 ("one_shot", is_job.then_some(true.into())),
                 ("after", writer.templates(&after)),
-                ("ready", ready.filter(|_| !is_job)),
+                ("ready", if is_job { None } else { ready }),
                 (
                     "unsupported_faults",
                     unsupported_faults(service, storage, only_tests),
@@ -95,16 +98,17 @@ fn prefix(group: &Group<'_>) -> String {
 
 /// Returns a port that shows whether `service` is up, although no client connects to it.
 fn listening_port(service: &Service, group: &Group<'_>, all: &[Service]) -> Option<u16> {
+    if let Some(declared) = service.ports.first() {
+        return Some(declared.number);
+    }
     // An image may expose ports on which only some of its roles listen.
-    let has_one_role =
-        (all.iter()).all(|it| it.origin != service.origin || group.contains(&it.name));
-    let exposed = service.image_ports.as_ref().and_then(BTreeSet::first);
-    let exposed = exposed.filter(|_| has_one_role && !service.has_command());
-    service
-        .ports
-        .first()
-        .map(|it| it.number)
-        .or(exposed.copied())
+    let has_one_role = all
+        .iter()
+        .all(|other| other.origin != service.origin || group.contains(&other.name));
+    if !has_one_role || service.has_command() {
+        return None;
+    }
+    service.image_ports.as_ref()?.first().copied()
 }
 
 /// Returns the classes of faults that generated schedules should not aim at `service`.
@@ -128,7 +132,8 @@ fn unsupported_faults(service: &Service, storage: &Storage<'_>, only_tests: bool
 
 impl<'a> Writer<'a> {
     fn new(project: &'a str, services: &'a [Service], taken: &mut BTreeSet<String>) -> Self {
-        let (mut names, mut addresses) = (BTreeMap::new(), BTreeMap::new());
+        let mut names = BTreeMap::new();
+        let mut addresses = BTreeMap::new();
         for service in services {
             let role = claim(&service.name, "service", taken);
             let list = (format!("ip_{}", role.replace('-', "_")), role.clone());
@@ -136,7 +141,7 @@ impl<'a> Writer<'a> {
                 service
                     .fixed_addresses
                     .iter()
-                    .map(|it| (&**it, list.clone())),
+                    .map(|address| (&**address, list.clone())),
             );
             names.insert(&*service.name, role);
         }
@@ -177,7 +182,8 @@ impl<'a> Writer<'a> {
     }
 
     fn templates(&self, words: &[String]) -> Option<Value> {
-        (!words.is_empty()).then(|| Vec::from_iter(words.iter().map(|it| self.template(it))).into())
+        (!words.is_empty())
+            .then(|| Vec::from_iter(words.iter().map(|word| self.template(word))).into())
     }
 
     /// Returns the roles that must be ready before `service` starts.
@@ -190,18 +196,18 @@ impl<'a> Writer<'a> {
         // A replica may not become ready until its peers have started, and a health check may not
         // pass until a job has formed the cluster, or until a service that it names is up.
         let may_wait_for_us = |other: &Service| {
-            let (has_check, names_us) = (
-                !other.health_command().is_empty(),
-                other.mentions.contains(&service.name),
-            );
+            let has_check = !other.health_command().is_empty();
+            let names_us = other.mentions.contains(&service.name);
             group.contains(&other.name)
                 || has_check && service.kind == Kind::Job
                 || names_us && (has_check || other.kind == Kind::Job)
         };
         let mut after = Vec::new();
         for (name, condition) in &service.dependencies {
-            let other = self.services.iter().find(|it| it.name == *name);
-            if other.is_some_and(|it| *condition != Condition::Started || !may_wait_for_us(it)) {
+            let other = self.services.iter().find(|other| other.name == *name);
+            if other
+                .is_some_and(|other| *condition != Condition::Started || !may_wait_for_us(other))
+            {
                 after.push(self.names[&**name].clone());
             } else {
                 let key = format!("services.{}.depends_on.{name}", service.name);
@@ -215,12 +221,14 @@ impl<'a> Writer<'a> {
     fn hostnames(&self, service: &Service) -> Vec<String> {
         let numbered = format!("{}-{{index}}", literal(&service.name));
         let generated = format!("{}-{numbered}", self.project);
-        let own = service.hostnames.iter().map(|it| literal(it));
-        let all = (service.count > 1)
-            .then_some(numbered)
-            .into_iter()
-            .chain(own);
-        let (mut names, mut seen) = (Vec::from_iter(all.chain([generated])), BTreeSet::new());
+        let own = service.hostnames.iter().map(|name| literal(name));
+        let mut names = Vec::new();
+        if service.count > 1 {
+            names.push(numbered);
+        }
+        names.extend(own);
+        names.push(generated);
+        let mut seen = BTreeSet::new();
         names.retain(|name| seen.insert(name.clone()));
         names
     }
@@ -234,12 +242,12 @@ impl<'a> Writer<'a> {
     ) -> String {
         let entrypoint = service.entrypoint.as_deref();
         let entrypoint =
-            entrypoint.map(|it| self.templates(it).unwrap_or(Value::Array(Vec::new())));
+            entrypoint.map(|words| self.templates(words).unwrap_or(Value::Array(Vec::new())));
         // A role's empty `command` would select the image's.
         let nothing = || entrypoint.is_none().then(|| vec!["{flags}"].into());
         let command = service.command.as_deref();
-        let command = command.and_then(|it| self.templates(it).or_else(nothing));
-        let volumes = Some(storage.volumes.clone()).filter(|it| !it.is_empty());
+        let command = command.and_then(|words| self.templates(words).or_else(nothing));
+        let volumes = (!storage.volumes.is_empty()).then(|| storage.volumes.clone());
         let own = [
             ("hostnames", Some(self.hostnames(service).into())),
             ("user", service.user.clone().map(Value::from)),
@@ -249,10 +257,13 @@ impl<'a> Writer<'a> {
             ("stop_signal", service.stop_signal.clone().map(Value::from)),
             ("volumes", volumes.map(Value::from)),
         ];
-        let (name, image) = (&self.names[&*service.name], Value::from(&*service.image));
+        let name = &self.names[&*service.name];
+        let image = Value::from(&*service.image);
         let mut text = format!("\n[roles.{name}]\nimage = {image}\n");
         for (key, value) in placement.into_iter().chain(own) {
-            let _ = value.map(|value| writeln!(text, "{key} = {value}"));
+            if let Some(value) = value {
+                let _ = writeln!(text, "{key} = {value}");
+            }
         }
         let env = service.env.iter();
         let env = env.map(|(name, value)| (name.clone(), self.template(value)));

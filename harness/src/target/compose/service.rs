@@ -112,8 +112,12 @@ impl Service {
         let [path] = &self.settings.last_command[..] else {
             return None;
         };
-        let mut mounts = self.attachments.iter().filter(|_| path.ends_with(".sh"));
-        mounts.find_map(|it| it.contents(path))
+        if !path.ends_with(".sh") {
+            return None;
+        }
+        self.attachments
+            .iter()
+            .find_map(|mount| mount.contents(path))
     }
 
     /// Returns true unless it runs the image's default command.
@@ -123,9 +127,11 @@ impl Service {
 
     /// Returns true if `host` is one of its names or addresses, possibly with a domain.
     pub(super) fn has_host(&self, host: &str) -> bool {
-        let is_named = |it: &String| {
-            let rest = host.strip_prefix(it.as_str());
-            rest.is_some_and(|it| it.is_empty() || it.starts_with('.') && it.rfind('.') > Some(0))
+        let is_named = |name: &String| {
+            let rest = host.strip_prefix(name.as_str());
+            rest.is_some_and(|rest| {
+                rest.is_empty() || rest.starts_with('.') && rest.rfind('.') > Some(0)
+            })
         };
         self.hostnames
             .iter()
@@ -152,7 +158,7 @@ impl Service {
         match self.health_test.split_first() {
             Some((kind, words)) if kind == "CMD" => words.to_vec(),
             Some((kind, words)) if kind == "CMD-SHELL" => {
-                let shell = self.shell.clone().filter(|it| !it.is_empty());
+                let shell = self.shell.clone().filter(|shell| !shell.is_empty());
                 let shell = shell.unwrap_or_else(|| vec!["/bin/sh".into(), "-c".into()]);
                 [shell, vec![words.join(" ")]].concat()
             }

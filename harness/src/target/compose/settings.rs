@@ -55,19 +55,21 @@ impl Settings {
     pub(super) fn add_script(&mut self, script: &str) {
         for command in commands(script) {
             let words = command.split_whitespace();
-            let words = Vec::from_iter(words.map(|it| it.trim_matches(['"', '\'', ';'])));
+            let words = Vec::from_iter(words.map(|word| word.trim_matches(['"', '\'', ';'])));
             self.add_command(&words);
         }
     }
 
     fn add_command(&mut self, command: &[&str]) {
-        let (mut program, mut flag, mut is_wrapped) = (Vec::new(), None, false);
+        let mut program = Vec::new();
+        let mut flag = None;
+        let mut is_wrapped = false;
         self.last_command.clear();
         for &word in command {
             let file = word.rsplit('/').next().unwrap_or(word);
             let is_first = self.last_command.is_empty();
             let file_words = Vec::from_iter(words(file));
-            let is_wrapper = matches!(&file_words[..], [it] if is_among(it, WRAPPERS));
+            let is_wrapper = matches!(&file_words[..], [only] if is_among(only, WRAPPERS));
             if is_first && (is_wrapper || is_wrapped && word.starts_with('-')) {
                 is_wrapped = true;
                 continue;
@@ -92,9 +94,10 @@ impl Settings {
 
     /// Returns the last of the `programs` that is not one of the shell's, or else the last.
     pub(super) fn main_program(&self) -> &[String] {
-        let is_own = |it: &&Vec<String>| !it.first().is_some_and(|it| is_among(it, SHELL));
+        let is_own =
+            |program: &&Vec<String>| !program.first().is_some_and(|name| is_among(name, SHELL));
         let main = self.programs.iter().rfind(is_own);
-        main.or(self.programs.last()).map_or(&[], |it| it)
+        main.or(self.programs.last()).map_or(&[], |program| program)
     }
 
     /// Adds the lines of a configuration file. The first word of each is its name.
@@ -103,19 +106,24 @@ impl Settings {
         // The indentation and the name of each section that encloses the line.
         let mut sections: Vec<(usize, &str)> = Vec::new();
         for line in text.lines() {
-            let (indent, line) = (line.len() - line.trim_start().len(), line.trim());
+            let indent = line.len() - line.trim_start().len();
+            let line = line.trim();
             if !line.is_empty() && !line.starts_with(['#', ';', '/']) {
                 let line = line.trim_start_matches(|c: char| !c.is_alphabetic());
                 let (name, value) = line.split_once(|c| !is_part(c)).unwrap_or((line, ""));
                 let value = value.split("</").next().unwrap_or(value);
                 let value = value.trim_matches(|c| " \t=:\"',;".contains(c));
-                sections.retain(|it| it.0 < indent);
+                sections.retain(|&(outer_indent, _)| outer_indent < indent);
                 // The `port` of a section need not be the service's own.
-                match sections.last().filter(|_| name == "port") {
-                    Some((_, section)) => self.add(&format!("{section}.port"), value),
-                    None => self.add(name, value),
+                match sections.last() {
+                    Some((_, section)) if name == "port" => {
+                        self.add(&format!("{section}.port"), value);
+                    }
+                    _ => self.add(name, value),
                 }
-                sections.extend((!name.is_empty()).then_some((indent, name)));
+                if !name.is_empty() {
+                    sections.push((indent, name));
+                }
             }
         }
     }
@@ -135,13 +143,14 @@ impl Settings {
     /// others.
     pub(super) fn runs_same_program(&self, other: &Settings) -> bool {
         let plain = |program: &[String]| {
-            let kept = program.iter().filter(|it| !is_among(it, JOINING));
+            let kept = program.iter().filter(|word| !is_among(word, JOINING));
             Vec::from_iter(kept.cloned())
         };
-        let is_run_by = |one: &Settings, other: &Settings| {
-            let main = plain(one.main_program());
+        let is_run_by = |own: &Settings, other: &Settings| {
+            let main = plain(own.main_program());
             let mut programs = other.programs.iter();
-            programs.any(|it| plain(it) == main) || main.is_empty() && other.programs.is_empty()
+            programs.any(|program| plain(program) == main)
+                || main.is_empty() && other.programs.is_empty()
         };
         is_run_by(self, other) || is_run_by(other, self)
     }
@@ -151,10 +160,12 @@ impl Settings {
 pub(super) fn commands(script: &str) -> Vec<String> {
     let script = script.replace("\\\n", " ").replace("\n-", " -");
     let script = script.replace(" -- ", "; ");
-    let lines = script.lines().filter(|it| !it.trim().starts_with('#'));
-    let commands = lines.flat_map(|it| it.split(['&', '|']));
-    let commands = commands.flat_map(|it| it.split("; ")).map(str::trim);
-    let commands = commands.filter(|it| !it.is_empty()).take(COMMANDS_MAX);
+    let lines = script.lines().filter(|line| !line.trim().starts_with('#'));
+    let commands = lines.flat_map(|line| line.split(['&', '|']));
+    let commands = commands.flat_map(|part| part.split("; ")).map(str::trim);
+    let commands = commands
+        .filter(|command| !command.is_empty())
+        .take(COMMANDS_MAX);
     commands.map(str::to_owned).collect()
 }
 
@@ -162,13 +173,13 @@ pub(super) fn commands(script: &str) -> Vec<String> {
 pub(super) fn words(text: &str) -> impl Iterator<Item = String> {
     let parts = text.split(|c: char| !c.is_ascii_alphabetic());
     let is_joined = |a: &u8, b: &u8| a.is_ascii_uppercase() || b.is_ascii_lowercase();
-    let humps = parts.flat_map(move |it| it.as_bytes().chunk_by(is_joined));
-    humps.map(|it| String::from_utf8_lossy(it).to_lowercase())
+    let humps = parts.flat_map(move |part| part.as_bytes().chunk_by(is_joined));
+    humps.map(|hump| String::from_utf8_lossy(hump).to_lowercase())
 }
 
 /// Returns true if `word` is in `vocabulary`, whose words are separated by spaces.
 pub(super) fn is_among(word: &str, vocabulary: &str) -> bool {
-    vocabulary.split(' ').any(|it| it == word)
+    vocabulary.split(' ').any(|known| known == word)
 }
 
 /// Returns true if one of the words of `text` is in `vocabulary`.
@@ -180,31 +191,35 @@ pub(super) fn has_word(text: &str, vocabulary: &str) -> bool {
 pub(super) fn ends_with_word(text: &str, vocabulary: &str) -> bool {
     words(text)
         .last()
-        .is_some_and(|it| is_among(&it, vocabulary))
+        .is_some_and(|word| is_among(&word, vocabulary))
 }
 
 /// Returns the words of a service's name, without those that only tell replicas apart.
 pub(super) fn stem(name: &str) -> BTreeSet<String> {
     const COUNTERS: &str = "node one two three four five first second third seed bootstrap";
-    let kept = words(name).filter(|it| it.len() > 1 && !is_among(it, COUNTERS));
+    let kept = words(name).filter(|word| word.len() > 1 && !is_among(word, COUNTERS));
     kept.collect()
 }
 
 /// Returns everything in `text` that has the form `[SCHEME://][USER@]HOST[:PORT]`.
 pub(super) fn addresses(text: &str) -> impl Iterator<Item = Address<'_>> {
     let items = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_.:/@".contains(c));
-    items.filter(|it| !it.starts_with('/')).flat_map(|item| {
-        let (scheme, rest) = item.split_once("://").unwrap_or(("", item));
-        let rest = rest.rsplit('@').next().unwrap_or(rest);
-        let parts = rest.split('/').filter(|it| !it.is_empty());
-        parts.flat_map(move |part| {
-            let mut fields = part.split(':');
-            let host = fields.next().unwrap_or_default();
-            let ports = fields.filter_map(|it| it.parse().ok()).map(Some);
-            let mut ports = Vec::from_iter(ports);
-            ports.extend(ports.is_empty().then_some(None));
-            let address = move |port| Address { scheme, host, port };
-            ports.into_iter().map(address)
+    items
+        .filter(|item| !item.starts_with('/'))
+        .flat_map(|item| {
+            let (scheme, rest) = item.split_once("://").unwrap_or(("", item));
+            let rest = rest.rsplit('@').next().unwrap_or(rest);
+            let parts = rest.split('/').filter(|part| !part.is_empty());
+            parts.flat_map(move |part| {
+                let mut fields = part.split(':');
+                let host = fields.next().unwrap_or_default();
+                let ports = fields.filter_map(|field| field.parse().ok()).map(Some);
+                let mut ports = Vec::from_iter(ports);
+                if ports.is_empty() {
+                    ports.push(None);
+                }
+                let address = move |port| Address { scheme, host, port };
+                ports.into_iter().map(address)
+            })
         })
-    })
 }

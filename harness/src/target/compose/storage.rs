@@ -42,20 +42,20 @@ pub(super) fn assign<'a>(
         };
         let template = template(number, source, count(&others), import);
         for &(service, attachment) in owner.iter().chain(&others) {
-            let (own, target) = (
-                storage.entry(&service.name).or_default(),
-                &attachment.target,
-            );
-            let is_owner = owner.is_some_and(|it| it.0.name == service.name);
-            match template.clone().filter(|_| !is_owner) {
-                Some(template) => drop(own.mounts.insert(target.clone(), template)),
-                None => own.volumes.push(target.clone()),
+            let own = storage.entry(&service.name).or_default();
+            let target = &attachment.target;
+            let is_owner = owner.is_some_and(|(server, _)| server.name == service.name);
+            match &template {
+                Some(template) if !is_owner => {
+                    own.mounts.insert(target.clone(), template.clone());
+                }
+                _ => own.volumes.push(target.clone()),
             }
             let writers = if is_owner { &others } else { owner.as_slice() };
             let earlier = writers
                 .iter()
-                .filter(|it| service.ancestors.contains(&it.0.name));
-            let latest = earlier.max_by_key(|it| it.0.ancestors.len());
+                .filter(|(writer, _)| service.ancestors.contains(&writer.name));
+            let latest = earlier.max_by_key(|(writer, _)| writer.ancestors.len());
             let copy = latest.map(|(from, path)| (&**target, (&*from.name, &*path.target)));
             own.copies.extend(copy);
         }
@@ -80,7 +80,7 @@ fn split<'a>(
     if count(&mounts) == 1 {
         (None, mounts)
     } else if count(&servers) == 1 && servers[0].1.is_storage() {
-        let names = Vec::from_iter(others.iter().map(|it| &*it.0.name)).join(", ");
+        let names = Vec::from_iter(others.iter().map(|(service, _)| &*service.name)).join(", ");
         import.notes.push(format!(
             "the volume {volume} is on the disk of {}; it is copied to or from {names} only at \
              the first start, in the order of `depends_on`",
@@ -108,16 +108,17 @@ fn template(number: u32, source: &Source, nodes: u32, import: &mut Import) -> Op
         import.files.insert(name.clone(), contents);
         format!("{{dir}}/{name}")
     };
-    let is_public = |path: &Path| path.metadata().is_ok_and(|it| it.mode() & 0o004 != 0);
+    let is_public = |path: &Path| {
+        path.metadata()
+            .is_ok_and(|metadata| metadata.mode() & 0o004 != 0)
+    };
     Some(match source {
         Source::Memory => crate::target::image::TMPFS.to_owned(),
         Source::Text(name, text) => copy(name.as_ref(), Contents::Text(text.clone())),
         Source::File(path) if is_public(path) => copy(path, Contents::Copy(path.clone())),
         // A private file keeps its mode and owner that way, and stays out of the plans.
         Source::File(path) | Source::Directory(path) => literal(&path.display().to_string()),
-        _ => format!(
-            "{{shared}}/{}",
-            name(source.volume().filter(|_| nodes > 1)?)
-        ),
+        _ if nodes > 1 => format!("{{shared}}/{}", name(source.volume()?)),
+        _ => return None,
     })
 }

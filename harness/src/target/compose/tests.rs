@@ -15,7 +15,7 @@ services:
 /// and the image defaults to `app`. Only the images `listens` and `tool` are available.
 fn convert_with(services: &str, serves: &str, client_port: Option<u16>) -> Result<Import, String> {
     let mut text = TOP.to_owned();
-    for (names, keys) in services.split('\n').filter_map(|it| it.split_once('{')) {
+    for (names, keys) in services.split('\n').filter_map(|line| line.split_once('{')) {
         for (number, name) in (1..).zip(names.trim().split(',')) {
             let keys = keys.replace('#', &number.to_string());
             text += &format!("  {name}: {{<<: {{image: app}}, {keys}\n");
@@ -29,7 +29,7 @@ fn convert_with(services: &str, serves: &str, client_port: Option<u16>) -> Resul
         };
         Ok((serde_json::from_value(config)?, false))
     };
-    let serves = Vec::from_iter(serves.split_whitespace().map(|it| it.parse().unwrap()));
+    let serves = Vec::from_iter(serves.split_whitespace().map(|flag| flag.parse().unwrap()));
     let request = Request {
         serves: &serves,
         client_port,
@@ -48,7 +48,7 @@ fn outline(result: Result<Import, String>) -> String {
         Ok(import) => roles(&import),
         Err(question) => {
             let flags = question.split("\n  --serves ").skip(1);
-            let flags = Vec::from_iter(flags.filter_map(|it| it.split(' ').next()));
+            let flags = Vec::from_iter(flags.filter_map(|flag| flag.split(' ').next()));
             return format!("{}?", flags.join(" or "));
         }
     };
@@ -62,7 +62,7 @@ fn outline(result: Result<Import, String>) -> String {
         let group = groups.entry(role["group"].as_str().unwrap_or(name));
         group.or_default().push(format!("{name}{mark}"));
     }
-    let groups = BTreeSet::from_iter(groups.values().map(|it| it.join("+")));
+    let groups = BTreeSet::from_iter(groups.values().map(|members| members.join("+")));
     Vec::from_iter(groups).join(" ")
 }
 
@@ -199,7 +199,7 @@ fn flag_or_protocol_decides_where_clients_connect() {
     assert!(
         ["a:0", "a:", "a:65536"]
             .iter()
-            .all(|it| it.parse::<Serves>().is_err())
+            .all(|text| text.parse::<Serves>().is_err())
     );
 }
 
@@ -306,10 +306,10 @@ fn keys_follow_the_specification() {
 
 #[test]
 fn conversion_fuzzed() {
-    let samples = CLUSTERS.iter().map(|it| it.0.to_owned());
+    let samples = CLUSTERS.iter().map(|&(services, _)| services.to_owned());
     crate::tests::fuzz::fuzz("compose", samples, |services| {
         convert_with(services, "", None)
-            .map(|it| roles(&it))
+            .map(|import| roles(&import))
             .is_ok()
     });
 }

@@ -23,8 +23,9 @@ pub(super) struct Variables {
 impl Variables {
     /// Returns this process's environment, and then the variables in `directory/.env`.
     pub(super) fn of_project(directory: &Path) -> Result<Self, String> {
-        let text = |it: std::ffi::OsString| it.into_string().ok();
-        let values = std::env::vars_os().filter_map(|(name, it)| Some((text(name)?, text(it)?)));
+        let text = |raw: std::ffi::OsString| raw.into_string().ok();
+        let values =
+            std::env::vars_os().filter_map(|(name, value)| Some((text(name)?, text(value)?)));
         let mut variables = Variables {
             values: values.collect(),
             ..Variables::default()
@@ -78,33 +79,33 @@ impl Variables {
             let name = entry.map_or(line, |(name, _)| name).trim();
             let exported = name
                 .strip_prefix("export")
-                .filter(|it| it.starts_with([' ', '\t']));
+                .filter(|after| after.starts_with([' ', '\t']));
             let name = exported.unwrap_or(name).trim();
             if name.is_empty() || name.contains(char::is_whitespace) {
                 return Err(format!("expected NAME=VALUE, got {}", quote(line)));
             }
-            let Some((before, unquoted)) = entry.filter(|_| !is_raw) else {
-                let value = entry.map(|(_, it)| it.trim_end_matches('\r').to_owned());
-                entries.extend(
-                    value
-                        .or_else(|| self.get(name))
-                        .map(|it| (name.to_owned(), it)),
-                );
-                rest = next;
-                continue;
+            let (before, unquoted) = match entry {
+                Some(parts) if !is_raw => parts,
+                // A raw value is taken as written, and a bare name takes the project's value.
+                _ => {
+                    let value = entry.map(|(_, value)| value.trim_end_matches('\r').to_owned());
+                    if let Some(value) = value.or_else(|| self.get(name)) {
+                        entries.insert(name.to_owned(), value);
+                    }
+                    rest = next;
+                    continue;
+                }
             };
             let value = rest[before.len() + 1..].trim_start_matches([' ', '\t']);
-            let template;
-            (template, rest) = if value.starts_with(['"', '\'']) {
+            let template = if value.starts_with(['"', '\'']) {
                 let unclosed = || format!("the value of {name} has no closing quote");
                 let (template, after) = unquote(value).ok_or_else(unclosed)?;
-                (
-                    template,
-                    after.split_once('\n').map_or("", |(_, next)| next),
-                )
+                rest = after.split_once('\n').map_or("", |(_, next)| next);
+                template
             } else {
                 let value = unquoted.split(" #").next().unwrap_or_default();
-                (value.trim().to_owned(), next)
+                rest = next;
+                value.trim().to_owned()
             };
             let value = self.expand(&template, entries, 0)?;
             entries.insert(name.to_owned(), value);
@@ -121,7 +122,7 @@ impl Variables {
             }
             Value::Array(all) => all
                 .iter_mut()
-                .try_for_each(|it| self.interpolate_all(key, it))?,
+                .try_for_each(|element| self.interpolate_all(key, element))?,
             Value::Object(entries) => {
                 for (name, value) in entries {
                     self.interpolate_all(&format!("{key}.{name}"), value)?;
@@ -139,7 +140,8 @@ impl Variables {
         earlier: &BTreeMap<String, String>,
         depth: usize,
     ) -> Result<String, String> {
-        let (mut expanded, mut rest) = (String::new(), text);
+        let mut expanded = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
             expanded += before;
             let expression;
@@ -155,7 +157,8 @@ impl Variables {
                 continue;
             }
             let value = self.evaluate(expression, earlier, depth + 1)?;
-            (expanded, self.bytes) = (expanded + &value, self.bytes + value.len());
+            expanded += &value;
+            self.bytes += value.len();
             if self.bytes > BYTES_MAX {
                 return Err("the variables expand to more than the limit of 16 MiB".to_owned());
             }
@@ -182,10 +185,12 @@ impl Variables {
         }
         let value = self.get(name).or_else(|| earlier.get(name).cloned());
         if modifier.is_empty() {
-            self.unset.extend(value.is_none().then(|| name.to_owned()));
+            if value.is_none() {
+                self.unset.insert(name.to_owned());
+            }
             return Ok(value.unwrap_or_default());
         }
-        let value = value.filter(|it| !it.is_empty() || !modifier.starts_with(':'));
+        let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
         let modifier = modifier.strip_prefix(':').unwrap_or(modifier);
         match (modifier.split_at_checked(1).ok_or_else(invalid)?, value) {
             (("-" | "?", _), Some(value)) => Ok(value),
@@ -210,7 +215,11 @@ fn name_length(text: &str) -> usize {
 fn braced(text: &str) -> Option<(&str, &str)> {
     let mut open = 1;
     let end = text.find(|c| {
-        open += i64::from(c == '{') - i64::from(c == '}');
+        match c {
+            '{' => open += 1,
+            '}' => open -= 1,
+            _ => {}
+        }
         open == 0
     })?;
     Some((&text[..end], &text[end + 1..]))
@@ -218,7 +227,8 @@ fn braced(text: &str) -> Option<(&str, &str)> {
 
 /// Returns the quoted value at the start of `text` as a template, and the text after it.
 fn unquote(text: &str) -> Option<(String, &str)> {
-    let (mut chars, mut template) = (text.chars(), String::new());
+    let mut chars = text.chars();
+    let mut template = String::new();
     let quote = chars.next()?;
     loop {
         match (chars.next()?, quote) {
@@ -247,7 +257,7 @@ mod tests {
         "# a=1\nexport A = one # two\nB='$A\n\\'x'\nC=\"$A\\t\\$A\" # c\r\nSET\nNO\n";
 
     fn variables() -> Variables {
-        let values = [("SET", "x"), ("EMPTY", "")].map(|(name, it)| (name.into(), it.into()));
+        let values = [("SET", "x"), ("EMPTY", "")].map(|(name, value)| (name.into(), value.into()));
         Variables {
             values: values.into(),
             ..Variables::default()
@@ -275,7 +285,12 @@ mod tests {
     fn parse(text: &str, is_raw: bool) -> Result<String, String> {
         let mut entries = BTreeMap::new();
         variables().parse_file(text, is_raw, &mut entries)?;
-        Ok(Vec::from_iter(entries.iter().map(|(name, it)| format!("{name}={it}"))).join("|"))
+        Ok(Vec::from_iter(
+            entries
+                .iter()
+                .map(|(name, value)| format!("{name}={value}")),
+        )
+        .join("|"))
     }
 
     #[test]

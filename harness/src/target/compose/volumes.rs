@@ -60,7 +60,8 @@ impl Attachment {
     pub(super) fn grant(
         key: &str,
         entry: Value,
-        (defined, base): (&Map<String, Value>, &str),
+        defined: &Map<String, Value>,
+        base: &str,
         directory: &Path,
         import: &mut Import,
     ) -> Result<Option<Self>, String> {
@@ -75,7 +76,7 @@ impl Attachment {
         let definition = defined.get(&name).ok_or_else(undefined)?;
         let key = format!("{key}[{name}]");
         import.ignore_rest(&key, &options);
-        let source = match ["file", "content"].map(|it| definition[it].as_str()) {
+        let source = match ["file", "content"].map(|field| definition[field].as_str()) {
             [Some(file), _] => Source::File(locate(file, directory)),
             [_, Some(content)] => Source::Text(name, content.to_owned()),
             _ => {
@@ -107,15 +108,19 @@ impl Attachment {
             (Source::Directory(directory), false) => directory.join(rest),
             _ => return None,
         };
-        let metadata = file.metadata().ok();
-        metadata.filter(|it| it.is_file() && it.len() <= BYTES_MAX)?;
+        let metadata = file.metadata().ok()?;
+        if !metadata.is_file() || metadata.len() > BYTES_MAX {
+            return None;
+        }
         std::fs::read_to_string(file).ok()
     }
 
     /// Returns the contents of a mounted configuration file, unless it is large.
     pub(super) fn configuration(&self) -> Option<String> {
         const FORMATS: &str = "conf cnf cfg config ini properties toml yml yaml json xml hcl env";
-        extension(self.target.as_ref()).filter(|it| is_among(it, FORMATS))?;
+        if !is_among(extension(self.target.as_ref())?, FORMATS) {
+            return None;
+        }
         self.contents(&self.target)
     }
 
@@ -124,7 +129,7 @@ impl Attachment {
     pub(super) fn discard_old_data<'a>(&mut self, mut volumes: impl Iterator<Item = &'a String>) {
         if let Source::Directory(path) = &self.source
             && !self.is_read_only
-            && volumes.any(|it| Path::new(it) == Path::new(&self.target))
+            && volumes.any(|volume| Path::new(volume) == Path::new(&self.target))
         {
             self.source = Source::Unused(path.clone());
         }
@@ -164,7 +169,9 @@ impl Attachment {
             Value::Object(mut options) => {
                 let mut take =
                     |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
-                let (kind, source, target) = (take("type")?, take("source")?, take("target")?);
+                let kind = take("type")?;
+                let source = take("source")?;
+                let target = take("target")?;
                 let is_read_only = take("read_only")? == "true";
                 import.ignore_rest(&format!("{key}[{target}]"), &options);
                 (kind, source, target, is_read_only)
@@ -226,10 +233,14 @@ fn extension(path: &Path) -> Option<&str> {
 
 /// Returns true if the name of `path` suggests a regular file.
 fn is_file(path: &Path) -> bool {
-    let is_format = |it: &str| it.starts_with(char::is_alphabetic) && !["d", "sock"].contains(&it);
+    let is_format =
+        |suffix: &str| suffix.starts_with(char::is_alphabetic) && !["d", "sock"].contains(&suffix);
     extension(path).is_some_and(is_format)
 }
 
 fn is_empty(path: &Path) -> bool {
-    !path.exists() || path.read_dir().is_ok_and(|mut it| it.next().is_none())
+    !path.exists()
+        || path
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_none())
 }

@@ -52,7 +52,8 @@ impl Reader<'_> {
             _ => format!("invalid YAML: {error}"),
         })?;
         let before = self.size;
-        (self.line, self.size) = (span.start.line(), before + 1);
+        self.line = span.start.line();
+        self.size += 1;
         if depth > DEPTH_MAX {
             return Err(self.too_deep());
         }
@@ -91,7 +92,8 @@ impl Reader<'_> {
     }
 
     fn mapping(&mut self, depth: usize) -> Result<Map<String, Value>, String> {
-        let (mut entries, mut merged) = (Map::new(), Vec::new());
+        let mut entries = Map::new();
+        let mut merged = Vec::new();
         while let Some(key) = self.value(depth)? {
             let Value::String(key) = key else {
                 return Err(self.error("a key must be a string"));

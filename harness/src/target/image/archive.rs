@@ -119,7 +119,8 @@ impl Archive {
 
     /// Reads the document `name`. If the name contains a digest, verifies it.
     fn document(&self, name: &str) -> io::Result<Vec<u8>> {
-        let (mut member, mut bytes) = (self.member(name)?, Vec::new());
+        let mut member = self.member(name)?;
+        let mut bytes = Vec::new();
         if member.limit() > DOCUMENT_BYTES_MAX {
             return Err(io::Error::other(format!(
                 "{name} exceeds the limit of 4 MiB"
@@ -156,7 +157,8 @@ impl Archive {
         let config = self.document(&name)?;
         let document: Document = parse(&name, &config)?;
         document.platform.check()?;
-        let (count, digests) = (members.len(), document.rootfs.diff_ids);
+        let count = members.len();
+        let digests = document.rootfs.diff_ids;
         if count > LAYERS_MAX {
             let message = format!("it has {count} layers, but the limit is {LAYERS_MAX}");
             return Err(io::Error::other(message));
@@ -183,7 +185,7 @@ impl Archive {
                 let layers = listing.layers.iter().map(Descriptor::member);
                 return Ok((config.member(), layers.collect()));
             }
-            let platform = |it: &Descriptor| it.platform.clone();
+            let platform = |descriptor: &Descriptor| descriptor.platform.clone();
             name = select(listing.manifests, tag.take(), Descriptor::tags, platform)?.member();
         }
         let message = format!("its indexes are nested more than {DEPTH_MAX} deep");
@@ -201,15 +203,17 @@ fn select<T>(
 ) -> io::Result<T> {
     let known = BTreeSet::from_iter(images.iter().flat_map(tags));
     let is_wanted = |image: &T| {
-        let has =
-            |tag| (tags(image).iter()).any(|it| it == tag || it.ends_with(&format!("/{tag}")));
+        let has = |tag| {
+            (tags(image).iter()).any(|name| name == tag || name.ends_with(&format!("/{tag}")))
+        };
         tag.is_none_or(has)
     };
     let images = images.into_iter().filter(is_wanted);
     let mut images = Vec::from_iter(images.map(|image| (platform(&image), image)));
-    let check = |(it, _): &(Option<Platform>, T)| it.as_ref().map_or(Ok(()), Platform::check);
+    let check =
+        |(platform, _): &(Option<Platform>, T)| platform.as_ref().map_or(Ok(()), Platform::check);
     let first = images.first().map_or(Ok(()), check);
-    images.retain(|it| check(it).is_ok());
+    images.retain(|image| check(image).is_ok());
     if images.is_empty() {
         first?;
     }
@@ -226,8 +230,11 @@ fn select<T>(
         let message = format!("{count} images in the archive match; {advice}");
         return Err(io::Error::other(message));
     }
-    let is_supported =
-        |(it, _): &(Option<Platform>, T)| it.as_ref().is_none_or(Platform::has_supported_variant);
+    let is_supported = |(platform, _): &(Option<Platform>, T)| {
+        platform
+            .as_ref()
+            .is_none_or(Platform::has_supported_variant)
+    };
     let index = images.iter().position(is_supported).unwrap_or(0);
     Ok(images.swap_remove(index).1)
 }
@@ -238,7 +245,8 @@ fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> io::Result<T> {
 
 /// Lists the files and links of a tar file, without reading their contents.
 fn index(file: File) -> io::Result<BTreeMap<PathBuf, Member>> {
-    let (mut archive, mut members) = (tar::Archive::new(file), BTreeMap::new());
+    let mut archive = tar::Archive::new(file);
+    let mut members = BTreeMap::new();
     for (number, entry) in archive.entries_with_seek()?.enumerate() {
         if number == MEMBERS_MAX {
             return Err(io::Error::other(format!(
@@ -305,7 +313,7 @@ mod tests {
             ("/foreign", None, None),
         ] {
             let tags = |image: &&str| {
-                let tag = image.split('/').next().filter(|it| !it.is_empty());
+                let tag = image.split('/').next().filter(|tag| !tag.is_empty());
                 Vec::from_iter(tag.map(str::to_owned))
             };
             let platform = |image: &&str| {

@@ -46,7 +46,8 @@ impl Image {
 
     /// Returns true if the image has a file or directory at `path`.
     pub(crate) fn has(&self, path: &str) -> bool {
-        root::resolve(&Image::root(&self.directory), Path::new(path)).is_ok_and(|it| it.exists())
+        root::resolve(&Image::root(&self.directory), Path::new(path))
+            .is_ok_and(|resolved| resolved.exists())
     }
 }
 
@@ -62,12 +63,15 @@ impl Cache {
         let account = User::from_uid(geteuid()).ok().flatten();
         let candidates = [
             variable("ORDEAL_CACHE_DIR"),
-            variable("XDG_CACHE_HOME").map(|it| it.join("ordeal")),
-            variable("HOME").map(|it| it.join(".cache/ordeal")),
-            account.map(|it| it.dir.join(".cache/ordeal")),
+            variable("XDG_CACHE_HOME").map(|cache| cache.join("ordeal")),
+            variable("HOME").map(|home| home.join(".cache/ordeal")),
+            account.map(|account| account.dir.join(".cache/ordeal")),
         ];
         let paths = candidates.into_iter().flatten();
-        paths.map(|it| it.join("images")).find(is_own).map(Cache)
+        paths
+            .map(|path| path.join("images"))
+            .find(is_own)
+            .map(Cache)
     }
 
     /// Returns the user's cache, and creates it if necessary. Other users cannot enter it.
@@ -141,7 +145,8 @@ impl Cache {
 
     /// Waits until no other process is changing the cache.
     pub(super) fn lock(&self) -> io::Result<Change<'_>> {
-        let (lock, partial) = (File::open(&self.0)?, self.0.join(PARTIAL));
+        let lock = File::open(&self.0)?;
+        let partial = self.0.join(PARTIAL);
         lock.lock().map_err(context("cannot lock the cache"))?;
         root::remove(&partial)?;
         DirBuilder::new().mode(0o700).create(&partial)?;

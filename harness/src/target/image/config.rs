@@ -56,7 +56,8 @@ impl Platform {
             "aarch64" => "arm64",
             other => other,
         };
-        let (os, architecture) = (&self.os, &self.architecture);
+        let os = &self.os;
+        let architecture = &self.architecture;
         if os == "linux" && architecture == native {
             return Ok(());
         }
@@ -97,7 +98,10 @@ impl Config {
 
     /// Returns the test of `HEALTHCHECK`, which starts with its kind.
     pub(crate) fn health_test(&self) -> &[String] {
-        let test = self.healthcheck.as_ref().and_then(|it| it.test.as_deref());
+        let test = self
+            .healthcheck
+            .as_ref()
+            .and_then(|check| check.test.as_deref());
         test.unwrap_or_default()
     }
 
@@ -133,7 +137,8 @@ impl Account {
     pub(super) fn find(root: &Path, user: &str) -> io::Result<Self> {
         let (user, group) = user.split_once(':').unwrap_or((user, ""));
         let user = if user.is_empty() { "0" } else { user };
-        let (users, groups) = (table(root, "etc/passwd"), table(root, "etc/group"));
+        let users = table(root, "etc/passwd");
+        let groups = table(root, "etc/group");
         let is_named = |row: &&Vec<String>, name: &str| row[0] == name || row[2] == name;
         let unknown = |kind: &str, name: &str| {
             io::Error::other(format!(
@@ -148,8 +153,10 @@ impl Account {
             (number, None) => number,
         };
         let is_member = |row: &&Vec<String>| {
-            let name = entry.filter(|_| group.is_empty()).map(|entry| &entry[0]);
-            name.is_some_and(|name| row[3].split(',').any(|member| member == name))
+            let name = entry.map(|entry| &entry[0]);
+            // An explicit group replaces the supplementary ones.
+            group.is_empty()
+                && name.is_some_and(|name| row[3].split(',').any(|member| member == name))
         };
         let groups = groups.iter().filter(is_member);
         Ok(Account {
@@ -158,7 +165,7 @@ impl Account {
             groups: groups.filter_map(|row| row[2].parse().ok()).collect(),
             home: entry
                 .and_then(|row| row.get(5))
-                .map_or("/", |it| it)
+                .map_or("/", |home| home)
                 .to_owned(),
         })
     }

@@ -122,17 +122,19 @@ impl Container {
         let mut pid_file = File::create(self.home.join(PID_FILE))?;
         pid_file.lock()?;
         let root = files::create_root(self)?;
-        let (account, has_many_ids) = (self.account(config)?, has_many_ids());
+        let account = self.account(config)?;
+        let has_many_ids = has_many_ids();
         let owner = has_many_ids.then_some((account.uid, account.gid));
         // The container cannot get the capability to bind low ports. Docker sets this too.
         let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
         // Programs reopen and truncate `/dev/stdout`, so it must be a pipe and not the log.
-        let ((mut output, writer), (mut outer, mut inner)) = (io::pipe()?, UnixStream::pair()?);
+        let (mut output, writer) = io::pipe()?;
+        let (mut outer, mut inner) = UnixStream::pair()?;
         let own_pids = File::open("/proc/self/ns/pid")?;
         unshare(CloneFlags::CLONE_NEWPID)?;
         let ForkResult::Parent { child } = fork()? else {
             drop((pid_file, own_pids, output, outer));
-            std::os::unix::fs::fchown(&writer, owner.map(|it| it.0), None)?;
+            std::os::unix::fs::fchown(&writer, owner.map(|(uid, _)| uid), None)?;
             unistd::dup2_stdout(&writer)?;
             unistd::dup2_stderr(&writer)?;
             unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS | CloneFlags::CLONE_NEWIPC)?;
@@ -194,7 +196,8 @@ impl Container {
                 }
             }
         };
-        let (account, has_many_ids) = (self.account(config)?, has_many_ids());
+        let account = self.account(config)?;
+        let has_many_ids = has_many_ids();
         setns(&namespaces[0], CloneFlags::empty())?;
         match fork() {
             // The first process of the pid namespace has exited in the meantime.
@@ -222,7 +225,7 @@ impl Container {
         let entrypoint = self.entrypoint.as_ref().or(config.entrypoint.as_ref());
         // As in Docker, another entrypoint discards the image's command.
         let inherits = self.inherits_command && self.entrypoint.is_none();
-        let command = config.cmd.as_ref().filter(|_| inherits);
+        let command = if inherits { config.cmd.as_ref() } else { None };
         let defaults = [
             ("PATH", DEFAULT_PATH),
             ("HOME", &account.home),
@@ -231,7 +234,7 @@ impl Container {
         let declared = config.env.iter().flatten();
         let env = defaults
             .into_iter()
-            .chain(declared.filter_map(|it| it.split_once('=')));
+            .chain(declared.filter_map(|entry| entry.split_once('=')));
         let workdir = self.workdir.as_deref().or(config.working_dir.as_deref());
         Process {
             prefix: entrypoint
@@ -281,7 +284,8 @@ fn wait(child: Pid, signals: SigSet) -> io::Result<u8> {
             WaitStatus::Signaled(_, signal, _) => 128 + signal as i32,
             _ => {
                 let signal = signals.wait()?;
-                kill(child, Some(signal).filter(|it| *it != Signal::SIGCHLD))?;
+                let forwarded = (signal != Signal::SIGCHLD).then_some(signal);
+                kill(child, forwarded)?;
                 continue;
             }
         };

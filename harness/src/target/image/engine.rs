@@ -19,7 +19,7 @@ const ARCHIVE: &str = "image.tar";
 pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
     let (name, engines) = name
         .strip_prefix(LOCAL)
-        .map_or((name, &ENGINES[..]), |it| (it, &ENGINES[..2]));
+        .map_or((name, &ENGINES[..]), |local| (local, &ENGINES[..2]));
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c);
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(is_plain) {
         let message = "it is not a valid name; start the path of an archive with ./";
@@ -81,10 +81,8 @@ fn export(engine: &str, name: &str, identity: &[u8], cache: &Cache) -> io::Resul
         return Ok(image);
     }
     print_error_line(format_args!("exporting {name} with {engine}"));
-    let (from, to) = (
-        format!("docker://{name}"),
-        format!("docker-archive:{ARCHIVE}"),
-    );
+    let from = format!("docker://{name}");
+    let to = format!("docker-archive:{ARCHIVE}");
     let args: &[&str] = match engine {
         "skopeo" => &["copy", &from, &to],
         _ => &["save", "--output", ARCHIVE, name],

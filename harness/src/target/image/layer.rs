@@ -64,7 +64,8 @@ impl<'a> Unpacker<'a> {
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(Zstd(&mut layer, FrameDecoder::new())),
             _ => Box::new(layer),
         };
-        let (mut hashing, allowance) = (Hashing::new(&mut *plain), Cell::new(HEADER_BYTES_MAX));
+        let mut hashing = Hashing::new(&mut *plain);
+        let allowance = Cell::new(HEADER_BYTES_MAX);
         let mut archive = tar::Archive::new(Metered(&mut hashing, &allowance));
         for entry in archive.entries()? {
             let mut entry = entry?;
@@ -101,13 +102,18 @@ impl<'a> Unpacker<'a> {
             }
             None => {}
         }
-        let missing = directory.ancestors().take_while(|it| !it.exists());
+        let missing = directory
+            .ancestors()
+            .take_while(|ancestor| !ancestor.exists());
         for parent in Vec::from_iter(missing).into_iter().rev() {
             self.count(1, 0)?;
             fs::create_dir(parent)?;
             fs::set_permissions(parent, Permissions::from_mode(0o755))?;
         }
-        for written in path.ancestors().take_while(|it| *it != self.root) {
+        for written in path
+            .ancestors()
+            .take_while(|ancestor| *ancestor != self.root)
+        {
             if !self.written.insert(written.to_owned()) {
                 break;
             }
@@ -116,7 +122,8 @@ impl<'a> Unpacker<'a> {
     }
 
     fn count(&mut self, entries: u64, bytes: u64) -> io::Result<()> {
-        (self.entries, self.bytes) = (self.entries + entries, self.bytes.saturating_add(bytes));
+        self.entries += entries;
+        self.bytes = self.bytes.saturating_add(bytes);
         let limit = if self.entries > ENTRIES_MAX {
             format!("{ENTRIES_MAX} entries")
         } else if self.bytes > BYTES_MAX {
@@ -166,8 +173,12 @@ impl<'a> Unpacker<'a> {
 
     fn create(&self, path: &Path, entry: &mut Entry<'_, Metered<'_>>) -> io::Result<()> {
         let header = entry.header().clone();
-        let (kind, mode) = (header.entry_type(), header.mode()? & 0o1777);
-        let is_kept = kind.is_dir() && path.symlink_metadata().is_ok_and(|it| it.is_dir());
+        let kind = header.entry_type();
+        let mode = header.mode()? & 0o1777;
+        let is_kept = kind.is_dir()
+            && path
+                .symlink_metadata()
+                .is_ok_and(|metadata| metadata.is_dir());
         if !is_kept {
             root::remove(path)?;
         }

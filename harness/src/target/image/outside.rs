@@ -62,7 +62,7 @@ fn versions(Watched { home, scratch, .. }: &Watched) -> BTreeSet<Version> {
             .chain(scratch.iter().map(String::as_str));
         let is_runtime_file = path
             .extension()
-            .is_some_and(|it| it == "pid" || it == "pyc")
+            .is_some_and(|extension| extension == "pid" || extension == "pyc")
             || path.to_string_lossy().starts_with("/tmp/hsperfdata_");
         if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
             return None;
@@ -90,7 +90,9 @@ macro_rules! delegate {
 impl Disks for WatchedDisks {
     fn flush(&self) -> Result<(), DiskError> {
         let nodes = self.nodes.iter();
-        *self.flushed.lock() = nodes.map(|(node, it)| (*node, versions(it))).collect();
+        *self.flushed.lock() = nodes
+            .map(|(node, watched)| (*node, versions(watched)))
+            .collect();
         self.disks.flush()
     }
 
@@ -102,7 +104,10 @@ impl Disks for WatchedDisks {
         let mut outside = versions(container);
         if files(&container.home.join("data")).is_empty() {
             // Even unchanged and shared files are then the only data that the node can have.
-            let shared = container.shared.iter().flat_map(|it| files(it));
+            let shared = container
+                .shared
+                .iter()
+                .flat_map(|directory| files(directory));
             outside.extend(shared.map(|file| (file.path, file.bytes, 0)));
         } else if let Some(flushed) = self.flushed.lock().get(&node) {
             outside.retain(|version| !flushed.contains(version));

@@ -14,7 +14,8 @@ const LINKS_MAX: usize = 40;
 /// # Errors
 /// If symbolic links form a loop.
 pub(super) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
-    let (mut resolved, mut links) = (root.to_owned(), 0);
+    let mut resolved = root.to_owned();
+    let mut links = 0;
     let mut pending: Vec<OsString> = steps(path).collect();
     while let Some(step) = pending.pop() {
         if step == ".." {

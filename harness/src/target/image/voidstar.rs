@@ -19,10 +19,11 @@ const VOIDSTAR_DIR: &str = "/usr/lib/ordeal";
 /// Moves the library of the file system at `root`, if it has one, and marks it as `modified`.
 pub(super) fn hide(root: &Path, modified: SystemTime) -> io::Result<()> {
     let resolve = |path: &str| root::resolve(root, path.as_ref());
-    let Some(library) = resolve(VOIDSTAR).ok().filter(|it| it.is_file()) else {
+    let Some(library) = resolve(VOIDSTAR).ok().filter(|path| path.is_file()) else {
         return Ok(());
     };
-    let (directory, name) = (resolve(VOIDSTAR_DIR)?, "libvoidstar.so");
+    let directory = resolve(VOIDSTAR_DIR)?;
+    let name = "libvoidstar.so";
     fs::create_dir_all(&directory)?;
     fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
     root::remove(&directory.join(name))?;
@@ -34,8 +35,10 @@ pub(super) fn hide(root: &Path, modified: SystemTime) -> io::Result<()> {
 /// Lets `command`, which runs in this process's container, load the library if it was moved.
 pub(crate) fn link_voidstar(command: &mut Command) {
     if Path::new(VOIDSTAR_DIR).is_dir() {
-        let own = command.get_envs().find(|it| it.0 == "LD_LIBRARY_PATH");
-        let own = own.and_then(|it| Some(format!("{}:", it.1?.display())));
+        let own = command
+            .get_envs()
+            .find(|&(name, _)| name == "LD_LIBRARY_PATH");
+        let own = own.and_then(|(_, value)| Some(format!("{}:", value?.display())));
         command.env("LD_LIBRARY_PATH", own.unwrap_or_default() + VOIDSTAR_DIR);
     }
 }

@@ -41,16 +41,16 @@ pub(in crate::target::image) fn upper_layer(home: &Path) -> PathBuf {
 pub(crate) fn release(home: &Path) {
     // A start that was killed may have left a second mount below the first.
     while umount2(&home.join(LAYER), MntFlags::MNT_DETACH).is_ok() {}
-    let _ = (
-        fs::remove_dir(home.join(LAYER)),
-        fs::remove_file(home.join(PID_FILE)),
-    );
+    let _ = fs::remove_dir(home.join(LAYER));
+    let _ = fs::remove_file(home.join(PID_FILE));
 }
 
 /// Mounts the overlay at the node's first start. Returns its root.
 pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
-    let (layer, root) = (container.home.join(LAYER), root(&container.home));
-    let (upper, marker) = (upper_layer(&container.home), layer.join("complete"));
+    let layer = container.home.join(LAYER);
+    let root = root(&container.home);
+    let upper = upper_layer(&container.home);
+    let marker = layer.join("complete");
     if marker.exists() {
         return Ok(root);
     }
@@ -59,7 +59,9 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
     directories.iter().try_for_each(fs::create_dir_all)?;
     // Descriptors avoid the characters that separate mount options.
     let [lower, upper, work] = directories.map(File::open);
-    let (lower, upper, work) = (lower?, upper?, work?);
+    let lower = lower?;
+    let upper = upper?;
+    let work = work?;
     upper.set_permissions(Permissions::from_mode(0o755))?;
     let options = format!(
         "lowerdir=/proc/self/fd/{},upperdir=/proc/self/fd/{},workdir=/proc/self/fd/{}{}",
@@ -86,7 +88,8 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         fs::set_permissions(&path, Permissions::from_mode(0o644))?;
         File::open(path)?.set_modified(PROVIDED)?;
     }
-    for (target, source) in container.mounts.iter().filter(|(_, it)| !it.is_dir()) {
+    let mounts = container.mounts.iter();
+    for (target, source) in mounts.filter(|(_, source)| !source.is_dir()) {
         directory(&root, target.parent().unwrap_or(target))?;
         let copied = provide(source, &root::resolve(&root, target)?);
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
@@ -125,7 +128,8 @@ pub(super) fn enter_root(
 ) -> io::Result<()> {
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
     mount_system(root)?;
-    let (home, data) = (&container.home, container.home.join("data"));
+    let home = &container.home;
+    let data = container.home.join("data");
     hand_over(&data, owner)?;
     let volumes = volumes(container, config)?;
     let mounted = container.mounts.keys().chain(container.writable.keys());
@@ -136,7 +140,7 @@ pub(super) fn enter_root(
             _ if path == home => hand_over(&directory(root, home)?, owner)
                 .and_then(|()| bind(&data, &directory(root, &data)?)),
             Some(source) if !source.is_dir() => mount_file(container, root, path),
-            _ => mount_directory(container, root, (path, volumes.get(path)), owner),
+            _ => mount_directory(container, root, path, volumes.get(path), owner),
         };
         mounted.map_err(context(format!("cannot mount {path:?}")))?;
     }
@@ -149,7 +153,7 @@ pub(super) fn enter_root(
 
 /// Returns the name on the disk of the volume at the absolute `path`.
 pub(crate) fn volume_name(path: &Path) -> String {
-    Vec::from_iter(path.iter().skip(1).map(|it| it.to_string_lossy())).join("_")
+    Vec::from_iter(path.iter().skip(1).map(|part| part.to_string_lossy())).join("_")
 }
 
 /// Returns the name of each volume on the disk, by its path in the container.
@@ -160,7 +164,7 @@ fn volumes(container: &Container, config: &Config) -> io::Result<BTreeMap<PathBu
         let name = volume_name(&path);
         if let Some((other, _)) = volumes
             .iter()
-            .find(|(it, used)| **used == name && **it != path)
+            .find(|(other, used)| **used == name && **other != path)
         {
             let message =
                 format!("the volumes {other:?} and {path:?} get the same name on the disk");
@@ -177,7 +181,7 @@ fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()>
     let mounted = container.mounts.keys().chain(container.writable.keys());
     if !mounted
         .chain(&container.tmpfs)
-        .any(|it| it != path && path.starts_with(it))
+        .any(|other| other != path && path.starts_with(other))
     {
         return Ok(());
     }
@@ -194,7 +198,8 @@ fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()>
 fn mount_directory(
     container: &Container,
     root: &Path,
-    (path, volume): (&Path, Option<&String>),
+    path: &Path,
+    volume: Option<&String>,
     owner: Owner,
 ) -> io::Result<()> {
     let is_new = !root::resolve(root, path)?.exists();
@@ -204,13 +209,22 @@ fn mount_directory(
             "it is the root directory; use a directory below it",
         ));
     }
-    hand_over(&target, owner.filter(|_| is_new))?;
+    if is_new {
+        hand_over(&target, owner)?;
+    }
     let copied = container.volumes_from.get(path);
     // The other container can write to its directory, so the volume may have become a link.
     let copied = copied.map(|(directory, name)| root::resolve(directory, name));
-    let is_used = |it: &PathBuf| it.read_dir().is_ok_and(|mut it| it.next().is_some());
+    let is_used = |source: &PathBuf| {
+        source
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_some())
+    };
     let copied = copied.transpose()?;
-    let initial = copied.as_ref().filter(|it| is_used(it)).unwrap_or(&target);
+    let initial = copied
+        .as_ref()
+        .filter(|source| is_used(source))
+        .unwrap_or(&target);
     if let Some(source) = container.writable.get(path) {
         fs::create_dir_all(source)?;
         fs::set_permissions(source, Permissions::from_mode(0o777))?;
@@ -235,8 +249,8 @@ fn mount_directory(
             root::remove(&partial)?;
             copy_durably(initial, &partial)?;
             // The image's owner applies, unless the other node has given the volume to a user.
-            let given = copied.and_then(|it| it.metadata().ok());
-            let given = given.filter(|it| it.uid() != 0);
+            let given = copied.and_then(|source| source.metadata().ok());
+            let given = given.filter(|metadata| metadata.uid() != 0);
             let model = given.map_or_else(|| target.metadata(), Ok)?;
             hand_over(&partial, owner.map(|_| (model.uid(), model.gid())))?;
             fs::rename(partial, &volume)?;
@@ -273,7 +287,8 @@ fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
 /// Mounts `/proc`, `/sys` and `/dev`, with the default devices of the OCI runtime specification.
 /// The parts that control the machine are read-only.
 fn mount_system(root: &Path) -> io::Result<()> {
-    let (proc, dev) = (directory(root, "/proc")?, directory(root, "/dev")?);
+    let proc = directory(root, "/proc")?;
+    let dev = directory(root, "/dev")?;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     mount_new("proc", &proc, flags, "")?;
     for path in ["sys", "sysrq-trigger", "irq", "bus"].map(|name| proc.join(name)) {
@@ -313,7 +328,8 @@ fn mount_system(root: &Path) -> io::Result<()> {
 /// Returns the location of the container's directory `path`, and creates it if necessary.
 fn directory(root: &Path, path: impl AsRef<Path>) -> io::Result<PathBuf> {
     let directory = root::resolve(root, path.as_ref())?;
-    let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
+    let ancestors = directory.ancestors();
+    let missing = Vec::from_iter(ancestors.take_while(|ancestor| !ancestor.exists()));
     fs::create_dir_all(&directory)
         .map_err(context(format!("cannot create {:?}", path.as_ref())))?;
     for created in missing {
