@@ -473,8 +473,8 @@ mod tests {
         assert!(!pages.concat().contains(OLD_FLAG));
         let cli = Cli::command();
         let flags = cli.find_subcommand("run").unwrap().get_opts();
-        let mut shown = flags.filter(|it| !it.is_hide_set());
-        assert_eq!(shown.find(|it| it.get_help_heading().is_none()), None);
+        let mut shown = flags.filter(|flag| !flag.is_hide_set());
+        assert_eq!(shown.find(|flag| flag.get_help_heading().is_none()), None);
         insta::assert_snapshot!(pages.join("\n"));
     }
 }

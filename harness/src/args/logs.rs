@@ -32,5 +32,7 @@ fn time(text: &str) -> Result<Duration, String> {
     let seconds = text.trim_end_matches('s').trim().parse().ok();
     let seconds = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let span = || text.parse::<Span>().map(|span| span.0);
-    seconds.map_or_else(span, Ok).map_err(|it| it.to_string())
+    seconds
+        .map_or_else(span, Ok)
+        .map_err(|error| error.to_string())
 }

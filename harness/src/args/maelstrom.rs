@@ -81,7 +81,10 @@ pub(crate) struct MaelstromArgs {
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let number = text.parse().ok().filter(|it| (0.0..=86_400.0).contains(it));
+    let number = text
+        .parse()
+        .ok()
+        .filter(|seconds| (0.0..=86_400.0).contains(seconds));
     let seconds = number.ok_or("expected a number of seconds from 0 to 86400")?;
     Ok(Duration::from_secs_f64(seconds))
 }
@@ -95,7 +98,7 @@ fn rate(text: &str) -> Result<u32, &'static str> {
     let number = text
         .parse()
         .ok()
-        .filter(|it| (0.0..=100_000.0).contains(it));
+        .filter(|number| (0.0..=100_000.0).contains(number));
     let rate: f64 = number.ok_or("expected a number from 0 to 100000")?;
     Ok((rate.ceil() as u32).max(1))
 }

@@ -70,7 +70,8 @@ pub(crate) fn run(
     options: &ChildOptions,
     directory: &Path,
 ) -> Result<ChildRun, Failure> {
-    let (path, log) = (directory.join("plan.toml"), directory.join("log.txt"));
+    let path = directory.join("plan.toml");
+    let log = directory.join("log.txt");
     let runs = confined::entry(directory)?.join("runs");
     let earlier = runs.join("latest");
     if UndoLog::is_needed(&earlier) {

@@ -119,8 +119,10 @@ impl StoredCampaign {
     /// latest that finished, or else the latest that has a verdict at all.
     pub(crate) fn latest_usable<'a>(earlier: impl Iterator<Item = &'a Self>) -> Option<usize> {
         let has_verdict = |campaign: &Self| campaign.outcomes.iter().any(CaseOutcome::has_verdict);
-        let usable = earlier.enumerate().filter(|(_, one)| has_verdict(one));
-        let best = usable.max_by_key(|(position, one)| (!one.state.is_unfinished, *position));
+        let usable = earlier
+            .enumerate()
+            .filter(|(_, stored)| has_verdict(stored));
+        let best = usable.max_by_key(|(position, stored)| (!stored.state.is_unfinished, *position));
         best.map(|(position, _)| position)
     }
 

@@ -294,9 +294,12 @@ impl Campaign {
 
 /// Removes duplicate runs. Fails if two different runs have the same name.
 fn deduplicate(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
-    let (mut plans, mut different) = (BTreeMap::new(), Vec::new());
+    let mut plans = BTreeMap::new();
+    let mut different = Vec::new();
     for case in cases {
-        let (name, plan, target) = (&case.entry.case, &case.entry.plan, &case.entry.target);
+        let name = &case.entry.case;
+        let plan = &case.entry.plan;
+        let target = &case.entry.target;
         match plans.insert(name.clone(), plan.clone()) {
             None => different.push(case),
             Some(known) if known == *plan => {}
@@ -342,7 +345,8 @@ impl Case {
         // Include `none` too, to distinguish the runs with and without a defect.
         parts.extend(choice[3].cloned());
         parts.push(plan.seed.to_string());
-        let (text, episodes) = (plan.identity(), plan.faults.episodes());
+        let text = plan.identity();
+        let episodes = plan.faults.episodes();
         let settings = episodes
             .first()
             .map(|_| plan.settings(&*plan.resolve_target(targets).target));
@@ -353,7 +357,10 @@ impl Case {
                 target,
                 workload,
                 nemesis,
-                themes: episodes.iter().map(|it| it.theme.clone()).collect(),
+                themes: episodes
+                    .iter()
+                    .map(|episode| episode.theme.clone())
+                    .collect(),
                 settings: settings.unwrap_or_default(),
             },
             plan,
@@ -376,14 +383,17 @@ mod tests {
     }
 
     fn cases(text: &str) -> Result<Vec<String>, String> {
-        Ok(expand(text)?.into_iter().map(|it| it.entry.case).collect())
+        Ok(expand(text)?
+            .into_iter()
+            .map(|case| case.entry.case)
+            .collect())
     }
 
     #[test]
     fn expands_all_combinations_seed_by_seed() {
         let text = "seeds = 2\nworkloads = [\"register\", \"set\"]\nnemeses = [\"kill\", \"none\"]";
         let each = ["register-kill", "register-none", "set-kill", "set-none"];
-        let expected = [1, 2].map(|seed| each.map(|it| format!("raft-{it}-{seed}")));
+        let expected = [1, 2].map(|seed| each.map(|name| format!("raft-{name}-{seed}")));
         assert_eq!(cases(text).unwrap(), expected.concat());
         let names = cases("seeds = 1\nfirst_seed = 9").unwrap();
         assert_eq!(names, ["raft-mixed-mixed-9"]);

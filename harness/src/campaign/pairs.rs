@@ -31,7 +31,12 @@ pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<Setting
             let [planned, covered] = settings.entry((&case.target, setting)).or_default();
             if *is_chosen {
                 planned.extend(&case.themes);
-                covered.extend(counted.get(&case.run()).into_iter().flat_map(|it| *it));
+                covered.extend(
+                    counted
+                        .get(&case.run())
+                        .into_iter()
+                        .flat_map(|themes| *themes),
+                );
             }
         }
     }
@@ -48,7 +53,7 @@ pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<Setting
                 setting: setting.to_owned(),
                 missing: possible
                     .difference(&covered)
-                    .map(|it| (*it).clone())
+                    .map(|theme| (*theme).clone())
                     .collect(),
                 covered: covered.into_iter().cloned().collect(),
             }
@@ -71,10 +76,11 @@ mod tests {
         for (index, (planned, counted, chosen)) in each.into_iter().enumerate() {
             let has = |name: &str| (name.to_owned(), chosen.contains(name));
             cases[index].settings = ["both", "first", "never"].map(has).into();
-            (cases[index].themes, runs[index].themes) = (names(planned), names(counted));
+            cases[index].themes = names(planned);
+            runs[index].themes = names(counted);
         }
         let actual = coverage(&cases[..2], &runs).into_iter();
-        let actual = Vec::from_iter(actual.map(|it| (it.setting, it.covered, it.missing)));
+        let actual = Vec::from_iter(actual.map(|row| (row.setting, row.covered, row.missing)));
         let expected = [
             ("both", "a b", "c"),
             ("first", "a", "b"),
@@ -82,7 +88,7 @@ mod tests {
         ];
         assert_eq!(
             actual,
-            expected.map(|it| (it.0.into(), names(it.1), names(it.2)))
+            expected.map(|row| (row.0.into(), names(row.1), names(row.2)))
         );
     }
 
@@ -91,8 +97,11 @@ mod tests {
         let campaign: Campaign = toml::from_str("seeds = 2").unwrap();
         for case in campaign.cases(&Targets::default()).unwrap() {
             let case = case.entry;
-            let sizes = case.settings.iter().filter(|it| it.0.ends_with(" nodes"));
-            assert_eq!(sizes.filter(|it| *it.1).count(), 1, "{case:?}");
+            let sizes = case
+                .settings
+                .iter()
+                .filter(|setting| setting.0.ends_with(" nodes"));
+            assert_eq!(sizes.filter(|size| *size.1).count(), 1, "{case:?}");
             assert!(case.themes.contains("random-faults"), "{case:?}");
         }
     }

@@ -144,8 +144,9 @@ impl RunPool {
                         if let Some(load_ratio) = done.load_ratio {
                             queue.parallelism = queue.parallelism.after(load_ratio);
                         }
-                        let again = done.again.filter(|_| !self.has_ended());
-                        queue.open.extend(again);
+                        if done.again.is_some() && !self.has_ended() {
+                            queue.open.extend(done.again);
+                        }
                         if done.is_last {
                             queue.open.clear();
                             self.end(Signal::SIGINT);
@@ -214,7 +215,9 @@ impl RunPool {
     /// Forwards `signals` until their sender is dropped, and stops the children of a strict pool
     /// when its time is up.
     fn watch(&self, signals: &Receiver<Signal>) {
-        while let Some(left) = self.time_left().filter(|_| self.is_strict) {
+        while self.is_strict
+            && let Some(left) = self.time_left()
+        {
             match signals.recv_timeout(left) {
                 Ok(signal) => self.forward(signal),
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -260,13 +263,15 @@ mod tests {
 
     #[test]
     fn every_job_and_requeued_job_runs_once() {
-        let (all, active, most) = (Mutex::new(Vec::new()), AtomicU32::new(0), AtomicU32::new(0));
-        let work = |one: u32| {
+        let all = Mutex::new(Vec::new());
+        let active = AtomicU32::new(0);
+        let most = AtomicU32::new(0);
+        let work = |item: u32| {
             most.fetch_max(active.fetch_add(1, Relaxed) + 1, Relaxed);
             thread::sleep(Duration::from_millis(2));
             active.fetch_sub(1, Relaxed);
-            all.lock().push(one);
-            done((one == 3).then_some(30), false)
+            all.lock().push(item);
+            done((item == 3).then_some(30), false)
         };
         let pool = RunPool::new(None);
         pool.work((0..20).collect(), jobs(3), work).unwrap();
@@ -284,10 +289,10 @@ mod tests {
             (&pools[1], 9, (Ok(()), 0)),
         ] {
             let count = AtomicU32::new(0);
-            let result = pool.work((0..9).collect(), jobs(1), |one: u32| {
+            let result = pool.work((0..9).collect(), jobs(1), |item: u32| {
                 count.fetch_add(1, Relaxed);
-                (one != fails_at).then_some(()).ok_or("no")?;
-                done(None, one == 4)
+                (item != fails_at).then_some(()).ok_or("no")?;
+                done(None, item == 4)
             });
             assert_eq!((result, count.into_inner()), expected);
         }
@@ -298,17 +303,18 @@ mod tests {
         let pool = RunPool::new(None);
         let begins = || pool.run(&mut Command::new("true")).unwrap().is_some();
         assert!(begins());
-        let (all, both) = (Mutex::new(Vec::new()), Barrier::new(2));
-        let work = |one: u32| {
-            let is_last = one == 1;
-            if one < 3 {
+        let all = Mutex::new(Vec::new());
+        let both = Barrier::new(2);
+        let work = |item: u32| {
+            let is_last = item == 1;
+            if item < 3 {
                 both.wait();
             }
             while !is_last && !pool.has_ended() {
                 thread::yield_now();
             }
-            all.lock().push((one, begins()));
-            done((one == 2).then_some(3), is_last)
+            all.lock().push((item, begins()));
+            done((item == 2).then_some(3), is_last)
         };
         pool.work(vec![1, 2], jobs(2), work).unwrap();
         assert_eq!(all.into_inner(), [(1, true), (2, false)]);

@@ -32,7 +32,8 @@ impl Rate {
     /// This is Fisher's exact test: if nothing has changed, the hits are equally likely to fall on
     /// any of the old and new runs. It thus allows for the error of the measured rate.
     pub(crate) fn absences_needed(self) -> Option<u32> {
-        let (hits, runs) = (f64::from(self.hits), f64::from(self.runs));
+        let hits = f64::from(self.hits);
+        let runs = f64::from(self.runs);
         let mut all_hits_are_old = 1.0;
         (1..=ABSENCES_MAX).find(|absences| {
             let total = runs + f64::from(*absences);
@@ -44,7 +45,9 @@ impl Rate {
     /// Counts one run. `is_hit` is true if it reproduced the violation.
     pub(crate) fn count(&mut self, is_hit: bool) {
         self.runs += 1;
-        self.hits += u32::from(is_hit);
+        if is_hit {
+            self.hits += 1;
+        }
     }
 
     /// Returns the 95% Wilson score interval, in percent. Unlike the normal approximation, it is
@@ -53,8 +56,10 @@ impl Rate {
         if self.runs == 0 {
             return (0.0, 100.0);
         }
-        let (runs, hits) = (f64::from(self.runs), f64::from(self.hits));
-        let (share, square) = (hits / runs, Z * Z);
+        let runs = f64::from(self.runs);
+        let hits = f64::from(self.hits);
+        let share = hits / runs;
+        let square = Z * Z;
         let middle = share + square / (2.0 * runs);
         let spread = (share * (1.0 - share) / runs + square / (4.0 * runs * runs)).sqrt() * Z;
         let whole = 1.0 + square / runs;
@@ -129,7 +134,8 @@ mod tests {
     fn unfixed_violation_is_taken_for_fixed_in_at_most_one_percent() {
         let hits = Rate::PRECISE_HITS;
         for rate in [0.03_f64, 0.1, 0.25, 0.5, 0.75, 0.95] {
-            let (mut probability, mut error) = (rate.powf(hits.into()), 0.0);
+            let mut probability = rate.powf(hits.into());
+            let mut error = 0.0;
             for runs in hits..1000 {
                 let needed = Rate { hits, runs }.absences_needed().unwrap();
                 error += probability * (1.0 - rate).powf(needed.into());

@@ -78,7 +78,8 @@ fn on_current_target(
              or move the plan"
         ));
     };
-    (stored.node_binary, stored.defects) = (None, None);
+    stored.node_binary = None;
+    stored.defects = None;
     let flags = Draft {
         target: Some(current.cluster.target.clone()),
         system: current.cluster.system.clone(),

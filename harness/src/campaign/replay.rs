@@ -88,7 +88,10 @@ impl Tally {
             tally.undecided = 1;
         }
         tally.thin_hits = u32::from(is_hit && !is_covered && verdict.interrupted.is_none());
-        let new = verdict.findings.iter().filter(|one| one.known.is_none());
+        let new = verdict
+            .findings
+            .iter()
+            .filter(|finding| finding.known.is_none());
         tally.others = new.map(|finding| finding.signature.symptom()).collect();
         tally.others.remove(sought);
         tally
@@ -101,7 +104,8 @@ impl Replays<'_> {
     /// verdict, returns the error together with the tally so far.
     pub(crate) fn measure(
         &self,
-        (plan, prefix): (&Plan, &str),
+        plan: &Plan,
+        prefix: &str,
         times: u32,
         is_enough: impl Fn(&Tally) -> bool + Sync,
     ) -> (Tally, Result<(), Failure>) {
@@ -157,7 +161,8 @@ impl Replays<'_> {
         options: &ChildOptions,
         prefix: &str,
     ) -> Result<(Tally, Option<f64>), Failure> {
-        let (number, start) = (self.started.fetch_add(1, Relaxed) + 1, Instant::now());
+        let number = self.started.fetch_add(1, Relaxed) + 1;
+        let start = Instant::now();
         let directory = self.directory.join(format!("{prefix}{number}"));
         let (mut tally, load_ratio) = match run(self.pool, plan, options, &directory)? {
             ChildRun::Interrupted => (Tally::default(), None),

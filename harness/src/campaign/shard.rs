@@ -95,16 +95,18 @@ impl Shard {
     /// `10-40:10`. Slurm does not pass the members of a list to its tasks.
     fn of_slurm_task(variable: impl Fn(&str) -> Option<String>) -> Option<Self> {
         let text = |name: &str| variable(&format!("SLURM_ARRAY_TASK_{name}"));
-        let or = |name: &str, default| text(name).map_or(default, |text| parse(&text));
-        let (task, count) = (
-            or("ID", None)?,
-            or("COUNT", None).filter(|count| *count > 1)?,
-        );
-        let (first, step) = (or("MIN", Some(0))?, or("STEP", Some(1))?);
+        let number_or = |name: &str, default| text(name).map_or(default, |text| parse(&text));
+        let task = number_or("ID", None)?;
+        let count = number_or("COUNT", None).filter(|count| *count > 1)?;
+        let first = number_or("MIN", Some(0))?;
+        let step = number_or("STEP", Some(1))?;
         let last = first.checked_add(step.checked_mul(count - 1)?)?;
         let offset = task.checked_sub(first)?;
-        let is_range = or("MAX", Some(last))? == last && offset.checked_rem(step)? == 0;
-        Self::at(offset / step.max(1), count).filter(|_| is_range)
+        let is_range = number_or("MAX", Some(last))? == last && offset.checked_rem(step)? == 0;
+        if !is_range {
+            return None;
+        }
+        Self::at(offset / step.max(1), count)
     }
 
     /// Returns true if the run at the zero-based `position` belongs to this shard. Runs are dealt
@@ -144,8 +146,9 @@ mod tests {
     /// Reads the shard from `variables`, which are `NAME=VALUE` separated by commas.
     fn shard_of(variables: &str) -> Result<Option<Shard>, ShardError> {
         Shard::from_environment(|name| {
-            let mut all = variables.split(',').filter_map(|it| it.split_once('='));
-            all.find(|it| it.0 == name).map(|it| it.1.to_owned())
+            let mut all = variables.split(',').filter_map(|pair| pair.split_once('='));
+            all.find(|pair| pair.0 == name)
+                .map(|pair| pair.1.to_owned())
         })
     }
 
@@ -203,7 +206,8 @@ mod tests {
         assert!(task("12 8 1").is_err(), "job 12 of 8");
         assert_eq!(task("7 8 0 7 1"), Ok(Shard::new(8, 8)));
         assert_eq!(task("5 4 1 7 2"), Ok(Shard::new(3, 4)));
-        let (single, list) = ("3 1 3 3 1", "3 3 3 9 1");
+        let single = "3 1 3 3 1";
+        let list = "3 3 3 9 1";
         for array in [single, list, "3 2 3 3 0"] {
             assert_eq!(task(array), Err(ShardError::SlurmArray("3".into())));
         }

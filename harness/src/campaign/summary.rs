@@ -65,7 +65,8 @@ impl Summary {
             let known = done.entry(outcome.run()).or_insert(outcome);
             *known = known.or(outcome);
         }
-        let (mut rows, mut runs) = (Vec::<Combination>::new(), Vec::new());
+        let mut rows = Vec::<Combination>::new();
+        let mut runs = Vec::new();
         let mut groups = Vec::new();
         for case in cases {
             let row = Combination {
@@ -210,7 +211,7 @@ pub(crate) mod tests {
         let mut cases: Vec<CaseEntry> = cases.into_iter().map(|case| case.entry).collect();
         for (case, chosen) in cases.iter_mut().zip(["--a", "--b"]) {
             case.settings = ["--a", "--b", "--c"]
-                .map(|it| (it.into(), it == chosen))
+                .map(|name| (name.into(), name == chosen))
                 .into();
             case.themes.insert("blackout".into());
         }

@@ -33,7 +33,7 @@ impl Group {
         let is_same_bug = |old: &Group| {
             let mut signatures = self.signatures.keys();
             let has_escaped = self.known.is_none() && old.known.is_some();
-            !has_escaped || signatures.any(|one| old.signatures.contains_key(one))
+            !has_escaped || signatures.any(|signature| old.signatures.contains_key(signature))
         };
         let mut alike = baseline
             .findings()

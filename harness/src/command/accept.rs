@@ -43,12 +43,14 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
     }
     let mut runs = failed_runs(args)?;
     let destination = destination(args, &runs)?;
-    let (path, shown) = (&destination.path, printable::path(&destination.path));
+    let path = &destination.path;
+    let shown = printable::path(path);
     let mut file = match path.symlink_metadata() {
         Ok(_) => KnownFile::read(path).map_err(Failure::usage)?,
         Err(_) => KnownFile::default(),
     };
-    let (old_length, mut text) = (file.text().trim_end().len(), String::new());
+    let old_length = file.text().trim_end().len();
+    let mut text = String::new();
     let observed = uncovered(&mut runs, &file, args);
     for (entry, signatures) in propose(&observed, &template(args)) {
         let comment = format!("{today}: {}", seen(&signatures));
@@ -57,7 +59,8 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         text += &describe(&entry, &signatures);
     }
     if let Some(missed) = uncovered(&mut runs, &file, args).first() {
-        let (pattern, finding) = (args.log.as_deref().unwrap_or_default(), &missed.signature);
+        let pattern = args.log.as_deref().unwrap_or_default();
+        let finding = &missed.signature;
         return Err(Failure::usage(format!(
             "no node printed a line that matches {pattern:?} near the {finding}; find a line with \
              `ordeal logs`, or select other findings with --finding"
@@ -79,7 +82,8 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
 
 /// Opens the runs that `args` name, and those that its campaigns kept, if they have findings.
 fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
-    let (mut runs, mut opened_paths) = (Vec::new(), BTreeSet::new());
+    let mut runs = Vec::new();
+    let mut opened_paths = BTreeSet::new();
     for named in &args.runs {
         let paths = if StoredCampaign::is_at(named) {
             StoredCampaign::read(named)?.runs_with_findings()
@@ -120,7 +124,8 @@ fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Fai
         let path = path.unwrap_or_else(|| KNOWN_FILE.into());
         let directory = std::path::absolute(&path).ok();
         let directory = directory.and_then(|path| path.parent()?.canonicalize().ok());
-        let is_beside_target = directory.is_some_and(|it| it.join("target.toml").is_file());
+        let is_beside_target =
+            directory.is_some_and(|directory| directory.join("target.toml").is_file());
         let is_automatic = adjacent.as_ref() == Some(&path)
             || is_beside_target && path.file_name() == Some(KNOWN_FILE.as_ref());
         Destination { path, is_automatic }
@@ -145,13 +150,19 @@ fn adjacent_file(evidence: &Evidence) -> Option<PathBuf> {
 /// Returns the findings of `runs` that `args` select, and that `file` does not cover.
 fn uncovered(runs: &mut [FailedRun], file: &KnownFile, args: &AcceptArgs) -> Vec<Observed> {
     let kinds = Vec::from_iter(args.kinds.iter().map(|name| AnomalyKind::named(name)));
-    let (today, mut observed) = (Date::today(), Vec::new());
+    let today = Date::today();
+    let mut observed = Vec::new();
     for (index, FailedRun { evidence, verdict }) in runs.iter_mut().enumerate() {
-        let (plan, mut entries) = (&evidence.plan, file.entries.clone());
+        let plan = &evidence.plan;
+        let mut entries = file.entries.clone();
         entries.retain(|entry| entry.applies(&plan.cluster.target, &today));
         identify_findings(verdict, evidence, &entries);
-        let new = verdict.findings.iter().filter(|one| one.known.is_none());
-        let selected = new.filter(|one| kinds.is_empty() || kinds.contains(&one.signature.kind));
+        let new = verdict
+            .findings
+            .iter()
+            .filter(|finding| finding.known.is_none());
+        let selected =
+            new.filter(|finding| kinds.is_empty() || kinds.contains(&finding.signature.kind));
         observed.extend(selected.map(|finding| Observed {
             run: index,
             target: plan.cluster.target.clone(),

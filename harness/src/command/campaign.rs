@@ -124,7 +124,8 @@ fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
         .filter(|name| names::is_path(name))
     {
         let path = campaign::absolute(path.as_ref());
-        (run.target, run.system) = (Some(path.to_string_lossy().into_owned()), None);
+        run.target = Some(path.to_string_lossy().into_owned());
+        run.system = None;
     }
     let seed = run.seed.take().or(planned);
     if seed.is_none() && shard != Shard::ALL {
@@ -135,7 +136,11 @@ fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
     }
     Ok(Campaign {
         seeds: args.runs,
-        budget: args.campaign.budget.filter(|_| args.runs.is_none()),
+        budget: if args.runs.is_some() {
+            None
+        } else {
+            args.campaign.budget
+        },
         first_seed: seed.unwrap_or_else(fresh_seed),
         plan: args.plan.as_deref().map(campaign::absolute),
         run,
@@ -145,18 +150,21 @@ fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
 
 impl Request<'_> {
     fn execute(mut self, targets: &Targets) -> Result<Exit, Failure> {
-        let (started, options) = (Instant::now(), self.options);
+        let started = Instant::now();
+        let options = self.options;
         self.store_flags();
         let cases = self.admitted_cases(targets)?;
         let baseline = options.baseline.as_deref().map(StoredCampaign::read);
         let baseline = baseline.transpose()?;
-        let current = start::current_state(&cases, self.campaign.known.as_deref(), targets)?;
+        let (current, known) =
+            start::current_state(&cases, self.campaign.known.as_deref(), targets)?;
         let _held = campaign::claim(self.directory)?;
         let directory = &(self.directory.canonicalize()).map_err(writing(self.directory))?;
         let resume = self.resume_command(directory, &cases);
         let schedule = Schedule::new(&self.campaign, cases, self.shard, targets);
-        let mut state = start::resume_or_archive(directory, current, &schedule, &self.campaign)?;
-        let runner = CampaignRunner::new(directory, (&self.campaign, options), &state, started)?;
+        let mut state =
+            start::resume_or_archive(directory, current, known, &schedule, &self.campaign)?;
+        let runner = CampaignRunner::new(directory, &self.campaign, options, &state, started)?;
         runner.announce(&schedule, &resume);
         let worked = runner.work(&schedule)?;
 
@@ -186,7 +194,8 @@ impl Request<'_> {
 
     /// Moves the flags that decide what is tested into the campaign, which its directory stores.
     fn store_flags(&mut self) {
-        let (campaign, options) = (&mut self.campaign, self.options);
+        let campaign = &mut self.campaign;
+        let options = self.options;
         let flag = |path: &Option<std::path::PathBuf>| path.as_deref().map(campaign::absolute);
         campaign.known = flag(&options.known).or(campaign.known.take());
         campaign.regressions = flag(&options.regressions).or(campaign.regressions.take());

@@ -6,28 +6,26 @@
 mod custom;
 mod run;
 mod text;
+mod workload;
 
+use self::workload::RunWorkload;
 use super::source::{
-    foreign_format, history_in, incomplete_run_warning, open_history, text_history, unknown_format,
+    history_in, incomplete_run_warning, open_history, text_history, unknown_format,
 };
 use crate::args::{CheckArgs, Limit};
 use crate::checks::attach_operations;
-use crate::config::guarantees::Guarantees;
 use crate::failure::Failure;
 use crate::finding::details;
 use crate::output::console::{exit_after_printing, print};
-use crate::plan::{Plan, components};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, check_file};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::format::{EventReader, Format};
-use ordeal_checker::history::Event;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass};
 use ordeal_workloads::internal::checks_at;
-use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, WorkloadName};
 use serde::Serialize;
 use std::fs::Metadata;
@@ -152,9 +150,6 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
     written.map_or_else(|failure| exit.worse(failure.report()), |()| exit)
 }
 
-/// The worker count assumed for a history without a plan. It does not affect the checks.
-const WORKERS: u32 = 10;
-
 /// Returns the warning that the truncated last line, number `line`, was ignored.
 pub(super) fn truncated_line_warning(line: usize) -> String {
     format!("ignored line {line}: the last line is truncated (its writer may have been killed)")
@@ -168,7 +163,8 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         let message = "--loss-window needs the faults of a finished run; pass its directory";
         return Err(Failure::in_file(path, message));
     }
-    let (argument, path) = (path, history_in(path)?);
+    let argument = path;
+    let path = history_in(path)?;
     if let Some(workload) = custom::workload_of(&path, args)? {
         return custom::check(&path, &workload, args);
     }
@@ -179,7 +175,11 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         }
         return check_run_history(&path, &workload, args);
     }
-    if args.level.as_ref().is_some_and(|it| it.single().is_none()) {
+    if args
+        .level
+        .as_ref()
+        .is_some_and(|levels| levels.single().is_none())
+    {
         let reason = "only a run has workloads; give one level, such as --level serializable";
         return Err(invalid_level(&path, reason));
     }
@@ -234,92 +234,6 @@ fn is_run_history(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
 /// Opens a run's history as a stream of events with their line numbers.
 fn open_jsonl(path: &Path) -> Result<EventReader, Failure> {
     open_history(path, Some(Format::Jsonl))
-}
-
-/// The number of events at the start of a history from which its workload is inferred. That is
-/// enough to include every operation type of the workload.
-const INFERENCE_EVENTS: usize = 1_000;
-
-/// The workload of a run, which determines the checks for its history.
-struct RunWorkload {
-    name: WorkloadName,
-    load: Box<dyn Workload>,
-    components: Vec<WorkloadName>,
-    guarantees: Guarantees,
-    is_guessed: bool,
-    /// A note that explains why the `plan.toml` next to the history could not be used.
-    unreadable_plan: Option<String>,
-}
-
-impl RunWorkload {
-    /// Returns the workload of `history`, or `None` if it is not from a run or `args` select a
-    /// model.
-    ///
-    /// The workload comes from `--workload` or from the `plan.toml` next to the history. Without
-    /// either, it is inferred from the operations.
-    fn of(history: &Path, args: &CheckArgs) -> Result<Option<Self>, Failure> {
-        if args.selects_model() || args.workload.is_none() && !is_run_history(history, args)? {
-            return Ok(None);
-        }
-        if let Some(format) = args.workload.and_then(|_| foreign_format(history)) {
-            let message = format!(
-                "--workload applies only to the history of an ordeal run, but this file is in the \
-                 {format} format; omit --workload, or choose the data type with --model"
-            );
-            return Err(Failure::in_file(history, message));
-        }
-        let path = history.with_file_name("plan.toml");
-        let plan = Plan::stored(&path);
-        if let Ok(plan) = &plan
-            && args
-                .workload
-                .is_none_or(|name| name == plan.clients.workload)
-        {
-            return Ok(Some(RunWorkload {
-                name: plan.clients.workload,
-                load: plan.load(),
-                components: plan.components(),
-                guarantees: plan.checks.guarantees.clone(),
-                is_guessed: false,
-                unreadable_plan: None,
-            }));
-        }
-        let error = plan.err().filter(|_| path.exists());
-        let unreadable_plan = error.map(|error| {
-            let error = error.to_string();
-            let cause = error.lines().next().unwrap_or_default();
-            format!("ignored the plan next to the history: {cause}")
-        });
-        let name = match args.workload {
-            Some(name) => Some(name),
-            None => infer_workload(history)?,
-        };
-        Ok(name.map(|name| RunWorkload {
-            name,
-            load: name.build(WORKERS),
-            components: components(name, None),
-            guarantees: Guarantees::default(),
-            is_guessed: args.workload.is_none(),
-            unreadable_plan,
-        }))
-    }
-}
-
-/// Infers the workload from the first operations of `history`.
-fn infer_workload(history: &Path) -> Result<Option<WorkloadName>, Failure> {
-    let mut events = open_jsonl(history)?;
-    let Some(first) = events.next() else {
-        return Ok(None);
-    };
-    let (_, first) = first.map_err(|source| Failure::in_file(history, source))?;
-    // The checks report malformed lines later.
-    let others = events
-        .flatten()
-        .take(INFERENCE_EVENTS)
-        .map(|(_, event)| event);
-    let first: Vec<Event> = [first].into_iter().chain(others).collect();
-    let writes = || first.iter().any(|event| event.f == "write");
-    Ok(WorkloadName::infer(&first).or_else(|| writes().then_some(WorkloadName::MIXED)))
 }
 
 /// Returns the search budget that `--budget` specifies.
@@ -384,11 +298,14 @@ fn check_run_history(
     args: &CheckArgs,
 ) -> Result<CheckedFile, Failure> {
     let guarantees = &workload.guarantees;
-    let (budget, checks) = (budget(args), checks_at(&*workload.load, &guarantees.levels));
+    let budget = budget(args);
+    let checks = checks_at(&*workload.load, &guarantees.levels);
     let ignored_window = guarantees.loss_window.map(|window| {
         format!("the plan's loss window of {window} applies only if the run directory is checked")
     });
-    let (mut results, mut events, mut torn_line) = (Vec::new(), 0, None);
+    let mut results = Vec::new();
+    let mut events = 0;
+    let mut torn_line = None;
     for group in checks.chunks(checks_per_pass(checks.len(), estimate_events(path))) {
         // Return the memory of the previous checks to the OS, which matters for long histories.
         release_free_memory();

@@ -50,14 +50,15 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     };
     for directory in &directories {
         match orphaned_resources(directory) {
-            Ok(left) => left.iter().for_each(|one| remover.remove_orphan(one)),
+            Ok(left) => left.iter().for_each(|orphan| remover.remove_orphan(orphan)),
             Err(why) => remover.report_failure(&why),
         }
     }
     for check in checks {
         remover.remove_orphan(&OrphanedResource::Directory(check));
     }
-    let (removed, failed) = (remover.removed, remover.failed);
+    let removed = remover.removed;
+    let failed = remover.failed;
     if remover.is_dry {
         print_error_line(format_args!("{removed} leftovers would be removed"));
     } else {
@@ -66,7 +67,9 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     if args.runs && runs.exists() {
         retention::prune(&runs, &directories, args, &mut remover);
     }
-    if let Some(cache) = Cache::locate().filter(|_| args.images) {
+    if args.images
+        && let Some(cache) = Cache::locate()
+    {
         for entry in cache.entries() {
             remover.remove(&printable::path(&entry), || cache.remove(&entry));
         }
@@ -97,7 +100,9 @@ impl Remover {
             Err(error) => self.report_failure(&format!("cannot remove {label}: {error}")),
         }
         let is_removed = removed.unwrap_or(false);
-        self.removed += usize::from(is_removed);
+        if is_removed {
+            self.removed += 1;
+        }
         is_removed
     }
 
@@ -170,7 +175,7 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
     }
     let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
     let mark = processes.mark.and_then(Mark::from_number);
-    let mark = mark.filter(|it| it.is_in_use());
+    let mark = mark.filter(|mark| mark.is_in_use());
     left.extend(mark.map(OrphanedResource::Marked));
     let is_elsewhere =
         left.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
@@ -192,7 +197,7 @@ fn is_running(processes: &RunProcesses) -> bool {
     let is_outer = |pid: u32| {
         let own = status(pid, "NSpid:").and_then(|pids| pids.last().copied());
         own == Some(processes.outer.pid)
-            && ProcessIdentity::of(pid).is_some_and(|it| it.at == processes.outer.at)
+            && ProcessIdentity::of(pid).is_some_and(|process| process.at == processes.outer.at)
     };
     let parent = || status(init_of(processes)?, "PPid:")?.first().copied();
     ProcessIdentity::of(processes.outer.pid) == Some(processes.outer)
@@ -208,7 +213,7 @@ fn init_of(processes: &RunProcesses) -> Option<u32> {
         let is_inside = link.is_ok_and(|link| link.as_os_str() == processes.pid_namespace.as_str());
         is_inside
             && status(*pid, "NSpid:").is_some_and(|pids| pids.last() == Some(&1))
-            && ProcessIdentity::of(*pid).is_some_and(|it| it.at == processes.init_at)
+            && ProcessIdentity::of(*pid).is_some_and(|process| process.at == processes.init_at)
     })
 }
 

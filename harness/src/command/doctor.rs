@@ -161,7 +161,9 @@ pub(super) fn row_text(row: &Row) -> String {
         Some(Backend::Iptables) => ("iptables".to_owned(), row.subject() + ": "),
         _ => (row.subject(), String::new()),
     };
-    let (mechanism, probe, margin) = (row.mechanism, &row.probe, " ".repeat(16));
+    let mechanism = row.mechanism;
+    let probe = &row.probe;
+    let margin = " ".repeat(16);
     let fix = row
         .remedy()
         .map(|remedy| format!("\n{margin}fix: {remedy}"));
@@ -239,7 +241,8 @@ mod tests {
     fn failed_row_shows_reason_and_remedy() {
         let error = "TUN devices are not available\nrun `sudo modprobe tun`";
         let mut row = row(FaultClass::Kill, Err(error));
-        (row.mechanism, row.probe) = ("SIGKILL", "kill a process".into());
+        row.mechanism = "SIGKILL";
+        row.probe = "kill a process".into();
         insta::assert_snapshot!(row_text(&row));
     }
 }

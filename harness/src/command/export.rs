@@ -25,7 +25,8 @@ pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     };
     let ahead = reading.by_ref().take(LOOKAHEAD).map(event);
     let ahead: Vec<Event> = ahead.collect::<Result<_, _>>()?;
-    let (is_empty, mut lines) = (ahead.is_empty(), EdnLines::with_lookahead(&ahead));
+    let is_empty = ahead.is_empty();
+    let mut lines = EdnLines::with_lookahead(&ahead);
     let mut ahead = ahead.into_iter().map(Ok);
     let mut output = BufWriter::new(io::stdout().lock());
     while let Some(event) = ahead.next().or_else(|| reading.next().map(event)) {

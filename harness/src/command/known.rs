@@ -37,7 +37,8 @@ pub(super) fn listed(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry
 
 /// Like [`listed`], without the entries that have expired.
 pub(super) fn applicable(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry>, Failure> {
-    let (mut entries, today) = (listed(plan, named)?, Date::today());
+    let mut entries = listed(plan, named)?;
+    let today = Date::today();
     entries.retain(|entry| !entry.has_expired(&today));
     Ok(entries)
 }

@@ -20,7 +20,9 @@ pub(crate) fn list(theme: Option<&str>, targets: &Targets) -> Exit {
 fn all(targets: &Targets) -> String {
     let mut out = section("targets", targets.iter().map(|t| (t.name(), t.summary())));
     let systems: Vec<Description> = built_in_systems(targets).collect();
-    let needs = systems.iter().map(|one| (&one.name, one.describe()));
+    let needs = systems
+        .iter()
+        .map(|system| (&system.name, system.describe()));
     out += &section("built-in systems and their requirements", needs);
     for system in systems.iter().filter(|system| !system.options.is_empty()) {
         let options = system.options.iter();
@@ -43,7 +45,7 @@ fn all(targets: &Targets) -> String {
     );
     let themes = plan::built_in_themes()
         .into_iter()
-        .map(|it| (it.name, it.summary));
+        .map(|theme| (theme.name, theme.summary));
     out += &section("themes (`ordeal list NAME` prints one)", themes);
     out += &section("scenarios", plan::summaries());
     for target in targets.iter() {
@@ -80,7 +82,9 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
         .map(|target| (target.name().to_owned(), target.serves()));
     let built_in_systems = built_in_systems(targets).map(|system| (system.name, system.workloads));
     let all = own.chain(built_in_systems).map(|(name, served)| {
-        let can_run = |it: &WorkloadName| served.contains(it) || it.is_mix() && served.len() > 1;
+        let can_run = |workload: &WorkloadName| {
+            served.contains(workload) || workload.is_mix() && served.len() > 1
+        };
         let workloads = WorkloadName::all().filter(can_run);
         (name, workloads.collect())
     });

@@ -35,7 +35,8 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
     let find = |wanted: &String| {
         let is_wanted = |name: &&String| *name == wanted || name.strip_prefix('n') == Some(wanted);
         known.iter().find(is_wanted).cloned().ok_or_else(|| {
-            let (wanted, known) = (printable::line(wanted), known.join(" "));
+            let wanted = printable::line(wanted);
+            let known = known.join(" ");
             Failure::usage(format!(
                 "--node {wanted}: the nodes with a log are [{known}]"
             ))
@@ -54,20 +55,24 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
         print_error_line(format_args!("ordeal: {problem}, so they are not merged"));
     }
     let during = args.around.map_or(Time(0)..Time(u64::MAX), |time| {
-        let (time, within) = (nanos(time), nanos(args.within));
+        let time = nanos(time);
+        let within = nanos(args.within);
         Time(time.saturating_sub(within))..Time(time.saturating_add(within).saturating_add(1))
     });
     let is_shown = |entry: &&Entry| {
         nodes.is_empty()
             || entry
                 .node()
-                .is_none_or(|node| nodes.iter().any(|it| it == node))
+                .is_none_or(|node| nodes.iter().any(|wanted| wanted == node))
     };
     let print_slice = |slice: Range<Time>| {
         let lines = logs.lines(&slice);
-        let events = events.iter().filter(|it| slice.contains(&it.time));
+        let events = events.iter().filter(|event| slice.contains(&event.time));
         let entries = merged(lines, &names, events.cloned());
-        let lines = entries.iter().filter(is_shown).map(|it| format!("{it}\n"));
+        let lines = entries
+            .iter()
+            .filter(is_shown)
+            .map(|entry| format!("{entry}\n"));
         print(&lines.collect::<String>())
     };
     let mut printed = Ok(());
@@ -94,7 +99,7 @@ fn events(path: &Path) -> (Vec<Entry>, NodeNames) {
         Ok((events, run.evidence.plan.node_names()))
     };
     let read = is_finished(path).then(read);
-    read.and_then(|it| it.map_err(Failure::report).ok())
+    read.and_then(|result| result.map_err(Failure::report).ok())
         .unwrap_or_default()
 }
 

@@ -22,9 +22,14 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
         Ok(draft) => draft,
         Err(failure) => return failure.report().code().into(),
     };
-    (run_args.results, run_args.dry_run) = (args.results.clone(), args.dry_run);
+    run_args.results.clone_from(&args.results);
+    run_args.dry_run = args.dry_run;
     // Many published command lines have this typo.
-    if let Some(argument) = args.arguments.iter().find(|it| it.starts_with(['–', '—'])) {
+    if let Some(argument) = args
+        .arguments
+        .iter()
+        .find(|argument| argument.starts_with(['–', '—']))
+    {
         print_error_line(format_args!(
             "ordeal: warning: {argument} starts with a dash instead of a hyphen, so it is not a \
              flag but an argument of the node"
@@ -38,7 +43,9 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
     }
     run_args.runs = Some(args.jepsen.test_count);
     let options = &mut run_args.campaign;
-    (options.shard, options.jobs, options.stop_at_first) = (Some(Shard::ALL), Some(1), true);
+    options.shard = Some(Shard::ALL);
+    options.jobs = Some(1);
+    options.stop_at_first = true;
     let exit = campaign::many(&run_args, targets);
     exit.unwrap_or_else(Failure::report).code().into()
 }

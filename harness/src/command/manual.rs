@@ -28,7 +28,8 @@ pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
 
 /// Writes a man page for the program and for each subcommand.
 pub(crate) fn man(args: &ManArgs) -> Result<Exit, Failure> {
-    let (dir, shown) = (&args.dir, printable::path(&args.dir));
+    let dir = &args.dir;
+    let shown = printable::path(&args.dir);
     let unwritten = |error| Failure::harness(format!("cannot write man pages to {shown}: {error}"));
     fs::create_dir_all(dir).map_err(unwritten)?;
     clap_mangen::generate_to(Cli::command(), dir).map_err(unwritten)?;
@@ -47,7 +48,9 @@ impl NameCompletions<'_> {
         let args = command.get_arguments().filter(|arg| !arg.is_hide_set());
         let parts = command.get_subcommands().filter(|part| !part.is_hide_set());
         // Visible flags require this group. The others may contain hidden flags.
-        let groups = command.get_groups().filter(|it| it.get_id() == "many");
+        let groups = command
+            .get_groups()
+            .filter(|group| group.get_id() == "many");
         Command::new(command.get_name().to_owned())
             .about(command.get_about().cloned().unwrap_or_default())
             .args(args.map(|arg| self.named(command, arg)))
@@ -59,7 +62,7 @@ impl NameCompletions<'_> {
         let is_scenario = command.get_name() == "scenario";
         let names: Vec<String> = match arg.get_id().as_str() {
             "workload" => owned(names::workloads()),
-            "nemesis" => owned(names::nemeses().chain(plan::THEMES.iter().map(|it| it.0))),
+            "nemesis" => owned(names::nemeses().chain(plan::THEMES.iter().map(|theme| theme.0))),
             "defects" => {
                 let defects = self.targets.iter().flat_map(|target| target.defects());
                 owned(defects.map(|(name, _)| name))

@@ -22,7 +22,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let parts = parts.collect::<Result<Vec<_>, _>>()?;
     let first = parts.first().expect("clap requires a directory");
     for (path, part) in args.parts.iter().zip(&parts) {
-        require_same_campaign((&args.parts[0], first), (path, part))?;
+        require_same_campaign(&args.parts[0], first, path, part)?;
     }
     let baseline = args.baseline.as_deref().map(StoredCampaign::read);
     let baseline = baseline.transpose()?;
@@ -68,16 +68,20 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
 /// Checks that two shards, each with the path that names it, have the same runs and tested the same
 /// source. They may have compiled it separately, so a different digest only gets a note.
 fn require_same_campaign(
-    (first_path, first): (&Path, &StoredCampaign),
-    (path, part): (&Path, &StoredCampaign),
+    first_path: &Path,
+    first: &StoredCampaign,
+    path: &Path,
+    part: &StoredCampaign,
 ) -> Result<(), Failure> {
-    let (first_shown, shown) = (printable::path(first_path), printable::path(path));
+    let first_shown = printable::path(first_path);
+    let shown = printable::path(path);
     if part.cases.is_empty() {
         let list = printable::path(&path.join(CASES));
         let why = format!("{list} lists no runs; run that shard again");
         return Err(Failure::usage(why));
     }
-    let (builds, other_builds) = (&first.state.builds, &part.state.builds);
+    let builds = &first.state.builds;
+    let other_builds = &part.state.builds;
     if builds.is_empty() != other_builds.is_empty() {
         return Err(Failure::usage(format!(
             "only one of {first_shown} and {shown} recorded its build; run all shards with the \
@@ -112,7 +116,7 @@ fn incomplete(missing: usize, skipped: usize) -> Option<String> {
     ];
     let reasons = reasons.into_iter().filter(|(runs, _)| *runs > 0);
     let reasons = reasons.map(|(runs, reason)| format!("{} {reason}", counted(runs, "run")));
-    reasons.reduce(|one, other| format!("{one}, and {other}"))
+    reasons.reduce(|joined, other| format!("{joined}, and {other}"))
 }
 
 /// Returns the relative path from `from` to `to`, both of which must be absolute.

@@ -101,7 +101,7 @@ fn remaining(job: &[MutantRun], done: &[MutantOutcome], time_ms: u64) -> Vec<Mut
     let hits: Vec<_> = job
         .iter()
         .filter_map(outcome)
-        .filter(|one| one.has_found())
+        .filter(|outcome| outcome.has_found())
         .collect();
     let is_settled = |run: &MutantRun| hits.iter().any(|hit| hit.black_box || !run.black_box);
     let open = job
@@ -219,7 +219,8 @@ impl MutantRunner<'_> {
         let open = jobs.iter().map(|job| remaining(job, &done, self.time_ms));
         let open: Vec<_> = open.filter(|job| !job.is_empty()).collect();
         let runs = jobs.concat();
-        let is_done = |run: &&MutantRun| done.iter().any(|one| one.is_of(run, self.time_ms));
+        let is_done =
+            |run: &&MutantRun| done.iter().any(|outcome| outcome.is_of(run, self.time_ms));
         let reused = runs.iter().filter(is_done).count();
         if reused > 0 {
             print_error_line(format_args!(

@@ -26,7 +26,8 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
 /// verdict is used as it is; the run is checked only if it has none.
 pub(super) fn regenerate(path: &Path) -> Result<String, Failure> {
     let (opened, verdict) = open_with_verdict(path)?;
-    let (dir, evidence) = (&opened.directory, &opened.evidence);
+    let dir = &opened.directory;
+    let evidence = &opened.evidence;
     let text = with_report(dir, evidence, &verdict, |report| {
         store(dir, &verdict, report).map(|()| report::text(report))
     });

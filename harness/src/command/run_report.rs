@@ -38,7 +38,7 @@ pub(crate) fn publish(
         let alone = verdict
             .episode
             .as_ref()
-            .and_then(|it| evidence.plan.with_only_episode(it.number));
+            .and_then(|episode| evidence.plan.with_only_episode(episode.number));
         let alone = alone.map_or(Ok(()), |plan| {
             dir.write("episode.toml", plan.to_toml().as_bytes())
         });
@@ -67,19 +67,21 @@ pub(super) fn with_report<T>(
     verdict: &Verdict,
     render: impl FnOnce(&Report<'_>) -> T,
 ) -> Result<T, HistoryError> {
-    let (record, mut names) = (&evidence.record, evidence.plan.node_names());
+    let record = &evidence.record;
+    let mut names = evidence.plan.node_names();
     let mut verdict = verdict.clone();
     if verdict.groups.is_empty() {
         verdict.groups = groups(&verdict, evidence, || evidence.history.events(), None)?;
     }
     let verdict = &verdict.with_names(&mut names);
-    let (observations, steps) = (names.apply(&evidence.cluster), names.apply(&evidence.steps));
+    let observations = names.apply(&evidence.cluster);
+    let steps = names.apply(&evidence.steps);
     let clocks = names.apply(&evidence.clocks);
     let faults = FaultView::all(record).into_iter();
     let faults = Vec::from_iter(faults.map(|fault| fault.with_names(&names)));
     let topology = evidence.plan.topology();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
-        .map(|node| node_view((node, names.of(node)), &topology, dir, record))
+        .map(|node| node_view(node, names.of(node), &topology, dir, record))
         .collect();
     let path = display_path(dir.path());
     let program = shell_quote(match record.rerun.program.as_str() {
@@ -182,16 +184,20 @@ fn display_path(path: &Path) -> String {
 }
 
 fn node_view(
-    (node, name): (Node, String),
+    node: Node,
+    name: String,
     topology: &Topology,
     dir: &RunDirectory,
     record: &RunRecord,
 ) -> NodeView {
-    let deaths = record.deaths.iter().filter(|it| it.death.node == node);
-    let exits = deaths.map(|it| NodeExit {
-        time: it.time,
-        how: describe_exit(&it.death),
-        is_excused: Symptom::Exit(&it.death).is_excused(&record.faults, it.time),
+    let deaths = record
+        .deaths
+        .iter()
+        .filter(|recorded| recorded.death.node == node);
+    let exits = deaths.map(|recorded| NodeExit {
+        time: recorded.time,
+        how: describe_exit(&recorded.death),
+        is_excused: Symptom::Exit(&recorded.death).is_excused(&record.faults, recorded.time),
     });
     NodeView {
         restarts: restarts(node, record),

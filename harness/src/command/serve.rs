@@ -41,7 +41,8 @@ type HttpError = (StatusCode, String);
 
 /// Serves the results directory until the process is terminated.
 pub(crate) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
-    let (path, port) = (printable::path(&args.results), args.port);
+    let path = printable::path(&args.results);
+    let port = args.port;
     let unreadable = |error| Failure::usage(format!("cannot read {path}: {error}; see --results"));
     let results = args.results.canonicalize().map_err(unreadable)?;
     let runtime = tokio::runtime::Runtime::new();
@@ -171,7 +172,8 @@ async fn file(
     State(results): State<Arc<ResultsDir>>,
     At(path): At<String>,
 ) -> Result<Response, HttpError> {
-    let (listed, name) = (results.clone(), path.clone());
+    let listed = results.clone();
+    let name = path.clone();
     if let Some(listing) = run_blocking(move || Ok(listed.listing(&name))).await? {
         return Ok(Html(listing_page(&listing)).into_response());
     }

@@ -38,7 +38,7 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     };
     let found = directories.iter().find_map(inside);
     let found = found.or_else(|| dated_directories(path).iter().find_map(inside));
-    if let Some(name) = found.as_ref().and_then(|it| it.strip_prefix(path).ok()) {
+    if let Some(name) = found.as_ref().and_then(|file| file.strip_prefix(path).ok()) {
         confined::inside(path, name)?;
     }
     found.ok_or_else(|| {
@@ -71,7 +71,7 @@ fn dated_directories(path: &Path) -> Vec<PathBuf> {
     };
     let dated = entries.filter(is_dated).map(|entry| entry.path());
     let mut dated: Vec<PathBuf> = dated.filter(|path| path.is_dir()).collect();
-    dated.sort_unstable_by(|one, other| other.cmp(one));
+    dated.sort_unstable_by(|entry, other| other.cmp(entry));
     dated
 }
 
@@ -139,7 +139,9 @@ pub(super) fn foreign_format(path: &Path) -> Option<Format> {
         let mut events = EventReader::open(BufReader::new(file), format).ok()??;
         events.next()?.ok().map(|_| events.format())
     };
-    starts_with_event(None).filter(|_| starts_with_event(Some(Format::Jsonl)).is_none())
+    let detected = starts_with_event(None)?;
+    let is_native = starts_with_event(Some(Format::Jsonl)).is_some();
+    if is_native { None } else { Some(detected) }
 }
 
 #[cfg(test)]

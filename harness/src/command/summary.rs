@@ -56,7 +56,8 @@ mod tests {
         let (cases, outcomes) = sample();
         let directory = Path::new("/dev/null/campaign");
         let ended = |count: usize| {
-            let (summary, state) = (Summary::of(&cases[..count], &outcomes), State::default());
+            let summary = Summary::of(&cases[..count], &outcomes);
+            let state = State::default();
             publish(
                 directory,
                 &CampaignView::new("x", &summary, &state, None),

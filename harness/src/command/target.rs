@@ -91,7 +91,11 @@ fn client_command(language: Language) -> &'static str {
 fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
-    let remove_missing = || missing.iter().for_each(|it| drop(fs::remove_dir(it)));
+    let remove_missing = || {
+        for created in &missing {
+            drop(fs::remove_dir(created));
+        }
+    };
     // A path such as `absent/..` leads to an existing directory only once it is created.
     let created = fs::create_dir_all(directory).and_then(|()| match directory.read_dir()?.next() {
         None => Ok(()),
@@ -121,7 +125,11 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
         Failure::usage(format!("cannot write to {}: {error}", args.dir.display()))
     };
     // This precedes the conversion, which may pull images.
-    if args.dir.read_dir().is_ok_and(|mut it| it.next().is_some()) {
+    if args
+        .dir
+        .read_dir()
+        .is_ok_and(|mut entries| entries.next().is_some())
+    {
         return Err(unwritable(io::Error::other(NOT_EMPTY)));
     }
     let dir = args.dir.canonicalize().unwrap_or_else(|_| args.dir.clone());
@@ -140,14 +148,15 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
     if let Some(from) = &args.from {
         let starter = || Client::starter(client_command(args.client));
         let client = args.like.as_deref().map_or_else(starter, Client::built_in);
-        import = conversion::convert((from, &args.serves), name, &client, &mut files)?;
+        import = conversion::convert(from, &args.serves, name, &client, &mut files)?;
     }
     // Every run has this module. The copy is for editors and type checkers.
     if files.iter().any(|(_, text)| text.contains("ordeal_client")) {
         files.push((PYTHON_MODULE.0, PYTHON_MODULE.1.to_owned()));
     }
     create(&args.dir, &files, &import).map_err(unwritable)?;
-    let (report, has_client) = (conversion::report(&import), !import.has_test_commands);
+    let report = conversion::report(&import);
+    let has_client = !import.has_test_commands;
     // A name without a slash would be taken for a built-in target, and a leading dash for a flag.
     let path = if names::is_path(&args.dir.to_string_lossy()) {
         args.dir.clone()
@@ -180,7 +189,10 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     };
     draft.read_files()?;
     let description = draft.system.clone().or_else(|| built_in(&args.target));
-    if description.as_ref().is_some_and(|it| it.test_commands) {
+    if description
+        .as_ref()
+        .is_some_and(|system| system.test_commands)
+    {
         return Err(Failure::usage(format!(
             "{} has test commands, and no client to check; use `ordeal run`",
             args.target
@@ -214,7 +226,9 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut failures = 0;
     let mut print_result = |inspection: InspectionResult| {
-        failures += usize::from(inspection.result.is_err());
+        if inspection.result.is_err() {
+            failures += 1;
+        }
         let (mark, detail) = match &inspection.result {
             Ok(detail) => ("ok   ", detail),
             Err(detail) => ("WRONG", detail),
@@ -290,7 +304,8 @@ mod tests {
 
     #[test]
     fn failure_to_write_leaves_no_directory() {
-        let (directory, mut import) = (tempfile::tempdir().unwrap(), Import::default());
+        let directory = tempfile::tempdir().unwrap();
+        let mut import = Import::default();
         let absent = crate::target::compose::Contents::Copy(directory.path().join("absent"));
         import.files.insert("mounts/a".to_owned(), absent);
         let files = starter("new", Language::Python);

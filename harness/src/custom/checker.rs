@@ -99,10 +99,12 @@ impl Checker {
         let lines = output.lines().filter(|line| !line.trim().is_empty());
         let convert = |line: &str| {
             let parsed = serde_json::from_str(line).map_err(|error| error.to_string());
-            parsed.and_then(|one| self.finding(one)).map_err(|why| {
-                let problem = format!("printed the invalid finding {}: {why}", shown(line));
-                self.program.error(problem)
-            })
+            parsed
+                .and_then(|printed| self.finding(printed))
+                .map_err(|why| {
+                    let problem = format!("printed the invalid finding {}: {why}", shown(line));
+                    self.program.error(problem)
+                })
         };
         let findings = lines.map(convert).collect::<Result<Vec<_>, _>>()?;
         match findings.len() {
@@ -117,11 +119,14 @@ impl Checker {
         if printed.validity == Validity::Valid && !printed.anomalies.is_empty() {
             return Err("a valid finding cannot have anomalies".to_owned());
         }
-        let (fields, text) = (&printed.details, &*printed.summary);
+        let fields = &printed.details;
+        let text = &*printed.summary;
         let mut finding = Finding::new("checker", printed.validity, &Worded { fields, text });
-        (finding.property, finding.counts) = (printed.property, printed.counts);
+        finding.property = printed.property;
+        finding.counts = printed.counts;
         for printed in printed.anomalies {
-            let (fields, text) = (&printed.details, &*printed.message);
+            let fields = &printed.details;
+            let text = &*printed.message;
             if printed.kind.is_empty() || text.is_empty() {
                 return Err("`kind` and `message` must not be empty".to_owned());
             }

@@ -38,7 +38,8 @@ impl<'a> Checks<'a> {
             && event.key.is_none()
             && let Some([key, value]) = event.value.as_array_mut().map(Vec::as_mut_slice)
         {
-            (event.key, event.value) = (Some(key.take()), value.take());
+            event.key = Some(key.take());
+            event.value = value.take();
         }
         event
     }
@@ -62,7 +63,9 @@ impl<'a> Checks<'a> {
     pub(crate) fn finish(self, budget: &Budget) -> Result<Vec<(Axis, CheckResult)>, CustomError> {
         let findings = self.checker.map(Checker::finish).transpose()?;
         let findings = findings.into_iter().flatten();
-        let mut results: Vec<_> = findings.map(|(axis, one)| (axis, one.into())).collect();
+        let mut results: Vec<_> = findings
+            .map(|(axis, finding)| (axis, finding.into()))
+            .collect();
         if let Some(search) = self.search {
             results.push((Axis::Consistency, search.finish(self.definition, budget)?));
         }

@@ -89,9 +89,8 @@ impl Definition {
     /// # Errors
     /// The first invalid value.
     pub(crate) fn validate(&self) -> Result<(), String> {
-        let (name, is_allowed) = (&self.name, |c: char| {
-            c.is_ascii_alphanumeric() || "-_.".contains(c)
-        });
+        let name = &self.name;
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         if !(1..=64).contains(&name.len()) || !name.chars().all(is_allowed) {
             return Err(format!(
                 "name must consist of 1 to 64 letters, digits, `-`, `_` and `.`, got {name:?}"
@@ -106,7 +105,9 @@ impl Definition {
             return Err("nothing checks the history; add a `checker`, a `model` or both".into());
         }
         if !TIMEOUT.contains(&self.timeout) {
-            let (min, max, timeout) = (TIMEOUT.start(), TIMEOUT.end(), self.timeout);
+            let min = TIMEOUT.start();
+            let max = TIMEOUT.end();
+            let timeout = self.timeout;
             return Err(format!(
                 "timeout must be between {min} and {max}, got {timeout}"
             ));

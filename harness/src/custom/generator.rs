@@ -81,7 +81,10 @@ impl Shared {
         requests: impl IntoIterator<Item = Value>,
         convert: impl Fn(R) -> Result<T, String>,
     ) -> Vec<T> {
-        let lines: String = requests.into_iter().map(|one| format!("{one}\n")).collect();
+        let lines: String = requests
+            .into_iter()
+            .map(|request| format!("{request}\n"))
+            .collect();
         // This moves the other tasks of the calling thread to another one.
         tokio::task::block_in_place(|| {
             let mut slot = self.program.lock();
@@ -123,7 +126,7 @@ impl Shared {
     fn requests(&self, operations: Vec<Operation>) -> Result<Vec<Request>, String> {
         operations
             .into_iter()
-            .map(|one| self.request(one))
+            .map(|response| self.request(response))
             .collect()
     }
 }
@@ -133,15 +136,20 @@ struct CustomWorkload(Arc<Shared>);
 impl Workload for CustomWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut seeds = seed::derive(seed, "custom", worker.into());
-        let (shared, mut count, mut fetched) = (self.0.clone(), 0, VecDeque::new());
+        let shared = self.0.clone();
+        let mut count = 0;
+        let mut fetched = VecDeque::new();
         Box::new(move || {
             if fetched.is_empty() {
                 let requests = (count + 1..=count + BATCH).map(|count| {
-                    let (seed, unique) = (seeds.next_u32(), unique(worker, count));
+                    let seed = seeds.next_u32();
+                    let unique = unique(worker, count);
                     json!({"type": "next", "seed": seed, "worker": worker, "count": count,
                            "unique": unique})
                 });
-                fetched = shared.call(requests, |one| shared.request(one)).into();
+                fetched = shared
+                    .call(requests, |response| shared.request(response))
+                    .into();
                 count += BATCH;
             }
             fetched.pop_front().unwrap_or_else(placeholder)
@@ -149,13 +157,14 @@ impl Workload for CustomWorkload {
     }
 
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
-        let (shared, mut all) = (self.0.clone(), self.generator(seed, worker));
+        let shared = self.0.clone();
+        let mut all = self.generator(seed, worker);
         let reads = move || {
             let Definition { name, reads, .. } = &shared.definition;
             let requests = std::iter::repeat_with(|| all.next_request()).take(WRITES_MAX);
             let mut requests = requests.take_while(|_| shared.error.get().is_none());
             requests
-                .find(|one| reads.contains(one.f))
+                .find(|request| reads.contains(request.f))
                 .unwrap_or_else(|| {
                     drop(shared.error.set(CustomError::Program(format!(
                         "the generator of workload {name} emitted none of the `reads` {reads:?} in \
@@ -171,7 +180,7 @@ impl Workload for CustomWorkload {
         let mut generator = self.generator(0, 0);
         let requests = std::iter::repeat_with(|| generator.next_request()).take(SAMPLE);
         requests
-            .map(|one| self.0.kinds.kind(one.f, &one.value))
+            .map(|request| self.0.kinds.kind(request.f, &request.value))
             .collect()
     }
 

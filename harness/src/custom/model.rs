@@ -217,7 +217,10 @@ impl Model for ProgramModel<'_> {
     }
 
     fn state_bytes(&self, states: &Vec<Json>) -> usize {
-        states.iter().map(|one| one.len() + ENTRY_BYTES / 2).sum()
+        states
+            .iter()
+            .map(|state| state.len() + ENTRY_BYTES / 2)
+            .sum()
     }
 
     fn describe(&self, op: &Op, ret: Option<&usize>) -> String {

@@ -64,10 +64,16 @@ pub(super) struct Program {
     name: String,
     timeout: Span,
     child: Child,
-    /// The output that has not been returned yet, and the length of its part without a newline.
-    output: (VecDeque<u8>, usize),
-    /// The end of stderr, the length of its part that was not passed on, and the total length.
-    stderr: (Vec<u8>, usize, usize),
+    /// The output that has not been returned yet.
+    output: VecDeque<u8>,
+    /// The number of bytes at the start of `output` that are known to hold no newline.
+    scanned: usize,
+    /// The end of stderr.
+    stderr_tail: Vec<u8>,
+    /// The number of bytes of stderr that were not passed on.
+    stderr_unprinted: usize,
+    /// The number of bytes of stderr that were read.
+    stderr_total: usize,
     _group: Group,
     _directory: TemporaryDirectory,
 }
@@ -104,7 +110,8 @@ impl Program {
             let dir = std::path::absolute(directory.path())?;
             definition.install(&dir)?;
             let fill = |text| template::fill(text, |_| dir.display().to_string());
-            let (group, mut process) = (Group::new()?, Command::new(fill(&command[0])));
+            let group = Group::new()?;
+            let mut process = Command::new(fill(&command[0]));
             process.args(command[1..].iter().map(|text| fill(text)));
             process.env("PATH", search_path()).current_dir(&dir);
             process.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -127,8 +134,11 @@ impl Program {
             name,
             timeout: definition.timeout,
             child,
-            output: Default::default(),
-            stderr: Default::default(),
+            output: VecDeque::new(),
+            scanned: 0,
+            stderr_tail: Vec::new(),
+            stderr_unprinted: 0,
+            stderr_total: 0,
             _group: group,
             _directory: directory,
         };
@@ -163,14 +173,15 @@ impl Program {
             let line = self.line(during)?;
             let parsed = serde_json::from_str(&line).map_err(|error| error.to_string());
             responses.push(parsed.and_then(&mut convert).map_err(|why| {
-                let (line, request) = (shown(&line), shown(request));
+                let line = shown(&line);
+                let request = shown(request);
                 self.error(format_args!(
                     "printed {line} in response to {request}: {why}"
                 ))
             })?);
         }
-        if !self.output.0.is_empty() {
-            let surplus = String::from_utf8_lossy(self.output.0.make_contiguous()).into_owned();
+        if !self.output.is_empty() {
+            let surplus = String::from_utf8_lossy(self.output.make_contiguous()).into_owned();
             return Err(self.unrequested(&surplus));
         }
         Ok(responses)
@@ -187,7 +198,9 @@ impl Program {
     /// Writes `input`, or discards it if the program has closed its stdin.
     pub(super) fn send(&mut self, mut input: &[u8]) -> Result<(), CustomError> {
         let deadline = Instant::now() + self.timeout.0;
-        while let Some(stdin) = self.child.stdin.as_mut().filter(|_| !input.is_empty()) {
+        while !input.is_empty()
+            && let Some(stdin) = self.child.stdin.as_mut()
+        {
             match stdin.write(input) {
                 Ok(count) => input = &input[count..],
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => self.child.stdin = None,
@@ -199,15 +212,19 @@ impl Program {
 
     /// Closes stdin, and returns the remaining output. The program must exit successfully.
     pub(super) fn finish(&mut self) -> Result<String, CustomError> {
-        let (deadline, during) = (Instant::now() + self.timeout.0, "at the end of its input");
+        let deadline = Instant::now() + self.timeout.0;
+        let during = "at the end of its input";
         self.child.stdin = None;
         while self.child.stdout.is_some() {
             self.wait(deadline, false, &during)?;
         }
-        if !self.exit_status(deadline).is_some_and(|it| it.success()) {
+        if !self
+            .exit_status(deadline)
+            .is_some_and(|status| status.success())
+        {
             return Err(self.exited(&during));
         }
-        let output = String::from_utf8_lossy(self.output.0.make_contiguous());
+        let output = String::from_utf8_lossy(self.output.make_contiguous());
         Ok(output.trim().to_owned())
     }
 
@@ -215,12 +232,13 @@ impl Program {
     fn line(&mut self, during: impl Display) -> Result<String, CustomError> {
         let deadline = Instant::now() + self.timeout.0;
         loop {
-            let (output, scanned) = &mut self.output;
-            if let Some(end) = output.range(*scanned..).position(|byte| *byte == b'\n') {
-                let line: Vec<u8> = output.drain(..=std::mem::take(scanned) + end).collect();
+            let output = &mut self.output;
+            if let Some(end) = output.range(self.scanned..).position(|byte| *byte == b'\n') {
+                let line: Vec<u8> = output.drain(..=self.scanned + end).collect();
+                self.scanned = 0;
                 return Ok(String::from_utf8_lossy(&line).into_owned());
             }
-            *scanned = output.len();
+            self.scanned = output.len();
             if self.child.stdout.is_none() {
                 return Err(self.exited(&during));
             }
@@ -248,7 +266,7 @@ impl Program {
         }
         let polled = self.read(left, is_writing);
         polled.map_err(|error| self.error(format_args!("cannot be read: {error}")))?;
-        if self.output.0.len() > OUTPUT_BYTES_MAX {
+        if self.output.len() > OUTPUT_BYTES_MAX {
             let limit = OUTPUT_BYTES_MAX >> 20;
             return Err(self.error(format_args!("printed more than {limit} MiB {during}")));
         }
@@ -258,7 +276,11 @@ impl Program {
     /// Blocks until a pipe is ready or `timeout` has passed, and reads the available output.
     fn read(&mut self, timeout: Duration, is_writing: bool) -> io::Result<()> {
         let child = &mut self.child;
-        let stdin = child.stdin.as_ref().filter(|_| is_writing);
+        let stdin = if is_writing {
+            child.stdin.as_ref()
+        } else {
+            None
+        };
         let pipes = [
             (child.stdout.as_ref().map(AsFd::as_fd), PollFlags::POLLIN),
             (child.stderr.as_ref().map(AsFd::as_fd), PollFlags::POLLIN),
@@ -277,13 +299,13 @@ impl Program {
         let [has_output, has_error, _] =
             pipes.map(|(fd, _)| fd.is_some() && ready.next() == Some(true));
         let mut buffer = [0; 8192];
-        if let Some(stdout) = child.stdout.as_mut().filter(|_| has_output) {
+        if has_output && let Some(stdout) = child.stdout.as_mut() {
             match stdout.read(&mut buffer)? {
                 0 => child.stdout = None,
-                count => self.output.0.extend(&buffer[..count]),
+                count => self.output.extend(&buffer[..count]),
             }
         }
-        if let Some(stderr) = child.stderr.as_mut().filter(|_| has_error) {
+        if has_error && let Some(stderr) = child.stderr.as_mut() {
             match stderr.read(&mut buffer)? {
                 0 => child.stderr = None,
                 count => self.record_stderr(&buffer[..count]),
@@ -294,16 +316,18 @@ impl Program {
 
     /// Keeps the end of stderr, and prints the complete lines of its start.
     fn record_stderr(&mut self, bytes: &[u8]) {
-        let (tail, unprinted, total) = &mut self.stderr;
+        let tail = &mut self.stderr_tail;
         tail.extend(bytes);
-        (*unprinted, *total) = (*unprinted + bytes.len(), total.saturating_add(bytes.len()));
-        if *total > STDERR_BYTES_MAX {
+        self.stderr_unprinted += bytes.len();
+        self.stderr_total = self.stderr_total.saturating_add(bytes.len());
+        if self.stderr_total > STDERR_BYTES_MAX {
             tail.drain(..tail.len() - STDERR_BYTES_MAX);
             return;
         }
-        let lines = tail[tail.len() - *unprinted..].split_inclusive(|byte| *byte == b'\n');
+        let unprinted = &tail[tail.len() - self.stderr_unprinted..];
+        let lines = unprinted.split_inclusive(|byte| *byte == b'\n');
         for line in lines.filter(|line| line.ends_with(b"\n")) {
-            *unprinted -= line.len();
+            self.stderr_unprinted -= line.len();
             let line = String::from_utf8_lossy(line);
             print_error_line(format_args!("{}: {}", self.role, line.trim_end()));
         }
@@ -312,10 +336,11 @@ impl Program {
     /// Waits until `deadline` for the exit, and for the rest of stderr.
     fn exit_status(&mut self, deadline: Instant) -> Option<ExitStatus> {
         loop {
-            let (status, before) = (self.child.try_wait().ok()?, self.stderr.2);
+            let status = self.child.try_wait().ok()?;
+            let before = self.stderr_total;
             self.child.stdout = None;
             self.read(Duration::from_millis(5), false).ok()?;
-            if status.is_some() && self.stderr.2 == before || Instant::now() >= deadline {
+            if status.is_some() && self.stderr_total == before || Instant::now() >= deadline {
                 return status;
             }
         }
@@ -323,7 +348,7 @@ impl Program {
 
     fn exited(&mut self, during: &dyn Display) -> CustomError {
         let status = self.exit_status(Instant::now() + Duration::from_secs(1));
-        let stderr = describe_stderr(&String::from_utf8_lossy(&self.stderr.0));
+        let stderr = describe_stderr(&String::from_utf8_lossy(&self.stderr_tail));
         match status {
             Some(status) => self.error(format_args!("exited {during} ({status}; {stderr})")),
             None => self.error(format_args!("closed its stdout {during} ({stderr})")),

@@ -19,8 +19,10 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Instant;
 
-/// The number of states that each key gets at first, and the factor by which that grows.
-const FIRST_ROUND: (u64, u64) = (20_000, 8);
+/// The number of states that each key gets in the first round.
+const FIRST_ROUND_STATES: u64 = 20_000;
+/// The factor by which the number of states grows with each round.
+const ROUND_GROWTH: u64 = 8;
 
 /// The position of an event.
 #[derive(Clone, Copy)]
@@ -47,7 +49,9 @@ pub(super) struct Search {
     kinds: OperationKinds,
     tables: Tables,
     /// The indices of the keys, of the inputs and of the outputs in `tables`, by their JSON.
-    indices: [HashMap<String, usize>; 3],
+    key_indices: HashMap<String, usize>,
+    input_indices: HashMap<String, usize>,
+    output_indices: HashMap<String, usize>,
     processes: Processes,
     calls: Vec<Call>,
     /// The time of each process's last completion.
@@ -59,7 +63,8 @@ pub(super) struct Search {
 
 /// Returns the index of `text` in `table`, after adding its `entry` if it is new.
 fn intern<T>(
-    (indices, table): (&mut HashMap<String, usize>, &mut Vec<T>),
+    indices: &mut HashMap<String, usize>,
+    table: &mut Vec<T>,
     text: String,
     entry: impl FnOnce(String) -> T,
 ) -> usize {
@@ -78,7 +83,9 @@ impl Search {
     }
 
     pub(super) fn observe(&mut self, line: usize, event: &Event) -> Result<(), CustomError> {
-        let (process, time, number) = (event.process, event.time, self.events);
+        let process = event.process;
+        let time = event.time;
+        let number = self.events;
         let at = Position { number, line, time };
         self.events += 1;
         let malformed = |error| CustomError::History(line, format!("{error}"));
@@ -92,15 +99,22 @@ impl Search {
         let call = &mut self.calls[call.map_err(malformed)?];
         call.has_failed = event.kind == EventKind::Fail;
         if event.kind == EventKind::Ok {
-            let outputs = (&mut self.indices[2], &mut self.tables.outputs);
-            call.returned = Some((at, intern(outputs, event.value.to_string(), |text| text)));
+            let output = intern(
+                &mut self.output_indices,
+                &mut self.tables.outputs,
+                event.value.to_string(),
+                |text| text,
+            );
+            call.returned = Some((at, output));
             self.completed.insert(process, time);
         }
         Ok(())
     }
 
     fn invoke(&mut self, at: Position, event: &Event) -> Result<(), CustomError> {
-        let (f, key, value) = (&event.f, event.key.as_ref(), &event.value);
+        let f = &event.f;
+        let key = event.key.as_ref();
+        let value = &event.value;
         if self
             .tables
             .keys
@@ -112,19 +126,24 @@ impl Search {
             return Err(CustomError::History(at.line, why.to_owned()));
         }
         self.is_coarse |= self.completed.get(&event.process) == Some(&at.time);
-        let [keys, inputs, _] = &mut self.indices;
-        let (keys, inputs) = (
-            (keys, &mut self.tables.keys),
-            (inputs, &mut self.tables.inputs),
-        );
         let input = |json| Input {
             json,
             description: render::invocation(f, value),
             is_read: self.kinds.kind(f, value) == Kind::Read,
         };
         let op = Op {
-            key: intern(keys, json!(key).to_string(), |_| key.map(key_text)),
-            input: intern(inputs, json!({"f": f, "value": value}).to_string(), input),
+            key: intern(
+                &mut self.key_indices,
+                &mut self.tables.keys,
+                json!(key).to_string(),
+                |_| key.map(key_text),
+            ),
+            input: intern(
+                &mut self.input_indices,
+                &mut self.tables.inputs,
+                json!({"f": f, "value": value}).to_string(),
+                input,
+            ),
         };
         self.calls.push(Call {
             process: event.process,
@@ -169,22 +188,28 @@ impl Search {
         budget: &Budget,
     ) -> Linearizability {
         let mut keys: BTreeSet<usize> = self.calls.iter().map(|call| call.op.key).collect();
-        let (start, mut states, mut verdicts) = (Instant::now(), FIRST_ROUND.0, BTreeMap::new());
+        let start = Instant::now();
+        let mut states = FIRST_ROUND_STATES;
+        let mut verdicts = BTreeMap::new();
         loop {
             let round = Budget {
                 states_max: states.min(budget.states_max),
-                wall_max: budget.wall_max.map(|it| it.saturating_sub(start.elapsed())),
+                wall_max: budget
+                    .wall_max
+                    .map(|limit| limit.saturating_sub(start.elapsed())),
                 ..*budget
             };
             let result = check(model, &self.history(&keys, time), &round);
             verdicts.extend(keys.iter().copied().zip(result.keys));
             keys.retain(|key| verdicts[key].validity() == Validity::Unknown);
-            let is_late = budget.wall_max.is_some_and(|it| start.elapsed() >= it);
+            let is_late = budget
+                .wall_max
+                .is_some_and(|limit| start.elapsed() >= limit);
             if keys.is_empty() || states >= budget.states_max || is_late {
                 let keys = verdicts.into_values().collect();
                 return Linearizability { keys };
             }
-            states = states.saturating_mul(FIRST_ROUND.1);
+            states = states.saturating_mul(ROUND_GROWTH);
         }
     }
 
@@ -205,8 +230,9 @@ impl Search {
         // A file without times has the position of each event in their place.
         let has_clock = order.iter().any(|(time, _)| *time != order[0].0)
             && order.iter().any(|(time, number)| time.0 != *number);
-        let rank =
-            |at: Position| Time(order.partition_point(|it| *it < (at.time, at.number)) as u64);
+        let rank = |at: Position| {
+            Time(order.partition_point(|other| *other < (at.time, at.number)) as u64)
+        };
         let result = ProgramModel::search(definition, &self.tables, |model| {
             let report = |time: &dyn Fn(Position) -> Time| {
                 self.located(model, time, &self.check(model, time, budget), has_clock)
@@ -241,23 +267,21 @@ impl Search {
         has_clock: bool,
     ) -> CheckResult {
         let interval = |operation: &OperationSummary| {
-            let (call, place) = (&self.calls[operation.operation.0], |at: Position| {
-                (at.line, at.time)
-            });
+            let call = &self.calls[operation.operation.0];
+            let place = |at: Position| (at.line, at.time);
             let returned = operation.returned.and(call.returned);
             render::interval(
                 place(call.invoked),
-                returned.map(|it| place(it.0)),
+                returned.map(|(at, _)| place(at)),
                 has_clock,
             )
         };
         let keys = self.calls.iter().map(|call| call.op.key).collect();
         let history = self.history(&keys, time);
         let (mut finding, explanation) = report_with_cycles(model, &history, result, &interval);
-        finding
-            .anomalies
-            .iter_mut()
-            .for_each(|one| self.locate(one));
+        for anomaly in &mut finding.anomalies {
+            self.locate(anomaly);
+        }
         let mut located = CheckResult::from(finding);
         located.explanation = explanation;
         located
@@ -272,13 +296,13 @@ impl Search {
         let calls = anomaly.events.iter().map(|id| self.call(*id));
         let places = calls.map(|call| (call.index, call.invoked.line as u64));
         (anomaly.events, anomaly.lines) = places.unzip();
-        let (mut fields, text) = (
-            anomaly.details.fields().clone(),
-            anomaly.details.to_string(),
-        );
+        let mut fields = anomaly.details.fields().clone();
+        let text = anomaly.details.to_string();
         self.locate_details(&mut fields);
-        let (fields, text) = (&fields, &*text);
-        anomaly.details = Details::new(&Worded { fields, text });
+        anomaly.details = Details::new(&Worded {
+            fields: &fields,
+            text: &text,
+        });
     }
 
     fn locate_details(&self, details: &mut Value) {
@@ -288,8 +312,10 @@ impl Search {
             *event = self.call(id).index.into();
         }
         match details {
-            Value::Array(all) => all.iter_mut().for_each(|one| self.locate_details(one)),
-            Value::Object(all) => all.values_mut().for_each(|one| self.locate_details(one)),
+            Value::Array(all) => all.iter_mut().for_each(|item| self.locate_details(item)),
+            Value::Object(all) => all
+                .values_mut()
+                .for_each(|field| self.locate_details(field)),
             _ => {}
         }
     }

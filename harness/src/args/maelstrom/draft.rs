@@ -32,13 +32,17 @@ impl MaelstromArgs {
         }
         let workload = settings.workload;
         let has_wait = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
-        let settle = Some(self.settle_time).filter(|_| has_wait);
+        let settle = has_wait.then_some(self.settle_time);
         let (count, is_per_node) = self.concurrency;
         let nemesis = nemesis(&self.nemesis, nodes);
         // A short run must still have time for a whole fault.
         let mean = self.nemesis_interval.min(self.time_limit / 2).as_millis();
         let range = format!("{}ms..{}ms", (mean / 2).max(1), (mean * 3 / 2).max(1));
-        let range = range.parse().ok().filter(|_| nemesis != "none");
+        let range = if nemesis == "none" {
+            None
+        } else {
+            range.parse().ok()
+        };
         let op_timeout = op_timeout(&settings);
         // A log is read with many polls, which may lag for the settle time.
         let full_read = match workload {
@@ -60,7 +64,7 @@ impl MaelstromArgs {
             op_timeout: Some(Span(op_timeout)),
             full_read_timeout: Some(Span(full_read)),
             fault_duration: range,
-            fault_interval: range.filter(|_| nemesis != "flip-flop"),
+            fault_interval: if nemesis == "flip-flop" { None } else { range },
             nemesis: Some(nemesis),
             final_restart: Some(false),
             seed: self.seed,
@@ -90,7 +94,7 @@ fn nemesis(names: &[String], nodes: u32) -> String {
         ("partition", _) => Some("halves,isolate,ring"),
         _ => Some(name),
     };
-    match Vec::from_iter(names.iter().map(|it| it.trim()).filter_map(expand)) {
+    match Vec::from_iter(names.iter().map(|name| name.trim()).filter_map(expand)) {
         names if names.is_empty() => "none".to_owned(),
         names => names.join(","),
     }
@@ -105,7 +109,7 @@ fn level(args: &MaelstromArgs) -> Result<Option<Level>, Failure> {
     let txn = "txn".parse().expect("the workload exists");
     let models = || args.consistency_models.0.iter();
     let levels = || models().map(|(_, level)| meaning(txn, *level));
-    let strongest = levels().find(|one| levels().all(|other| one.implies(other)));
+    let strongest = levels().find(|level| levels().all(|other| level.implies(other)));
     strongest.map(Some).ok_or_else(|| {
         Failure::usage(format!(
             "--consistency-models {}: none of these implies all others; name one, and check the \

@@ -52,7 +52,8 @@ impl JepsenArgs {
     /// Returns the ids in `--nodes-file`, `--nodes` and `--node`, or `None` without those flags.
     pub(super) fn node_ids(&self) -> Result<Option<Vec<String>>, Failure> {
         let read = |path: &PathBuf| {
-            let text = File::open(path).and_then(|it| io::read_to_string(it.take(FILE_BYTES_MAX)));
+            let text =
+                File::open(path).and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX)));
             text.map_err(|error| Failure::in_file(path, format!("cannot read the nodes: {error}")))
         };
         let file = self.nodes_file.as_ref().map(read).transpose()?;
@@ -61,7 +62,7 @@ impl JepsenArgs {
         let ids = lines
             .chain(listed)
             .chain(self.node.iter().map(String::as_str));
-        let ids = ids.map(str::trim).filter(|it| !it.is_empty());
+        let ids = ids.map(str::trim).filter(|id| !id.is_empty());
         Ok(self.names_nodes().then(|| ids.map(str::to_owned).collect()))
     }
 

@@ -46,10 +46,12 @@ pub(crate) fn promising_plans(
         let label = format!("round {} of {}, repeated", round + 1, record.theme);
         plans.extend(repeated(plan, record, round, suspect).map(|plan| (label, plan)));
     }
-    for (_, record, _) in located.iter().take(1) {
+    if played.len() > 1
+        && let Some((_, record, _)) = located.first()
+    {
         let label = format!("the episode {}", record.theme);
         let alone = plan.with_only_episode(record.number);
-        plans.extend(alone.filter(|_| played.len() > 1).map(|plan| (label, plan)));
+        plans.extend(alone.map(|plan| (label, plan)));
     }
     let mut distinct: Vec<(String, Plan)> = Vec::new();
     for (label, candidate) in plans {
@@ -90,12 +92,10 @@ fn repeated(plan: &Plan, record: &EpisodeRecord, round: usize, suspect: &Suspect
     let mut alone = plan.with_only_episode(record.number)?;
     alone.phases.closing = ClosingSteps::default();
     let mut episode = alone.faults.episodes().first()?.clone();
-    if let Some(workload) = suspect
-        .workload
-        .clone()
-        .filter(|_| plan.clients.workload.is_mix())
+    if plan.clients.workload.is_mix()
+        && let Some(workload) = &suspect.workload
     {
-        episode.workloads = vec![workload];
+        episode.workloads = vec![workload.clone()];
     }
     let rounds = std::mem::take(&mut episode.rounds);
     [round, round.saturating_sub(1)]
@@ -145,7 +145,8 @@ mod tests {
         let [(_, repeated), (_, alone), (_, whole)] = &plans[..] else {
             panic!("{plans:?}");
         };
-        let (original, episode) = (&plan.faults.episodes()[1], &repeated.faults.episodes()[0]);
+        let original = &plan.faults.episodes()[1];
+        let episode = &repeated.faults.episodes()[0];
         assert_eq!(episode.rounds, vec![original.rounds[1].clone(); 5]);
         assert_eq!(episode.workloads, ["set"]);
         assert_eq!((&alone.faults.episodes()[0], whole), (original, &plan));

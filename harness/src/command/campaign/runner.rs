@@ -88,7 +88,8 @@ impl<'a> CampaignRunner<'a> {
     /// Opens the journal in `directory`. The budget and the limit count from `started`.
     pub(super) fn new(
         directory: &'a Path,
-        (campaign, options): (&'a Campaign, &'a CampaignOptions),
+        campaign: &'a Campaign,
+        options: &'a CampaignOptions,
         state: &State,
         started: Instant,
     ) -> Result<Self, Failure> {
@@ -120,13 +121,14 @@ impl<'a> CampaignRunner<'a> {
             .iter()
             .filter(|case| checked.contains(&case.run()))
             .count();
-        let (first_seed, shard) = (self.campaign.first_seed, schedule.shard);
-        let extent = match self.campaign.budget.filter(|_| schedule.is_search()) {
-            Some(budget) => {
+        let first_seed = self.campaign.first_seed;
+        let shard = schedule.shard;
+        let extent = match self.campaign.budget {
+            Some(budget) if schedule.is_search() => {
                 *self.count.lock() = (0, checked.len());
                 format!("searching for {budget}, from seed {first_seed}")
             }
-            None => {
+            _ => {
                 *self.count.lock() = (own.len(), finished);
                 format!("{} in shard {shard}", counted(own.len(), "run"))
             }
@@ -274,14 +276,11 @@ impl<'a> CampaignRunner<'a> {
     /// Checks that the run of `case` tested the campaign's build. Options can select other
     /// programs, so a regression that has its own is exempt.
     fn require_same_build(&self, case: &Case, verdict: &Verdict) -> Result<(), Failure> {
-        let (target, tested) = (&case.plan.cluster.target, verdict.build.as_ref());
-        let expected = self
-            .state
-            .builds
-            .get(target)
-            .filter(|_| !case.is_regression);
+        let target = &case.plan.cluster.target;
+        let tested = verdict.build.as_ref();
+        let expected = self.state.builds.get(target);
         match expected.zip(tested) {
-            Some((expected, tested)) if expected.digest != tested.digest => {
+            Some((expected, tested)) if !case.is_regression && expected.digest != tested.digest => {
                 Err(Failure::harness(format!(
                     "the build of {target} changed during the campaign, from {expected} to \
                      {tested}; repeat the command to test the new one"

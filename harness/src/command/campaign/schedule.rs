@@ -53,7 +53,8 @@ impl<'a> Schedule<'a> {
 
     /// Returns true if one of the shard's runs has no verdict among `done`.
     pub(super) fn has_open_runs(&self, done: &[CaseOutcome]) -> bool {
-        let (checked, queue) = (with_verdict(done), self.queue.lock());
+        let checked = with_verdict(done);
+        let queue = self.queue.lock();
         let mut waiting = queue.waiting.iter();
         self.is_search() || waiting.any(|case| !checked.contains(&case.entry.run()))
     }
@@ -127,7 +128,8 @@ mod tests {
     fn next_seeds(text: &str) -> Vec<u64> {
         let parse =
             |text: &str| toml::from_str::<Campaign>(&format!("{text}\nrun.nemesis = 'none'"));
-        let (campaign, targets) = (parse(text).unwrap(), Targets::default());
+        let campaign = parse(text).unwrap();
+        let targets = Targets::default();
         let cases = parse("seeds = 3").unwrap().cases(&targets).unwrap();
         let outcome =
             |index: usize, exit| CaseOutcome::failed(&cases[index].entry, "".into(), exit);

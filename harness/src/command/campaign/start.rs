@@ -52,7 +52,8 @@ pub(super) fn current_state(
 /// If the directory cannot be written, or a run in it has left faults active.
 pub(super) fn resume_or_archive(
     directory: &Path,
-    (mut current, known): (State, KnownByTarget),
+    mut current: State,
+    known: KnownByTarget,
     schedule: &Schedule<'_>,
     campaign: &Campaign,
 ) -> Result<State, Failure> {

@@ -36,7 +36,8 @@ pub(super) fn check(
         .refuse_level(args.level.is_some())
         .map_err(Failure::usage)?;
     let open = || open_history(path, args.format);
-    let (mut lines, mut events) = (open()?, 0);
+    let mut lines = open()?;
+    let mut events = 0;
     let mut checks = Checks::start(workload)?;
     for line in lines.by_ref() {
         let (line, event) = line.map_err(|error| Failure::in_file(path, error))?;
@@ -51,8 +52,8 @@ pub(super) fn check(
         return Err(CheckError::from(FileError::Empty(path.to_owned(), lines.format())).into());
     }
     let (axes, results): (_, Vec<_>) = checks.finish(&budget(args))?.into_iter().unzip();
-    let explanation = results.iter().find_map(|one| one.explanation.clone());
-    let mut findings: Vec<_> = results.into_iter().map(|one| one.finding).collect();
+    let explanation = results.iter().find_map(|result| result.explanation.clone());
+    let mut findings: Vec<_> = results.into_iter().map(|result| result.finding).collect();
     // A pipe cannot be read a second time.
     if path.is_file() {
         let lift = |(_, event)| Ok(Checks::lift_key(workload, event));

@@ -39,7 +39,8 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     if let Some(file) = &args.known {
         opened.evidence.record.known = known::applicable(&opened.evidence.plan, Some(file))?;
     }
-    let (dir, evidence) = (&opened.directory, &opened.evidence);
+    let dir = &opened.directory;
+    let evidence = &opened.evidence;
     let plan = &evidence.plan;
     if let Some(custom) = &plan.clients.custom {
         let refused = custom.refuse_level(args.level.is_some() || args.loss_window.is_some());

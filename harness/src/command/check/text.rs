@@ -36,7 +36,7 @@ impl FileOutcome {
             (Some(verdict), None) => verdict.clone(),
             (None, _) => file.history_text(explain, is_only_file),
         };
-        if let Some(explanation) = file.explanation.as_ref().filter(|_| explain) {
+        if explain && let Some(explanation) = &file.explanation {
             let _ = write!(text, "\n{explanation}");
         } else if explain && file.exit().validity() == Validity::Invalid {
             text.push_str(
@@ -67,7 +67,10 @@ pub(super) fn write_dot(outcomes: &[FileOutcome], path: &Path) -> Result<(), Fai
         FileOutcome::Rejected { .. } => &[],
     });
     let shown = printable::path(path);
-    let Some(cycle) = findings.flat_map(|it| &it.anomalies).find_map(Cycle::of) else {
+    let Some(cycle) = findings
+        .flat_map(|finding| &finding.anomalies)
+        .find_map(Cycle::of)
+    else {
         print_error_line(format_args!(
             "ordeal: no anomaly has a cycle, so {shown} is not written"
         ));
@@ -97,7 +100,7 @@ impl CheckedFile {
             .findings
             .iter()
             .zip(axes)
-            .filter(|(_, one)| *one == axis);
+            .filter(|(_, other)| *other == axis);
         on_axis.map(|(finding, _)| finding.clone()).collect()
     }
 
@@ -130,7 +133,8 @@ impl CheckedFile {
             [] => String::new(),
             options => format!("; {} inferred", options.join(" and ")),
         };
-        let (path, events) = (printable::path(&self.path), counted(self.events, "event"));
+        let path = printable::path(&self.path);
+        let events = counted(self.events, "event");
         let file = format!("{path} ({}, {events}{inferred})", self.format);
         // The explanation of a single finding covers all its anomalies.
         let is_covered = explain && self.explanation.is_some() && self.findings.len() == 1;

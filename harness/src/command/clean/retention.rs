@@ -37,7 +37,8 @@ pub(super) fn prune(runs: &Path, directories: &[PathBuf], args: &CleanArgs, remo
         .collect();
     let states: Vec<RunState> = all.iter().map(|run| state(run)).collect();
     let is_removed = to_remove(&states, args.keep, args.violated);
-    let (mut removed, mut freed) = (0_usize, 0);
+    let mut removed = 0_usize;
+    let mut freed = 0;
     for (run, _) in all
         .iter()
         .zip(is_removed)
@@ -56,7 +57,8 @@ pub(super) fn prune(runs: &Path, directories: &[PathBuf], args: &CleanArgs, remo
         remover.report_failure(&format!("cannot update the `latest` link: {error}"));
     }
     let verb = if remover.is_dry { "would be " } else { "" };
-    let (kept, removed) = (all.len() - removed, counted(removed, "run"));
+    let kept = all.len() - removed;
+    let removed = counted(removed, "run");
     let freed = size(freed);
     print_error_line(format_args!(
         "{removed} {verb}removed ({freed}), {kept} kept"
@@ -87,7 +89,9 @@ fn is_run(directory: &Path) -> bool {
     let is_named = name
         .split_once('-')
         .is_some_and(|(stamp, _)| is_stamp(stamp));
-    let is_directory = directory.symlink_metadata().is_ok_and(|it| it.is_dir());
+    let is_directory = directory
+        .symlink_metadata()
+        .is_ok_and(|metadata| metadata.is_dir());
     let is_begun = |directory: &Path| {
         let mut entries = fs::read_dir(directory).into_iter().flatten();
         let is_empty = entries.next().is_none();

@@ -63,7 +63,8 @@ impl<'a> Replay<'a> {
 
     /// Says whether the tested build is that of the run, and whether it is today's.
     pub(super) fn describe_builds(&self) -> String {
-        let (build, original) = (&self.build, &self.original);
+        let build = &self.build;
+        let original = &self.original;
         let mut text = if build.is_same_as(original) {
             format!("the build is the same as the run's: {original}\n")
         } else if original.digest.is_empty() && original.version == build.version {
@@ -87,12 +88,10 @@ impl<'a> Replay<'a> {
 
     /// Returns the run's `target.toml`, if the replay uses a copy from which it now differs.
     fn changed_source(&self) -> Option<&Path> {
-        let stored = self
-            .plan
-            .cluster
-            .system
-            .as_ref()
-            .filter(|_| self.args.target.is_none())?;
+        if self.args.target.is_some() {
+            return None;
+        }
+        let stored = self.plan.cluster.system.as_ref()?;
         let file = Path::new(self.subject.run.evidence.record.target_file.as_ref()?);
         Description::name_in(file).filter(|name| *name == stored.name)?;
         let current = Description::read(file).ok()?;
@@ -107,7 +106,7 @@ impl<'a> Replay<'a> {
     ) -> (Tally, Result<(), Failure>) {
         let (tally, worked) = self
             .replays
-            .measure((&self.plan, &self.prefix()), times, report);
+            .measure(&self.plan, &self.prefix(), times, report);
         let recorded = self.rates.record(&self.build, tally.rate);
         (tally, worked.and(recorded))
     }
@@ -214,7 +213,8 @@ impl<'a> Replay<'a> {
     /// Returns the rate of the bug. First measures it on the run's build, if that is still
     /// available and has too few hits on record.
     fn rate_before_fix(&self, targets: &Targets) -> Result<Option<Rate>, Failure> {
-        let (sought, original) = (&self.replays.sought, &self.original);
+        let sought = &self.replays.sought;
+        let original = &self.original;
         let stored = match self.args.disk {
             Some(disk) => self.subject.plan().clone().move_to(disk)?.0,
             None => self.subject.plan().clone(),
@@ -238,7 +238,7 @@ impl<'a> Replay<'a> {
             };
             let jobs = u32::from(self.replays.parallelism.lock().jobs);
             let times = jobs.max(Rate::PRECISE_HITS - before.hits);
-            let (tally, worked) = self.replays.measure((&stored, ""), times, report);
+            let (tally, worked) = self.replays.measure(&stored, "", times, report);
             self.rates.record(original, tally.rate)?;
             worked?;
         }
@@ -248,7 +248,8 @@ impl<'a> Replay<'a> {
     /// Runs the plan until the finding recurs, or `needed` runs have lacked it. No more runs start
     /// than are needed, since canceling the slowest ones would favor those without a violation.
     fn look_for_recurrence(&self, needed: u32) -> (Tally, Result<(), Failure>) {
-        let (sought, mut total) = (&self.replays.sought, Tally::default());
+        let sought = &self.replays.sought;
+        let mut total = Tally::default();
         let is_hopeless = |tally: &Tally| tally.rate.runs == 0 && tally.undecided >= UNDECIDED_MAX;
         while total.rate.hits == 0 && total.rate.runs < needed {
             if self.replays.pool.is_over() || is_hopeless(&total) {
@@ -264,7 +265,7 @@ impl<'a> Replay<'a> {
             let times = needed - total.rate.runs;
             let (tally, worked) = self
                 .replays
-                .measure((&self.plan, &self.prefix()), times, report);
+                .measure(&self.plan, &self.prefix(), times, report);
             total.extend(tally);
             if worked.is_err() {
                 return (total, worked);

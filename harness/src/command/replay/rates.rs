@@ -66,25 +66,25 @@ impl Rates {
 
     fn own(&self) -> Vec<Measurement> {
         let mut all = self.journal.done();
-        all.retain(|one| one.finding == self.finding && one.disk == self.disk);
+        all.retain(|entry| entry.finding == self.finding && entry.disk == self.disk);
         // The directory may come from elsewhere.
-        all.retain(|one| one.rate.hits <= one.rate.runs);
+        all.retain(|entry| entry.rate.hits <= entry.rate.runs);
         all
     }
 
     /// Returns the sum of all measurements on the code of `build`.
     pub(super) fn on(&self, build: &Build) -> Rate {
         let own = self.own().into_iter();
-        let alike = own.filter(|one| one.build.is_same_as(build));
-        alike.fold(Rate::default(), |sum, one| sum + one.rate)
+        let alike = own.filter(|entry| entry.build.is_same_as(build));
+        alike.fold(Rate::default(), |sum, entry| sum + entry.rate)
     }
 
     /// Returns the rate of the bug before its fix: on the `original` build if it has recurred
     /// there, or else on the build on which it recurred last.
     pub(super) fn before_fix(&self, original: &Build) -> Option<Rate> {
         let own = self.own();
-        let latest = own.iter().rfind(|one| one.rate.hits > 0);
-        let builds = [Some(original), latest.map(|one| &one.build)];
+        let latest = own.iter().rfind(|entry| entry.rate.hits > 0);
+        let builds = [Some(original), latest.map(|entry| &entry.build)];
         let mut rates = builds.into_iter().flatten().map(|build| self.on(build));
         rates.find(|rate| rate.hits > 0)
     }

@@ -26,7 +26,8 @@ use std::time::Duration;
 pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
     let pool = RunPool::strict(deadline(args.rerun.budget));
     let subject = Subject::open(&args.rerun)?;
-    let (evidence, first) = (&subject.run.evidence, subject.plan());
+    let evidence = &subject.run.evidence;
+    let first = subject.plan();
     let (replays, _held) = subject.replays(&args.rerun, "shrinks", first, &pool)?;
     let suspects = suspects(&subject);
     let starts = promising_plans(first, &evidence.record.episodes, &suspects, targets);
@@ -48,7 +49,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         targets,
         path: replays.directory.join("plan.toml"),
         measure: &|plan, is_enough| {
-            let (tally, worked) = replays.measure((plan, ""), args.times, is_enough);
+            let (tally, worked) = replays.measure(plan, "", args.times, is_enough);
             worked.map(|()| tally)
         },
         pool: &pool,
@@ -120,7 +121,8 @@ fn can_stop(verdict: &Verdict, axis: Axis) -> bool {
 /// to whose logs an error refers.
 fn remove_other_runs(directory: &Path, example: Option<&Path>) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let is_run = name
             .to_str()
             .is_some_and(|name| name.parse::<u32>().is_ok());
@@ -132,8 +134,10 @@ fn remove_other_runs(directory: &Path, example: Option<&Path>) {
 
 /// Describes the best plan of `search`, of which `example` is a run with the finding.
 fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> String {
-    let (first, tally) = (subject.plan(), search.shrink.tally());
-    let (sought, rate) = (&subject.sought, tally.rate);
+    let first = subject.plan();
+    let tally = search.shrink.tally();
+    let sought = &subject.sought;
+    let rate = tally.rate;
     let mut text = format!(
         "from  {}\nto    {}",
         describe(first),
@@ -161,7 +165,8 @@ fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> Str
         text += &format!("report  {run}/report.html\nreplay  ordeal replay {run}\n");
     }
     let flag = first.has_external_faults().then_some(" --allow-faults");
-    let (path, flag) = (printable::path(&search.path), flag.unwrap_or_default());
+    let path = printable::path(&search.path);
+    let flag = flag.unwrap_or_default();
     text + &format!("run     ordeal run {path}{flag}\n")
 }
 

@@ -40,7 +40,8 @@ impl Subject {
             system.resolve_programs(run.directory.path())?;
         }
         // Repeat the crash points and files that the run chose, instead of choosing new ones.
-        let (plan, record) = (&mut run.evidence.plan, &run.evidence.record);
+        let plan = &mut run.evidence.plan;
+        let record = &run.evidence.record;
         plan.faults.retain_scheduled(|planned| {
             let mut reports = record.faults.iter();
             let Some(report) = reports.find(|report| report.planned == *planned) else {
@@ -139,12 +140,13 @@ fn select(problems: &[Signature], wanted: Option<&str>) -> Result<Signature, Str
     let is_wanted = |problem: &&Signature| {
         wanted.is_none_or(|name| {
             let mut message = problem.message.iter();
-            problem.kind == AnomalyKind::named(name) || message.any(|it| it.contains(&masked(name)))
+            problem.kind == AnomalyKind::named(name)
+                || message.any(|text| text.contains(&masked(name)))
         })
     };
     let found = problems.iter().find(is_wanted);
     found.map(Signature::symptom).ok_or_else(|| {
-        let mut all = Vec::from_iter(problems.iter().map(|one| one.symptom().to_string()));
+        let mut all = Vec::from_iter(problems.iter().map(|problem| problem.symptom().to_string()));
         all.sort();
         all.dedup();
         let name = wanted.unwrap_or_default();

@@ -20,8 +20,12 @@ pub(super) fn dry_run(
         ));
     }
     let mut text = plan.to_toml();
-    for worker in plan.each_worker().filter(|_| operations > 0) {
-        let (mut requests, worker) = (worker.requests(workload, plan.seed), worker.number);
+    if operations == 0 {
+        return text;
+    }
+    for worker in plan.each_worker() {
+        let mut requests = worker.requests(workload, plan.seed);
+        let worker = worker.number;
         for _ in 0..operations {
             let next = requests.describe_next();
             writeln!(text, "# worker {worker}: {next}").expect("writing to a string cannot fail");

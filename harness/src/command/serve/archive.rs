@@ -43,7 +43,8 @@ fn append<W: Write>(
 ) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
-        let (path, name) = (entry.path(), name.join(entry.file_name()));
+        let path = entry.path();
+        let name = name.join(entry.file_name());
         let kind = entry.file_type()?;
         if kind.is_dir() && !excluded.contains(&path) {
             append(archive, &path, &name, excluded)?;

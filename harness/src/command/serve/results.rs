@@ -53,7 +53,9 @@ fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
 
 /// Returns true if `directory` is that of a run, which is in a directory named `runs`.
 fn is_run(directory: &Path) -> bool {
-    directory.parent().is_some_and(|it| it.ends_with("runs"))
+    directory
+        .parent()
+        .is_some_and(|parent| parent.ends_with("runs"))
         && directory.join("plan.toml").is_file()
 }
 
@@ -76,7 +78,7 @@ impl ResultsDir {
         let roots = [self.path.clone()].into_iter().chain(cases);
         let runs = roots.flat_map(|root| subdirectories(&root.join("runs")));
         let mut runs: Vec<ListedRun> = runs.filter_map(|run| self.load_run(&run)).collect();
-        runs.sort_by(|one, other| other.name().cmp(one.name()));
+        runs.sort_by(|run, other| other.name().cmp(run.name()));
         runs
     }
 
@@ -141,13 +143,15 @@ impl ResultsDir {
     /// because they could lead elsewhere.
     pub(super) fn listing(&self, name: &str) -> Option<Listing> {
         let path = self.resolve(name).ok()?;
-        let run = path.ancestors().filter(|it| it.starts_with(&self.path));
-        let run = run.filter(|it| is_run(it)).last()?;
+        let run = path
+            .ancestors()
+            .filter(|ancestor| ancestor.starts_with(&self.path));
+        let run = run.filter(|ancestor| is_run(ancestor)).last()?;
         let entries = fs::read_dir(&path).ok()?.flatten().filter_map(|entry| {
             let metadata = entry
                 .metadata()
                 .ok()
-                .filter(|it| it.is_file() || it.is_dir())?;
+                .filter(|metadata| metadata.is_file() || metadata.is_dir())?;
             let bytes = metadata.is_file().then_some(metadata.len());
             Some((entry.file_name().into_string().ok()?, bytes))
         });

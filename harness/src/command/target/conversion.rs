@@ -54,7 +54,8 @@ impl Client {
 /// Converts the compose file `from`. Replaces the description among `files`, and removes those that
 /// the result does not use.
 pub(super) fn convert(
-    (from, serves): (&Path, &[Serves]),
+    from: &Path,
+    serves: &[Serves],
     name: &str,
     client: &Client,
     files: &mut Vec<(&str, String)>,
@@ -97,7 +98,7 @@ pub(super) fn write_mounts(import: &Import, directory: &Path) -> io::Result<()> 
             Contents::Copy(source) => {
                 let failed = |error| format!("cannot copy {}: {error}", source.display());
                 fs::copy(source, directory.join(name))
-                    .map_err(|it| io::Error::other(failed(it)))?;
+                    .map_err(|error| io::Error::other(failed(error)))?;
             }
         }
     }

@@ -75,8 +75,8 @@ impl Search<'_> {
                 break;
             }
             let is_original = index + 1 == count;
-            let left = self.pool.time_left().filter(|_| is_original && count > 1);
-            if left.is_some_and(|left| left < self.original_took) {
+            let left = self.pool.time_left();
+            if is_original && count > 1 && left.is_some_and(|left| left < self.original_took) {
                 print_error_line("the budget is too short for a run of the original plan");
                 break;
             }
@@ -119,7 +119,8 @@ impl Search<'_> {
     /// Measures the smallest plan again, since one of many briefly tested candidates may have been
     /// lucky. Backtracks if it fails.
     fn verify(&mut self) -> Result<(), Failure> {
-        let (required, times) = (self.args.rate, self.args.times);
+        let required = self.args.rate;
+        let times = self.args.times;
         while !self.pool.is_over() {
             self.announce("the best plan again", self.shrink.best(), Some(0));
             let needs_coverage = self.needs_coverage;
@@ -161,7 +162,8 @@ impl Search<'_> {
 
     /// Returns whether `plan` reproduces the finding at the required rate, and its runs.
     fn holds(&self, plan: &Plan) -> Result<(bool, Tally), Failure> {
-        let (required, times) = (self.args.rate, self.args.times);
+        let required = self.args.rate;
+        let times = self.args.times;
         let needs_coverage = self.needs_coverage;
         let reaches = |tally: &Tally| strict(tally, needs_coverage).reaches(required, times);
         let is_enough = |tally: &Tally| {
@@ -209,11 +211,9 @@ fn strict(tally: &Tally, needs_coverage: bool) -> Rate {
 }
 
 fn report(tally: &Tally, times: u32) {
-    let (hits, runs, each) = (
-        tally.rate.hits,
-        tally.runs(),
-        rounded(tally.mean_duration()),
-    );
+    let hits = tally.rate.hits;
+    let runs = tally.runs();
+    let each = rounded(tally.mean_duration());
     let thin = match tally.thin_hits + tally.undecided {
         0 => String::new(),
         count => format!("; {count} tested too little"),
@@ -260,7 +260,8 @@ mod tests {
             unreachable!("the command is `shrink`");
         };
         let plan = crate::tests::plan("nemesis = 'kill'; time = '10s'").unwrap();
-        let (directory, count) = (tempfile::tempdir().unwrap(), Cell::new(0));
+        let directory = tempfile::tempdir().unwrap();
+        let count = Cell::new(0);
         let mut search = Search {
             args: &args,
             targets: &Targets::default(),
@@ -335,7 +336,8 @@ mod tests {
     #[test]
     fn written_plan_includes_its_programs() {
         let directory = tempfile::tempdir().unwrap();
-        let (target, kept) = (directory.path().join("kv"), directory.path().join("kept"));
+        let target = directory.path().join("kv");
+        let kept = directory.path().join("kept");
         fs::create_dir(&target).unwrap();
         fs::write(target.join("client"), b"\x7fELF\xff").unwrap();
         let text = "name = 'kv'\nworkloads = ['register']\nport = 80\ncommand = ['kv']\n\
