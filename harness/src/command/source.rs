@@ -103,8 +103,12 @@ pub(super) fn open_history(path: &Path, format: Option<Format>) -> Result<EventR
 /// Returns the error for a file in an unknown format, with a preview of its contents.
 pub(super) fn unknown_format(path: &Path) -> Failure {
     let mut bytes = Vec::new();
-    // A pipe cannot be read a second time.
-    let file = File::open(path).ok().filter(|_| path.is_file());
+    // A pipe cannot be read a second time, and opening it would wait for another writer.
+    let file = if path.is_file() {
+        File::open(path).ok()
+    } else {
+        None
+    };
     let read = file.and_then(|file| file.take(PREVIEW_BYTES).read_to_end(&mut bytes).ok());
     let text = String::from_utf8_lossy(&bytes);
     let shown: String = text
@@ -191,5 +195,13 @@ mod tests {
             without_directory(&unknown_format(&path), directory.path())
         });
         insta::assert_snapshot!(errors.join("\n"));
+    }
+
+    #[test]
+    fn preview_does_not_wait_for_a_named_pipe() {
+        let directory = tempfile::tempdir().unwrap();
+        let pipe = directory.path().join("pipe");
+        nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+        assert!(unknown_format(&pipe).to_string().contains("pipe"));
     }
 }

@@ -165,8 +165,11 @@ impl ResultsDir {
     /// Opens the regular file `name` inside the results directory, or returns a 404 error.
     pub(super) fn file(&self, name: &str) -> Result<(PathBuf, File), HttpError> {
         let path = self.resolve(name)?;
-        let file = File::open(&path).ok().filter(|_| path.is_file());
-        let file = file.ok_or_else(|| not_found("file"))?;
+        // Opening a named pipe would wait for a writer.
+        if !path.is_file() {
+            return Err(not_found("file"));
+        }
+        let file = File::open(&path).map_err(|_| not_found("file"))?;
         Ok((path, file))
     }
 
@@ -194,5 +197,14 @@ mod tests {
         fs::write(run.path().join(RECORD_FILE), record.to_json()).unwrap();
         let found = ResultsDir::new(run.path().to_owned()).load_run(run.path());
         assert_eq!(found.unwrap().facts, [("commit".into(), "c0ffee".into())]);
+    }
+
+    #[test]
+    fn named_pipe_is_not_served() {
+        let directory = tempfile::tempdir().unwrap();
+        let pipe = directory.path().join("pipe");
+        nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
+        let results = ResultsDir::new(directory.path().canonicalize().unwrap());
+        assert_eq!(results.file("pipe").unwrap_err().0, StatusCode::NOT_FOUND);
     }
 }
