@@ -1,8 +1,7 @@
 //! The one clock for deadlines.
 //!
-//! Every wait for a cluster to start, elect or recover lasts until it has done so, or until a
-//! [`Deadline`] has passed. A busy machine therefore makes a wait longer, but does not change its
-//! result.
+//! Every wait whose timeout counts against a cluster ends at a [`Deadline`]. A busy machine
+//! therefore makes such a wait longer, but does not change its result.
 
 use std::time::{Duration, Instant};
 

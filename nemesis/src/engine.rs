@@ -36,7 +36,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 pub(crate) use self::injection::ACTION_TIMEOUT;
 use self::outcome::Flow;
 pub use self::{
-    cluster::{Cluster, FaultRequest, FaultStatus},
+    cluster::{Answers, Cluster, FaultRequest, FaultStatus},
     demand::Demand,
     outcome::{Break, Halt, Outage, Outcome, RoundRecord, StepEvent, StepStatus},
     policy::{Limits, Policy, Successes, Tempo},
@@ -45,7 +45,7 @@ pub use self::{
 use crate::{
     fault::{ClusterModel, FaultSpec},
     node::Node,
-    step::{Step, Workload},
+    step::{Step, WaitLimit, Workload},
 };
 
 /// Everything that stays the same while an engine runs.
@@ -93,7 +93,7 @@ pub struct Engine<'a> {
     /// The number of writes that had been answered when the faults last changed.
     answered_at_mark: u64,
     /// Whether the cluster has recovered only after a restart for a clock's backward step.
-    has_restarted: bool,
+    needed_clock_restart: bool,
     /// The substitute leader of each group that reports no leader.
     substitute_leaders: BTreeMap<&'a str, Node>,
     /// The times for which elections have paused the service, in ascending order.
@@ -118,7 +118,7 @@ impl<'a> Engine<'a> {
             has_acted: false,
             has_given_up: false,
             answered_at_mark: 0,
-            has_restarted: false,
+            needed_clock_restart: false,
             substitute_leaders: BTreeMap::new(),
             elections: Vec::new(),
         }
@@ -183,6 +183,17 @@ impl<'a> Engine<'a> {
                 "the run ended before the step completed",
             ),
         };
+        let is_essential = matches!(
+            numbered.step,
+            Step::Expect { .. }
+                | Step::Wait {
+                    limit: WaitLimit::Within(_),
+                    ..
+                }
+        );
+        if is_essential && status == StepStatus::Missed {
+            self.round_record.is_incomplete = true;
+        }
         self.expire_statuses();
         self.report(numbered, status, message);
     }

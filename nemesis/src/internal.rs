@@ -14,9 +14,9 @@ pub use crate::{
     },
     doctor::{choose_network, seccomp::choose_disks, unprivileged::examine_unprivileged},
     engine::{
-        Break, Cluster, Demand, Engine, EngineSettings, FaultRequest, FaultStatus, Halt, Limits,
-        ListedSteps, NumberedStep, Outage, Outcome, Policy, RoundRecord, StepSource, Successes,
-        Tempo,
+        Answers, Break, Cluster, Demand, Engine, EngineSettings, FaultRequest, FaultStatus, Halt,
+        Limits, ListedSteps, NumberedStep, Outage, Outcome, Policy, RoundRecord, StepSource,
+        Successes, Tempo,
     },
     episode::{
         Budget, Episode, EpisodeListener, EpisodeRecord, Packed, Passes, Round, Subject, Theme,

@@ -18,7 +18,7 @@
 //! |---|---|
 //! | [`node`], [`grudge`] | nodes, network edges and sets of blocked edges |
 //! | `topology` | roles, replication groups and quorums |
-//! | `deadline` | the clock on which every wait for a cluster ends |
+//! | `deadline` | the clock on which the waits for a cluster end |
 //! | [`shaping`] | packet effects such as delay and loss |
 //! | [`proof`] | fault outcomes and their evidence |
 //! | `mark`, `intercept` | marks of processes, and a node's one seccomp listener |

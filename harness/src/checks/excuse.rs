@@ -73,7 +73,7 @@ pub(crate) fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
 
 /// Returns the outage of `episode`, unless a restart showed that a clock's backward step caused it.
 pub(crate) fn unexcused_outage(episode: &EpisodeRecord) -> Option<&Outage> {
-    if episode.has_restarted_stepped_back {
+    if episode.needed_clock_restart {
         return None;
     }
     episode.outage.as_ref()

@@ -4,8 +4,11 @@
 //! expectation is a property of the target, so it affects progress.
 
 use super::survey::Survey;
+use crate::evidence::Evidence;
 use crate::finding::check::Check;
-use crate::finding::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
+use crate::finding::facts::{
+    Expectations, FailedStep, Overload, ScenarioOutcome, ScenarioProgress,
+};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::Step;
@@ -75,15 +78,15 @@ pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Find
         Some(Step::Expect { that, .. }) => matches!(that, Condition::NoOk(_)),
         _ => false,
     };
-    let phases = &evidence.record.phases;
-    let overload = if failed.iter().any(forbids_success) {
-        None
-    } else {
-        evidence
-            .record
-            .machine_load
-            .overload(phases.main, phases.stopped)
+    let excuse = |failed: &FailedStep| {
+        if forbids_success(failed) {
+            None
+        } else {
+            overload_around(failed, evidence)
+        }
     };
+    let excuses: Option<Vec<Overload>> = failed.iter().map(excuse).collect();
+    let overload = excuses.and_then(|all| all.first().copied());
     let (validity, overload) = match overload {
         _ if failed.is_empty() => (Validity::Valid, None),
         Some(_) => (Validity::Unknown, overload),
@@ -99,4 +102,18 @@ pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Find
     finding.anomalies = anomalies("expectation_failed", &failed);
     finding.statistics = [("expected".into(), expected.into())].into();
     (expected > 0).then_some(finding)
+}
+
+/// Returns the overload during the whole main phase, or else during the `failed` step.
+fn overload_around(failed: &FailedStep, evidence: &Evidence) -> Option<Overload> {
+    let load = &evidence.record.machine_load;
+    let phases = &evidence.record.phases;
+    load.overload(phases.main, phases.stopped).or_else(|| {
+        let begun = evidence.steps.iter().rfind(|event| {
+            event.step == failed.step
+                && event.what == StepStatus::Begun
+                && event.time_ns <= failed.time.0
+        })?;
+        load.overload(Time(begun.time_ns), failed.time)
+    })
 }

@@ -116,16 +116,27 @@ impl MachineLoad {
         })
     }
 
-    /// Returns the time from `from` to `to` on the clock for deadlines. It omits the delays of
-    /// timers, and is scaled by the share of their runnable time in which threads had a CPU.
+    /// Returns the time from `from` to `to` on the clock for deadlines. That stops during the delays
+    /// of timers, and otherwise runs at the share of their runnable time in which threads had a CPU.
     pub(crate) fn worked(&self, from: Time, to: Time) -> Duration {
+        let mut worked = Duration::ZERO;
+        let mut counted_until = from;
+        let mut share = 1.0;
+        for sample in &self.accounts {
+            share = sample.cpu_time.share();
+            let end = sample.time.min(to);
+            if end > counted_until {
+                worked += self.without_delays(counted_until, end).mul_f64(share);
+                counted_until = end;
+            }
+        }
+        // The latest sample stands in for the one that is still being taken.
+        worked + self.without_delays(counted_until, to).mul_f64(share)
+    }
+
+    fn without_delays(&self, from: Time, to: Time) -> Duration {
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
-        let suspended = self.late.iter().map(|delay| delay.overlap(from, to)).sum();
-        // A period that is too short to have its own sample uses the one before.
-        let latest = self.accounts.iter().rfind(|sample| sample.time <= to);
-        let sampled_from = latest.map_or(from, |sample| sample.time.min(from));
-        let share = self.cpu_time_within(sampled_from, to).share();
-        time.saturating_sub(suspended).mul_f64(share)
+        time.saturating_sub(self.late.iter().map(|delay| delay.overlap(from, to)).sum())
     }
 
     /// Returns the real time after `from` at which the clock for deadlines had counted `limit`, or
@@ -235,7 +246,19 @@ mod tests {
             waited_ms: 7000,
         };
         assert_eq!(load(7).overload(Time(0), Time(SECOND)), Some(overload));
-        let worked = |waited| load(waited).worked(Time(0), Time(8 * SECOND));
-        assert_eq!([0, 6].map(worked), [8, 2].map(Duration::from_secs));
+    }
+
+    #[test]
+    fn burst_of_load_slows_the_clock_only_while_it_lasts() {
+        let mut load = MachineLoad::default();
+        for (end, ran_ms, waited_ms) in [(4, 8000, 24_000), (8, 10, 0)] {
+            let cpu_time = CpuTime {
+                ran: Duration::from_millis(ran_ms),
+                waited: Duration::from_millis(waited_ms),
+            };
+            load.record_cpu_time(Time(end * SECOND), cpu_time);
+        }
+        let worked = |end: u64| load.worked(Time(0), Time(end * SECOND)).as_millis();
+        assert_eq!([2, 4, 8, 10].map(worked), [500, 1000, 5000, 7000]);
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         Exit::NoProgress if has_failed(Check::Recovery) || has_failed(Check::Groups) => {
             "the cluster did not recover after healing"
         }
-        Exit::NoProgress if has_failed(Check::Expectations) => "a scenario expectation failed",
+        Exit::NoProgress if has_failed(Check::Expectations) => "an expectation failed",
         Exit::NoProgress if has_failed(Check::Availability) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",
         _ => return format!("{NO_VIOLATIONS}, but {}", undecided_reason(verdict)),

@@ -3,10 +3,11 @@
 use crate::evidence::MachineLoad;
 use crate::time::clock::{RunClock, nanos};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::DeadlineClock;
+use ordeal_nemesis::internal::{Deadline, DeadlineClock};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The run's clock, discounted by the measured load. Clones share the measurements.
 #[derive(Clone)]
@@ -24,6 +25,12 @@ impl LoadAwareClock {
             load: Arc::default(),
             timer_due: Arc::default(),
         }
+    }
+
+    /// Returns true if the cluster has been able to work for `limit` since `start`.
+    pub(super) fn is_overdue(&self, start: Instant, limit: Duration) -> bool {
+        let start_ns = self.now_ns().saturating_sub(nanos(start.elapsed()));
+        Deadline::new(start_ns, limit).has_passed(self)
     }
 
     /// Lets the clock run for `length`. If the whole harness is suspended, a waiting thread may wake

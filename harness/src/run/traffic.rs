@@ -57,6 +57,11 @@ impl Traffic {
         self.state.lock().is_relaxed = true;
     }
 
+    /// Undoes [`Traffic::relax`].
+    pub(super) fn stop_relaxing(&self) {
+        self.state.lock().is_relaxed = false;
+    }
+
     /// Returns true if a worker should send at its full rate: a reader while the episode looks for
     /// stale reads, and any other while a step waits for answers and the cluster gives some.
     pub(super) fn is_urgent(&self, is_reader: bool) -> bool {

@@ -47,7 +47,7 @@ pub trait Cluster: DeadlineClock {
     }
 
     /// Tells the clients whether a step waits for their answers.
-    fn want_answers(&mut self, _are_wanted: bool) {}
+    fn want_answers(&mut self, _answers: Answers) {}
 
     /// Restarts the nodes that exited because of a fault. Returns false if a node has crashed.
     fn revive(&mut self) -> bool {
@@ -59,6 +59,17 @@ pub trait Cluster: DeadlineClock {
     fn stepped_back(&mut self, _time_ns: u64) -> Vec<Node> {
         Vec::new()
     }
+}
+
+/// The current step's need for the clients' answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answers {
+    /// It does not wait for any.
+    Unneeded,
+    /// It waits for some. Clients may still slow down if the faults last for very long.
+    Wanted,
+    /// It counts them against a time limit, so clients must not slow down.
+    Timed,
 }
 
 /// A request to inject a fault.

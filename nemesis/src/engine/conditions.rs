@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{
     Engine,
+    cluster::Answers,
     demand::{is_harmless, total_delay},
     outcome::{Break, Flow, Outcome},
     policy::Tempo,
@@ -26,10 +27,10 @@ struct Watch<'c> {
 impl Engine<'_> {
     /// Executes `wait CONDITION`.
     pub(super) fn wait(&mut self, condition: &Condition, limit: WaitLimit) -> Outcome {
-        if matches!(limit, WaitLimit::Within(_)) {
-            self.await_current_status(condition)?;
-        }
-        let watch = self.watch(condition)?;
+        let (watch, answers) = match limit {
+            WaitLimit::Within(_) => (self.watch_strictly(condition)?, Answers::Timed),
+            WaitLimit::System | WaitLimit::Or(_) => (self.watch(condition)?, Answers::Wanted),
+        };
         if matches!(condition, Condition::Serves(_))
             && limit == WaitLimit::System
             && self.is_undisturbed()
@@ -37,7 +38,7 @@ impl Engine<'_> {
             self.await_recovery()?;
             return Ok("every node serves".to_owned());
         }
-        self.with_traffic_for(condition, |engine| match limit {
+        self.with_traffic_for(condition, answers, |engine| match limit {
             WaitLimit::System => engine.wait_for_system(&watch),
             WaitLimit::Within(time) => engine.wait_within(&watch, engine.length(time)),
             WaitLimit::Or(time) => {
@@ -56,9 +57,11 @@ impl Engine<'_> {
     ) -> Outcome {
         let within = within.map_or(Duration::ZERO, |time| self.length(time));
         let lasts = lasts.map_or(Duration::ZERO, |time| self.length(time));
-        self.await_current_status(condition)?;
-        let watch = self.watch(condition)?;
-        let outcome = self.with_traffic_for(condition, |engine| {
+        if self.tempo == Tempo::Adaptive {
+            self.verify_faults_of_round()?;
+        }
+        let watch = self.watch_strictly(condition)?;
+        let outcome = self.with_traffic_for(condition, Answers::Timed, |engine| {
             if condition.is_cumulative() {
                 engine.expect_progress(&watch, within, lasts)
             } else {
@@ -75,15 +78,30 @@ impl Engine<'_> {
         }
     }
 
-    /// Keeps an outdated status from deciding `condition`. Verified steps never see one.
-    fn await_current_status(&mut self, condition: &Condition) -> Flow {
-        if self.tempo == Tempo::Adaptive && !condition.counts_operations() {
+    /// Begins to watch a condition on which a result depends. It counts from the start of the step,
+    /// and neither an outdated status nor a node without clients may decide it.
+    fn watch_strictly<'c>(&mut self, condition: &'c Condition) -> Flow<Watch<'c>> {
+        let with_status = !condition.counts_operations();
+        // The statuses of verified steps are always fresh.
+        if with_status && self.tempo == Tempo::Adaptive {
             self.cluster.poll_statuses();
             self.until_deadline(self.limits.bound, |engine| engine.cluster.is_status_fresh())?;
         }
-        Ok(())
+        let baseline = self.cluster.observe(with_status);
+        let watch = self.watch(condition)?;
+        if self.tempo == Tempo::Adaptive
+            && condition.counts_operations()
+            && !watch
+                .nodes
+                .iter()
+                .any(|node| self.limits.served.contains(node))
+        {
+            return Err(Break::Missed("no client writes to these nodes".to_owned()));
+        }
+        Ok(Watch { baseline, ..watch })
     }
 
+    /// Begins to watch `condition`, once its nodes are known.
     fn watch<'c>(&mut self, condition: &'c Condition) -> Flow<Watch<'c>> {
         let start_ns = self.now_ns();
         let mut nodes = match condition.nodes() {
@@ -107,11 +125,15 @@ impl Engine<'_> {
     fn with_traffic_for(
         &mut self,
         condition: &Condition,
+        answers: Answers,
         wait: impl FnOnce(&mut Self) -> Outcome,
     ) -> Outcome {
-        self.cluster.want_answers(condition.counts_operations());
+        if !condition.counts_operations() {
+            return wait(self);
+        }
+        self.cluster.want_answers(answers);
         let outcome = wait(self);
-        self.cluster.want_answers(false);
+        self.cluster.want_answers(Answers::Unneeded);
         outcome
     }
 
@@ -158,7 +180,6 @@ impl Engine<'_> {
         if evaluation.holds {
             return Ok(self.describe(watch, &evaluation));
         }
-        self.round_record.has_timed_out = true;
         Err(Break::Missed(timed_out(limit, evaluation)))
     }
 

@@ -160,6 +160,23 @@ impl Engine<'_> {
         self.cluster.fault(id).is_settled()
     }
 
+    /// Verifies that the faults of the round so far, and all that are still open, have taken effect.
+    /// Adaptive steps do not insist on that, but an expectation relies on it.
+    pub(super) fn verify_faults_of_round(&mut self) -> Flow {
+        let mut ids = self.open_ids(|open| open.round != self.round);
+        ids.extend(&self.round_record.faults);
+        for id in ids {
+            if !self.is_settled(id) {
+                self.until_deadline(self.limits.election, |engine| engine.is_settled(id))?;
+                self.mark();
+            }
+            if !self.cluster.fault(id).is_confirmed {
+                return Err(Break::Missed(format!("fault {id} was not confirmed")));
+            }
+        }
+        Ok(())
+    }
+
     /// Verifies that the fault `id` has begun, and gives it some time to be confirmed.
     fn verify_injected(&mut self, id: u32) -> Outcome {
         self.for_at_most(CONFIRMATION, |engine| engine.is_settled(id))?;

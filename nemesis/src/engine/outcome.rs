@@ -59,9 +59,9 @@ pub struct RoundRecord {
     pub end_ns: u64,
     /// The ids of the faults that it injected.
     pub faults: Vec<u32>,
-    /// Whether a wait with `within` timed out, so that the round did not reach its situation.
+    /// Whether it missed an `expect` or a wait with `within`, and so did not reach its situation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_timed_out: bool,
+    pub is_incomplete: bool,
 }
 
 /// A period in which no write was answered, although the remaining nodes should have served.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{
     Engine,
+    cluster::Answers,
     outcome::{Break, Flow, Halt, RoundRecord},
     source::StepSource,
 };
@@ -14,7 +15,8 @@ use crate::{
 };
 
 impl Engine<'_> {
-    /// Executes the steps of `source` as the round `number`. A missed step ends only the round.
+    /// Executes the steps of `source` as the round `number`. A missed step ends only the round,
+    /// unless it is in the setup, round 0, on which all others depend.
     pub(crate) fn play_round(&mut self, number: usize, source: &mut dyn StepSource) -> Flow {
         self.round = number;
         self.round_record = RoundRecord::default();
@@ -23,7 +25,7 @@ impl Engine<'_> {
             None | Some(Ok(_) | Err(Break::Failed(_))) => {
                 self.await_ends(&self.open_ids(|open| open.is_timed))
             }
-            Some(Err(Break::Missed(_))) => {
+            Some(Err(Break::Missed(_))) if number > 0 => {
                 // The steps that would have cleaned up did not run.
                 self.set_workload(Workload::Resume);
                 self.await_service_under_open_faults()?;
@@ -58,8 +60,8 @@ impl Engine<'_> {
 
     /// Returns true if, since the last call, the cluster recovered only after the nodes whose clock
     /// was stepped back had been restarted.
-    pub(crate) fn take_has_restarted(&mut self) -> bool {
-        std::mem::take(&mut self.has_restarted)
+    pub(crate) fn take_needed_clock_restart(&mut self) -> bool {
+        std::mem::take(&mut self.needed_clock_restart)
     }
 
     /// Waits until the cluster has recovered. If it does not, restarts any nodes whose clock a
@@ -73,7 +75,7 @@ impl Engine<'_> {
             && self.restart_stepped_back(start_ns)?
             && self.await_every_node()?
         {
-            self.has_restarted = true;
+            self.needed_clock_restart = true;
             return Ok(());
         }
         Err(Break::Halt(Halt::Unrecovered))
@@ -98,14 +100,14 @@ impl Engine<'_> {
     fn await_every_node(&mut self) -> Flow<bool> {
         let before = self.cluster.observe(false);
         let mut has_crash = false;
-        self.cluster.want_answers(true);
+        self.cluster.want_answers(Answers::Wanted);
         let is_in_time = self.until_deadline(self.limits.bound, |engine| {
             has_crash = !engine.cluster.revive();
             let now = engine.cluster.observe(false);
             let serves = |node: &Node| now.ok_at(&[*node]) > before.ok_at(&[*node]);
             has_crash || engine.limits.served.iter().all(serves)
         })?;
-        self.cluster.want_answers(false);
+        self.cluster.want_answers(Answers::Unneeded);
         Ok(is_in_time && !has_crash)
     }
 

@@ -49,15 +49,21 @@ pub(super) fn choose(line: &str, rng: &mut ChaCha8Rng) -> Result<String, String>
     Ok(chosen)
 }
 
-/// Returns `line` with each combination of its alternatives, and of the ends of its ranges.
+/// Returns `line` with each combination of its alternatives, and of the ends of its ranges. Zeros
+/// are left out: a choice may offer one that its step cannot have, and is then drawn again.
 pub(super) fn variants(line: &str) -> Result<Vec<String>, String> {
     let mut variants = vec![String::new()];
     for part in parts(line)? {
         let options = match part {
             Part::Text(text) => vec![text.to_owned()],
-            Part::OneOf(options) => options.into_iter().map(str::to_owned).collect(),
+            Part::OneOf(mut options) => {
+                let is_zero = |option: &&str| matches!(*option, "0" | "0ms" | "0s" | "0m");
+                if !options.iter().all(is_zero) {
+                    options.retain(|option| !is_zero(option));
+                }
+                options.into_iter().map(str::to_owned).collect()
+            }
             Part::Number(range) => {
-                // A range may begin at 0 even if its step cannot have that. It is then drawn again.
                 let (low, high) = range.into_inner();
                 vec![low.max(1).min(high).to_string(), high.to_string()]
             }
@@ -98,6 +104,7 @@ mod tests {
         let drawn = BTreeSet::from_iter((0..99).map(|_| choose(line, rng).unwrap()));
         assert_eq!(Vec::from_iter(drawn), expected);
         assert_eq!(variants(line).unwrap(), expected);
+        assert_eq!(variants("{0s|1s} {0..3}").unwrap(), ["1s 1", "1s 3"]);
     }
 
     #[test]

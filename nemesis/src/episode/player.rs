@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::{
     pace::Pace,
     record::EpisodeRecord,
-    round::{Episode, hands_on_leader},
+    round::{Episode, ends_at_new_leader},
 };
 use crate::{
     engine::{Break, Engine, ListedSteps, RoundRecord},
@@ -84,6 +84,7 @@ impl Player<'_, '_> {
         match self.play_rounds(episode, &mut record.rounds) {
             Err(Break::Halt(halt)) => record.halt = Some(halt),
             Err(Break::Outage(outage)) => record.outage = Some(outage),
+            // After a missed setup, the lack of rounds shows that nothing was tested.
             Ok(()) | Err(Break::Missed(_) | Break::Failed(_)) => {}
         }
         if record.halt.is_none()
@@ -91,7 +92,7 @@ impl Player<'_, '_> {
         {
             record.halt = Some(halt);
         }
-        record.has_restarted_stepped_back = self.engine.take_has_restarted();
+        record.needed_clock_restart = self.engine.take_needed_clock_restart();
         record.end_ns = self.engine.now_ns();
         record
     }
@@ -111,6 +112,7 @@ impl Player<'_, '_> {
                 .note_round(Duration::from_nanos(end_ns - start_ns));
             let is_last =
                 number == episode.rounds.len() || !self.pace.admits(episode, number + 1, end_ns);
+            // No later round can demand the service that this one may have left to it.
             if is_last && result.is_ok() {
                 result = self.engine.await_service_under_open_faults();
             }
@@ -122,11 +124,13 @@ impl Player<'_, '_> {
         Ok(())
     }
 
+    /// Plays one round, and then demands service under its faults. A round that ends at a new leader
+    /// leaves that to the next one, which may remove this leader before it has served.
     fn play_round(&mut self, number: usize, steps: &[Step]) -> Result<(), Break> {
         let mut source = ListedSteps::new(steps, self.step_number);
         self.step_number += steps.len();
         self.engine.play_round(number, &mut source)?;
-        if hands_on_leader(steps) {
+        if ends_at_new_leader(steps) {
             return Ok(());
         }
         self.engine.await_service_under_open_faults()

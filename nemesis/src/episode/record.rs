@@ -23,7 +23,7 @@ pub struct EpisodeRecord {
     /// Whether the cluster recovered only after a restart of the nodes whose clock a heal had
     /// stepped back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_restarted_stepped_back: bool,
+    pub needed_clock_restart: bool,
     /// The reason why no further episode followed, if this one could not finish.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub halt: Option<Halt>,

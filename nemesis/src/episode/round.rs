@@ -73,7 +73,7 @@ impl Round {
 
 /// Returns true if `steps` end by demanding a leader, so that the next round can remove it before
 /// it has acknowledged a write. That round, or the end of the episode, then demands the service.
-pub(super) fn hands_on_leader(steps: &[Step]) -> bool {
+pub(super) fn ends_at_new_leader(steps: &[Step]) -> bool {
     use Condition::{Leader, LeaderIs, LeaderIsNot};
     let last = steps
         .iter()

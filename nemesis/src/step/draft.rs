@@ -237,6 +237,10 @@ impl From<Step> for StepDraft {
             Step::Heal(Heal::All) => draft.heal = Some("all".to_owned()),
             Step::Heal(Heal::Named(name)) => draft.heal = Some(name),
             Step::Sleep(time) => draft.wait = Some(print(time)),
+            Step::Wait {
+                until: until @ Condition::Passed(_),
+                ..
+            } => draft.wait = Some(until.to_string()),
             Step::Wait { until, limit } => {
                 draft.wait = Some(until.to_string());
                 match limit {

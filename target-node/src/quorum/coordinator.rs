@@ -243,8 +243,8 @@ impl Quorum {
                 due.push((operation, pending.age >= timeout));
             }
         }
-        for (operation, has_timed_out) in due {
-            if has_timed_out {
+        for (operation, is_incomplete) in due {
+            if is_incomplete {
                 self.time_out(operation);
             } else {
                 self.send_requests(operation);

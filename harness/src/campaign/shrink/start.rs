@@ -123,7 +123,7 @@ mod tests {
             start_ns: u64::from(id) * 3 * SECOND,
             end_ns: u64::from(id + 1) * 3 * SECOND,
             faults: vec![id],
-            has_timed_out: false,
+            is_incomplete: false,
         };
         let episode = |number, rounds: [RoundRecord; 2]| EpisodeRecord {
             number,

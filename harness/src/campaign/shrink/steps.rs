@@ -2,7 +2,7 @@
 //! together, because they only give one situation several chances.
 
 use crate::plan::Plan;
-use ordeal_nemesis::internal::Episode;
+use ordeal_nemesis::internal::{Episode, Step};
 
 /// The place of a step in a plan.
 struct Place {
@@ -41,6 +41,13 @@ pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
     let mut episodes = plan.faults.episodes().to_vec();
     let place = places(&episodes).into_iter().nth(index)?;
     let episode = &mut episodes[place.episode];
+    // Without a step that it relies on, such as a heal, an expectation fails on any target.
+    if episode
+        .steps()
+        .any(|step| matches!(step, Step::Expect { .. }))
+    {
+        return None;
+    }
     let Some(first) = place.round.map(|round| episode.rounds[round].clone()) else {
         episode.setup.remove(place.step);
         return plan.with_episodes(episodes);
@@ -52,4 +59,19 @@ pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
         }
     }
     plan.with_episodes(episodes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn round_with_an_expectation_keeps_its_steps() {
+        for (action, can_shrink) in [("wait", true), ("expect", false)] {
+            let steps = format!("['inject kill all', 'heal all', '{action} leader within 9s']");
+            let text = format!("[[episode]]; theme = 'a'; round = [{{ steps = {steps} }}]");
+            let plan = crate::tests::plan(&text).unwrap();
+            assert_eq!(without(&plan, 1).is_some(), can_shrink);
+        }
+    }
 }

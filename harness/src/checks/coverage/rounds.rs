@@ -51,7 +51,7 @@ impl<'a> ServiceCoverage<'a> {
             let rounds = runs.clone();
             let rounds = rounds.flat_map(|run| run.rounds.iter().zip(&episode.rounds));
             let rounds = rounds.map(|(played, round)| {
-                let is_whole = played.faults.len() >= round.fault_count() && !played.has_timed_out;
+                let is_whole = played.faults.len() >= round.fault_count() && !played.is_incomplete;
                 let is_own =
                     |fault: &&FaultReport| is_whole && played.faults.contains(&fault.planned.id);
                 let tally = self.periods.starting_at(played.start_ns);

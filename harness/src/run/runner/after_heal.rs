@@ -201,13 +201,17 @@ impl Runner<'_> {
         let cleanup = Arc::new(Mutex::new(std::mem::take(&mut self.cleanup)));
         // An unavailable cluster must not delay the verdict indefinitely.
         let silence_max = self.plan.phases.recovery_bound.0;
-        let end = Instant::now() + silence_max + self.plan.phases.time.0;
+        let clock = self.load_monitor.clock.clone();
+        let deadline = Deadline::new(clock.now_ns(), silence_max + self.plan.phases.time.0);
         let is_done = self.on_every_node(move |mut session, has_died| {
             let reads = reads.clone();
             let cleanup = cleanup.clone();
+            let clock = clock.clone();
             async move {
                 let should_give_up = |served: Instant| {
-                    has_died() || served.elapsed() >= silence_max || Instant::now() >= end
+                    has_died()
+                        || clock.is_overdue(served, silence_max)
+                        || deadline.has_passed(&clock)
                 };
                 let next_cleanup = || cleanup.lock().pop_front();
                 let mut done =
@@ -238,8 +242,9 @@ impl Runner<'_> {
         let leader_index = usize::from(leader.0) - 1;
         let has_prober = leader_index < self.probers.len();
         let index = if has_prober { leader_index } else { 0 };
-        let end = Instant::now() + self.plan.phases.recovery_bound.0;
-        let should_give_up = |_| Instant::now() >= end;
+        let clock = &self.load_monitor.clock;
+        let deadline = Deadline::new(clock.now_ns(), self.plan.phases.recovery_bound.0);
+        let should_give_up = |_| deadline.has_passed(clock);
         let session = &mut self.probers[index];
         read_all(session, &reads, RunPhase::Recovery, should_give_up).await?;
         Ok(())

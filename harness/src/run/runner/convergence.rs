@@ -9,6 +9,7 @@ use crate::run::error::RunError;
 use crate::run::worker::ClientSession;
 use crate::target::ClientError;
 use crate::time::clock::millis;
+use ordeal_nemesis::internal::{Deadline, DeadlineClock as _};
 use ordeal_workloads::Request;
 use serde_json::Value;
 use std::sync::Arc;
@@ -38,18 +39,22 @@ impl Runner<'_> {
         if !serving.contains(&true) {
             return Ok(());
         }
+        let clock = self.load_monitor.clock.clone();
+        let bound = self.plan.phases.recovery_bound.0;
+        let deadline = Deadline::new(clock.now_ns(), bound + self.plan.phases.time.0);
         let mut progress = Instant::now();
-        let end = progress + self.plan.phases.recovery_bound.0 + self.plan.phases.time.0;
         loop {
             let results = self.on_every_node(|mut session, has_died| {
                 let reads = pending.clone();
+                let clock = clock.clone();
                 let index = usize::from(session.node().0) - 1;
                 let is_asked = serving.get(index) == Some(&true) && !has_died();
                 async move {
                     if !is_asked {
                         return (session, Ok(None));
                     }
-                    let results = read_until_failure(&mut session, &reads, end).await;
+                    let is_late = || deadline.has_passed(&clock);
+                    let results = read_until_failure(&mut session, &reads, is_late).await;
                     (session, results.map(Some))
                 }
             });
@@ -60,8 +65,8 @@ impl Runner<'_> {
                 progress = Instant::now();
             }
             pending = Arc::new(differing);
-            let is_stuck = progress.elapsed() >= self.plan.phases.recovery_bound.0;
-            let is_late = Instant::now() >= end || self.setting.is_out_of_time()();
+            let is_stuck = clock.is_overdue(progress, bound);
+            let is_late = deadline.has_passed(&clock) || self.setting.is_out_of_time()();
             if pending.is_empty() || is_stuck || is_late {
                 break;
             }
@@ -79,10 +84,13 @@ impl Runner<'_> {
 async fn read_until_failure(
     session: &mut ClientSession,
     reads: &[Request],
-    end: Instant,
+    is_late: impl Fn() -> bool,
 ) -> Result<Vec<Value>, ClientError> {
     let mut results = Vec::new();
-    for read in reads.iter().take_while(|_| Instant::now() < end) {
+    for read in reads {
+        if is_late() {
+            break;
+        }
         let Some(mut result) = session.peek(read).await? else {
             break;
         };

@@ -75,7 +75,9 @@ impl Runner<'_> {
         let probes = self.probes.clone();
         let cluster = self.cluster.clone();
         let interrupt = self.setting.interrupt.clone();
-        let deadline = Instant::now() + self.setting.parts.target.times().serve;
+        let clock = self.load_monitor.clock.clone();
+        let start = Instant::now();
+        let timeout = self.setting.parts.target.times().serve;
         let nodes = self.deployed.nodes.clone();
         let count = self.plan.cluster.nodes;
         let joined = self.on_every_node(move |mut session, _| {
@@ -85,10 +87,11 @@ impl Runner<'_> {
             let probes = probes.clone();
             let cluster = cluster.clone();
             let interrupt = interrupt.clone();
+            let clock = clock.clone();
             async move {
                 let mut joined = Ok(false);
                 while matches!(joined, Ok(false))
-                    && !(has_died() || interrupt.is_requested() || Instant::now() >= deadline)
+                    && !(has_died() || interrupt.is_requested() || clock.is_overdue(start, timeout))
                 {
                     if cluster.view(session.node()).is_some() {
                         let [write, _] = workload.probes(next_probe(&probes));

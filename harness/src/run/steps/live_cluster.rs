@@ -8,7 +8,7 @@ use crate::run::injection_context::InjectionContext;
 use crate::time::clock::{millis, nanos};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
-    Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Successes,
+    Answers, Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Successes,
 };
 use ordeal_nemesis::process::{Lifecycle, State};
 use ordeal_nemesis::scenario::{NodeObservation, Observation, StepEvent, Workload};
@@ -32,6 +32,7 @@ pub(super) struct LiveCluster<'scope, 'env> {
     /// The time after which a status must have been polled to be fresh.
     fresh_from: Instant,
     successes: Successes,
+    answers: Answers,
     /// Whether the workers report answers.
     has_history: bool,
 }
@@ -52,6 +53,7 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             marked: now,
             fresh_from: now,
             successes,
+            answers: Answers::Unneeded,
             has_history: runner.context.plan.capabilities().has_history,
         }
     }
@@ -146,7 +148,9 @@ impl Cluster for LiveCluster<'_, '_> {
     fn tick(&mut self) -> bool {
         self.collect_finished();
         let recovery_bound = self.context.plan.phases.recovery_bound.0;
-        if self.marked.elapsed() > recovery_bound.max(self.context.times.elect) {
+        let have_faults_lasted =
+            self.marked.elapsed() > recovery_bound.max(self.context.times.elect);
+        if have_faults_lasted && self.answers != Answers::Timed {
             self.context.control.traffic.relax();
         }
         !self.runner.injector.stop.wait_for(TICK)
@@ -210,8 +214,13 @@ impl Cluster for LiveCluster<'_, '_> {
         self.context.cluster.is_from_after(self.fresh_from)
     }
 
-    fn want_answers(&mut self, are_wanted: bool) {
-        self.context.control.traffic.set_awaited(are_wanted);
+    fn want_answers(&mut self, answers: Answers) {
+        self.answers = answers;
+        let traffic = &self.context.control.traffic;
+        if answers == Answers::Timed {
+            traffic.stop_relaxing();
+        }
+        traffic.set_awaited(answers != Answers::Unneeded);
     }
 
     fn revive(&mut self) -> bool {

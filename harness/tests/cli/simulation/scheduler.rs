@@ -39,8 +39,8 @@ pub(super) enum Event {
 struct Turn(Mutex<Option<bool>>, Condvar);
 
 impl Turn {
-    fn give(&self, has_timed_out: bool) {
-        *self.0.lock().unwrap() = Some(has_timed_out);
+    fn give(&self, is_incomplete: bool) {
+        *self.0.lock().unwrap() = Some(is_incomplete);
         self.1.notify_one();
     }
 
@@ -201,8 +201,8 @@ impl Member {
         update(&mut schedule);
         let next = schedule.next();
         drop(schedule);
-        if let Some((turn, has_timed_out)) = next {
-            turn.give(has_timed_out);
+        if let Some((turn, is_incomplete)) = next {
+            turn.give(is_incomplete);
         }
     }
 }

@@ -76,7 +76,8 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
-    /// Returns the actions to perform and the events to record.
+    /// Returns the actions to perform and the events to record. Once the script has ended, each
+    /// call returns that end again.
     pub fn observe(&mut self, observed: &Observation, time_ns: u64) -> Turn {
         let start = || EngineThread::start(self.script, self.settings.clone());
         let Some(mut turn) = self.engine.get_or_insert_with(start).exchange(observed) else {

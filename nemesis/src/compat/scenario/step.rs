@@ -70,8 +70,8 @@ impl Step {
             Self::Heal(heal) => Current::Heal(heal),
             Self::Wait {
                 until: Condition::Passed(time),
-                ..
-            } => Current::Sleep(StepTime::Fixed(time)),
+                within,
+            } if within >= time => Current::Sleep(StepTime::Fixed(time)),
             Self::Wait { until, within } => Current::Wait {
                 until,
                 limit: WaitLimit::Within(StepTime::Fixed(within)),

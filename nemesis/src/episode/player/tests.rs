@@ -40,6 +40,8 @@ struct Fake {
     /// The time at which the nodes return from a fault that has a duration.
     back_at: Option<Duration>,
     heal_requested: Option<Duration>,
+    /// Whether no fault is ever confirmed.
+    is_immune: bool,
     injected: Vec<String>,
     events: Vec<StepEvent>,
 }
@@ -93,7 +95,7 @@ impl Cluster for Fake {
         let end = self.back_at.or(self.heal_requested);
         let end = end.filter(|time| self.now >= *time + delay);
         FaultStatus {
-            is_confirmed: true,
+            is_confirmed: !self.is_immune,
             healed: end.map(|_| self.heal_fails_after.is_none()),
             ..FaultStatus::default()
         }
@@ -210,7 +212,7 @@ fn node_with_a_backward_step_is_restarted_only_if_the_cluster_stalls() {
         assert_eq!(cluster.injected[1..], ["kill n2"][..kills]);
         assert_eq!(record.halt, halt);
         assert_eq!(record.outage.is_some(), stalls);
-        assert_eq!(record.has_restarted_stepped_back, kills > 0);
+        assert_eq!(record.needed_clock_restart, kills > 0);
     }
 }
 
@@ -319,7 +321,7 @@ fn timeout_ends_only_its_round_and_failed_expectation_ends_nothing() {
     let failed = ["expect no leader", "inject kill n3"];
     let record = play_rounds(&mut cluster, &[&missed, &failed]);
     assert_eq!(cluster.injected, ["kill n3"]);
-    assert!(record.rounds[0].has_timed_out && !record.rounds[1].has_timed_out);
+    assert!(record.rounds[0].is_incomplete && !record.rounds[1].is_incomplete);
     let last = cluster.events.last().unwrap();
     assert_eq!((last.step, last.what), (3, StepStatus::Failed));
 }
@@ -357,4 +359,23 @@ fn source_chooses_each_step_after_the_last_outcome() {
     });
     assert_eq!(cluster.injected, ["kill n1"]);
     assert_eq!(cluster.now, Duration::from_secs(2));
+}
+
+#[test]
+fn expectation_is_missed_if_its_fault_had_no_effect() {
+    let mut cluster = Fake {
+        is_immune: true,
+        ..Fake::default()
+    };
+    let record = play_round(&mut cluster, &["admin transfer n2", "expect leader is n2"]);
+    assert_eq!(cluster.events.last().unwrap().what, StepStatus::Missed);
+    assert!(record.rounds[0].is_incomplete);
+}
+
+#[test]
+fn missed_setup_leaves_its_episode_without_rounds() {
+    let mut episode = episode(&[&["inject kill n2"]]);
+    episode.setup = vec!["wait no leader within 1s".parse().unwrap()];
+    let records = play_episodes(&mut Fake::default(), &[episode], None);
+    assert!(records[0].rounds.is_empty() && records[0].halt.is_none());
 }
