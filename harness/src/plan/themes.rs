@@ -99,7 +99,7 @@ mod tests {
         for (line, word) in [
             ("inject {kill|pause|stop|paws} $leader", "`paws`"),
             ("inject kill $leader for {1s|2s|3}", "`3`"),
-            ("inject random node for ever", "`ever`"),
+            ("inject random node for good", "`good`"),
             ("inject kill ${leader|laeder}", "`laeder`"),
             ("inject kill $leader of nowhere", "`nowhere`"),
             ("admin {transfer|kill} n2", "`inject`"),

@@ -180,7 +180,7 @@ mod tests {
             "hold on",
             "heal all for 2s",
             "inject kill n1 for 2",
-            "inject kill n1 for ever",
+            "inject kill n1 for good",
             "inject kill n1 for 1s for 2s",
             "wait leadre",
             "wait ok many",
