@@ -115,6 +115,7 @@ struct ScheduleBuilder<'a> {
 }
 
 impl<'a> ScheduleBuilder<'a> {
+    /// Creates a builder. `members` has the generators of each nemesis in the list.
     fn new(spec: &'a PlanSpec, members: &[Vec<Generator>], spacing: Spacing) -> Self {
         let mut generators = members.concat();
         let mut rng = spec.rng(Stream::Faults);
@@ -183,17 +184,8 @@ impl<'a> ScheduleBuilder<'a> {
         while at_ms.saturating_add(shortest) <= end_ms {
             self.busy.retain(|(until_ms, _)| *until_ms > at_ms);
             let Some(generator) = self.next(at_ms) else {
-                // All generators are blocked. Advance to the time at which the first constraint
-                // expires.
-                let busy = self.busy.iter().map(|(until_ms, _)| *until_ms);
-                let until_ms = busy.chain([
-                    self.members_until_ms,
-                    self.clocks_until_ms,
-                    self.lagging_until_ms,
-                    self.damaged_until_ms,
-                ]);
-                let until_ms = until_ms.filter(|until_ms| *until_ms > at_ms).min();
-                at_ms = until_ms.expect("a blocked generator waits for a constraint that expires");
+                // All generators are blocked.
+                at_ms = self.next_expiry_ms(at_ms);
                 continue;
             };
             let heal_ms = self.add(&generator, at_ms, end_ms);
@@ -213,6 +205,19 @@ impl<'a> ScheduleBuilder<'a> {
         }
     }
 
+    /// Returns the first time after `at_ms` at which a constraint on the generators expires.
+    fn next_expiry_ms(&self, at_ms: u64) -> u64 {
+        let busy = self.busy.iter().map(|(until_ms, _)| *until_ms);
+        let expiries = busy.chain([
+            self.members_until_ms,
+            self.clocks_until_ms,
+            self.lagging_until_ms,
+            self.damaged_until_ms,
+        ]);
+        let next = expiries.filter(|until_ms| *until_ms > at_ms).min();
+        next.expect("a blocked generator waits for a constraint that expires")
+    }
+
     /// Removes and returns the next generator that can run at `at_ms`. If none can, and no disk
     /// damage is waiting for the nodes to catch up, the queue is refilled first: with all
     /// generators if it is empty, and otherwise only with those that affect no process.
@@ -220,18 +225,20 @@ impl<'a> ScheduleBuilder<'a> {
         let view = self.view(at_ms);
         if self.next_possible(&view).is_none() && !self.awaits_catch_up(&view) {
             let mut fresh = self.generators.clone();
-            fresh.retain(|generator| self.queue.is_empty() || !generator.hits_processes());
-            let is_clock = |generator: &Generator| generator.class == FaultKind::Clock;
-            fresh.retain(|generator| {
-                self.queue.is_empty() || view.clocks_are_correct || !is_clock(generator)
-            });
+            if !self.queue.is_empty() {
+                fresh.retain(|generator| !generator.hits_processes());
+                if !view.clocks_are_correct {
+                    fresh.retain(|generator| generator.class != FaultKind::Clock);
+                }
+            }
             fresh.retain(|generator| generator.duration != DurationRule::Throughout);
             fresh.shuffle(&mut self.rng);
             self.queue.append(&mut fresh);
         }
+        // After a leader's isolation, aim the next process fault at the new leader.
         if std::mem::take(&mut self.is_succession)
             && view.all_available
-            && let Some(index) = self.first_process()
+            && let Some(index) = self.first_process_fault()
             && let Some(successor) = at_leader(self.queue[index].class)
             && successor.is_possible(&view)
         {
@@ -246,26 +253,28 @@ impl<'a> ScheduleBuilder<'a> {
     /// blocked process fault, but process faults keep their order, because otherwise one that needs
     /// all nodes could starve.
     fn next_possible(&self, view: &ClusterView) -> Option<usize> {
-        let first_process = self.first_process();
+        let first_process_fault = self.first_process_fault();
         let awaits_catch_up = self.awaits_catch_up(view);
         self.queue
             .iter()
             .enumerate()
             .position(|(index, generator)| {
                 generator.is_possible(view)
-                    && (!generator.hits_processes() || Some(index) == first_process)
+                    && (!generator.hits_processes() || Some(index) == first_process_fault)
                     && (generator.is_damage_safe || !awaits_catch_up)
             })
     }
 
-    fn first_process(&self) -> Option<usize> {
+    fn first_process_fault(&self) -> Option<usize> {
         self.queue.iter().position(Generator::hits_processes)
     }
 
     /// Returns true if the next process fault is disk damage that is waiting for all nodes to catch
     /// up. No fault that delays replication may overtake it.
     fn awaits_catch_up(&self, view: &ClusterView) -> bool {
-        let first = self.first_process().map(|index| self.queue[index].class);
+        let first = self
+            .first_process_fault()
+            .map(|index| self.queue[index].class);
         first == Some(FaultKind::Damage) && !view.all_caught_up
     }
 
@@ -320,10 +329,11 @@ impl<'a> ScheduleBuilder<'a> {
         if matches!(fault.action, FaultAction::Damage(_)) {
             self.damaged_until_ms = caught_up_ms;
         }
-        let hit = missing(&fault, self.spec.nodes);
-        if !hit.is_empty() {
+        let unavailable = missing(&fault, self.spec.nodes);
+        if !unavailable.is_empty() {
             let rest_ms = rest_ms(&fault);
-            self.busy.push((heal_ms.saturating_add(rest_ms), hit));
+            self.busy
+                .push((heal_ms.saturating_add(rest_ms), unavailable));
         }
         let id = u32::try_from(self.faults.len() + 1).expect("the number of faults fits in a u32");
         self.faults.push(ScheduledFault {

@@ -82,13 +82,11 @@ impl ProcessTree {
         let parents = parents()?;
         let pids = if let Some(mark) = self.namespace.mark() {
             let is_marked = |pid| Mark::of_process(pid) == Some(mark);
-            descendants(root, [harness, INIT], &parents, is_marked)
+            descendants(root, harness, INIT, &parents, is_marked)
         } else {
             let fd = self.namespace.fd();
             let namespace = fs::read_link(format!("/proc/self/fd/{}", fd.as_raw_fd()))?;
-            descendants(root, [INIT, harness], &parents, |pid| {
-                is_in(pid, &namespace)
-            })
+            descendants(root, INIT, harness, &parents, |pid| is_in(pid, &namespace))
         };
         let mut exited = Vec::new();
         let mut scan = ProcessScan {
@@ -282,10 +280,12 @@ fn parents() -> io::Result<BTreeMap<i32, i32>> {
 }
 
 /// Returns `root`, its descendants, and the other descendants of `adopter` that `is_inside`
-/// accepts. Those of `outsider` never count.
+/// accepts. `adopter` is the process that adopts the node's orphans. A process does not count if
+/// its ancestry reaches `outsider` first.
 fn descendants(
     root: i32,
-    [adopter, outsider]: [i32; 2],
+    adopter: i32,
+    outsider: i32,
     parents: &BTreeMap<i32, i32>,
     is_inside: impl Fn(i32) -> bool,
 ) -> BTreeSet<i32> {
@@ -381,7 +381,7 @@ mod tests {
         ];
         let parents: BTreeMap<i32, i32> = parents.into();
         let in_namespace = [10, 11, 12, 30, 31, 40, 41];
-        let tree = descendants(10, [INIT, 2], &parents, |pid| in_namespace.contains(&pid));
+        let tree = descendants(10, INIT, 2, &parents, |pid| in_namespace.contains(&pid));
         assert_eq!(tree, [10, 11, 12, 40, 41].into());
     }
 

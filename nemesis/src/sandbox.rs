@@ -84,6 +84,9 @@ impl SandboxError {
     }
 }
 
+/// The exit code if the setup fails or the real code is lost: `EX_SOFTWARE` of sysexits(3).
+const INTERNAL_ERROR: i32 = 70;
+
 /// The signals that users and supervisors send to stop or reload a process.
 const FORWARDED: [Signal; 4] = [
     Signal::SIGINT,
@@ -172,16 +175,16 @@ fn enter_blocked(
     if mark.is_some() {
         set_child_subreaper(true).map_err(|e| SandboxError::call("prctl", e))?;
     }
-    let (failure, report) =
+    let (failure_reader, failure_writer) =
         pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(|source| SandboxError::call("pipe", source))?;
     match sys::fork_single_threaded().map_err(|e| SandboxError::call("fork", e))? {
         ForkResult::Parent { child: init } => {
-            drop(report);
-            Err(outer::supervise(init, watched, failure, cleanup))
+            drop(failure_writer);
+            Err(outer::supervise(init, watched, failure_reader, cleanup))
         }
         ForkResult::Child => {
-            drop(failure);
-            init::run(outer, watched, mark, report);
+            drop(failure_reader);
+            init::run(outer, watched, mark, failure_writer);
             Ok(rootless)
         }
     }

@@ -125,7 +125,7 @@ impl FaultPlan {
 
     /// Returns the packet effects in the schedule.
     pub fn effects(&self) -> BTreeSet<PacketEffect> {
-        let shapings = self.each().filter_map(|fault| match fault {
+        let shapings = self.actions().filter_map(|fault| match fault {
             FaultAction::Packets(packets) => Some(&packets.shaping),
             _ => None,
         });
@@ -135,7 +135,7 @@ impl FaultPlan {
     /// Returns the number of spare nodes that the schedule needs in addition to the `count` initial
     /// members.
     pub fn spares(&self, count: u16) -> u16 {
-        let highest = self.each().filter_map(|fault| match fault {
+        let highest = self.actions().filter_map(|fault| match fault {
             FaultAction::Member(fault) => fault.joining().last().copied(),
             _ => None,
         });
@@ -143,7 +143,7 @@ impl FaultPlan {
         highest.unwrap_or(count).saturating_sub(count)
     }
 
-    fn each(&self) -> impl Iterator<Item = &FaultAction> {
+    fn actions(&self) -> impl Iterator<Item = &FaultAction> {
         self.faults.iter().map(|planned| &planned.fault.action)
     }
 

@@ -160,22 +160,21 @@ impl Topology {
 
     /// Returns true if `group` reports its leader, and is still available without that node.
     pub fn can_fail_over(&self, group: &str) -> bool {
-        let survives = |role: &Role| {
-            let (nodes, needed) = self.quorum(role);
-            nodes.len() > needed.max(1)
-        };
         let mut leading = self.roles.iter().filter(|role| role.reports_leader);
-        self.primary.is_none() && leading.any(|role| role.group == group && survives(role))
+        self.primary.is_none()
+            && leading.any(|role| role.group == group && self.can_lose_a_node(role))
     }
 
     /// Returns true if `group` is still available without any one of its nodes.
     pub fn tolerates_a_failure(&self, group: &str) -> bool {
-        let survives = |role: &Role| {
-            let (nodes, needed) = self.quorum(role);
-            nodes.len() > needed.max(1)
-        };
         let mut roles = self.roles.iter().filter(|role| role.group == group);
-        self.can_fail_over(group) || self.primary.is_none() && roles.all(survives)
+        self.can_fail_over(group)
+            || (self.primary.is_none() && roles.all(|role| self.can_lose_a_node(role)))
+    }
+
+    fn can_lose_a_node(&self, role: &Role) -> bool {
+        let (nodes, needed) = self.quorum(role);
+        nodes.len() > needed.max(1)
     }
 
     /// Returns the nodes that count toward the availability of `role`, and how many it needs.
@@ -199,28 +198,30 @@ impl Topology {
     /// hubs are connected to each other, and to a node that clients can reach.
     pub fn is_available(&self, down: &BTreeSet<Node>, cut: &BTreeSet<Edge>) -> bool {
         let links = Links { down, cut };
-        let can_lead = |node: &Node| {
-            let is_in_group = |primary| self.role_of(primary).group == self.role_of(*node).group;
-            let primary = self.primary.filter(|primary| is_in_group(*primary));
-            primary.is_none_or(|primary| primary == *node)
+        // In the group of a fixed primary, no other node can lead.
+        let can_lead = |node: &Node| match self.primary {
+            Some(primary) if self.role_of(primary).group == self.role_of(*node).group => {
+                primary == *node
+            }
+            _ => true,
         };
         let quorums = self.roles.iter().map(|role| self.quorum(role));
         let hubs = quorums
             .filter(|(_, needed)| *needed > 0)
             .map(|(nodes, needed)| {
-                let peers = |hub| {
+                let peer_count = |hub| {
                     nodes
                         .iter()
-                        .filter(|peer| links.connect(hub, **peer))
+                        .filter(|peer| links.are_connected(hub, **peer))
                         .count()
                 };
                 let hubs = nodes.iter().copied().filter(can_lead);
-                hubs.filter(|hub| peers(*hub) >= needed).collect()
+                hubs.filter(|hub| peer_count(*hub) >= needed).collect()
             });
         let hubs: Vec<Vec<Node>> = hubs.collect();
         let mut entries = Node::first(self.serving_count()).filter(can_lead);
         entries.any(|entry| {
-            links.connect(Endpoint::Clients, entry) && links.extend(&mut vec![entry], &hubs)
+            links.are_connected(Endpoint::Clients, entry) && links.extend(&mut vec![entry], &hubs)
         })
     }
 }
@@ -233,7 +234,7 @@ struct Links<'a> {
 
 impl Links<'_> {
     /// Returns true if both ends are running and can exchange messages.
-    fn connect(&self, one: impl Into<Endpoint>, other: Node) -> bool {
+    fn are_connected(&self, one: impl Into<Endpoint>, other: Node) -> bool {
         let edge = Edge::new(one, other);
         let is_down = |end: Endpoint| end.node().is_some_and(|node| self.down.contains(&node));
         let is_cut = self.cut.contains(&edge) || self.cut.contains(&edge.reversed());
@@ -243,7 +244,8 @@ impl Links<'_> {
     /// Returns true if one node of each list in `candidates` can be added to `chosen`, so that all
     /// chosen nodes are connected to each other.
     fn extend(&self, chosen: &mut Vec<Node>, candidates: &[Vec<Node>]) -> bool {
-        let fits = |chosen: &[Node], node| chosen.iter().all(|other| self.connect(*other, node));
+        let fits =
+            |chosen: &[Node], node| chosen.iter().all(|other| self.are_connected(*other, node));
         let has_fit = |nodes: &Vec<Node>| nodes.iter().any(|node| fits(chosen, *node));
         let Some((next, rest)) = candidates.split_first() else {
             return true;

@@ -48,10 +48,13 @@ impl Trigger {
     /// Splits the notation of a fault into the fault itself and its trigger, which may be empty.
     pub(crate) fn split(text: &str) -> (&str, &str) {
         // `disk n1: full after 64kb` has no trigger.
-        let is_size = |at: usize| text[..at].trim_end().ends_with("full");
-        let is_digit = |at: usize| text[at + 7..].starts_with(|c: char| c.is_ascii_digit());
+        let is_size_limit = |at: usize| {
+            let rest = &text[at + " after ".len()..];
+            text[..at].trim_end().ends_with("full")
+                && rest.starts_with(|c: char| c.is_ascii_digit())
+        };
         let afters = text.match_indices(" after ").map(|(at, _)| at);
-        let afters = afters.filter(|at| !(is_size(*at) && is_digit(*at)));
+        let afters = afters.filter(|at| !is_size_limit(*at));
         let others = [" before ", " at ", " on "].map(|word| text.find(word));
         let start = afters.chain(others.into_iter().flatten()).min();
         text.split_at(start.unwrap_or(text.len()))
@@ -125,10 +128,10 @@ impl fmt::Display for Trigger {
                 *nth
             }
         };
-        // Without a number, one at the end of a log text would be read as that number.
-        if nth > 1
-            || matches!(self, Self::Event(occurrence, _) if occurrence.to_string().contains(" #"))
-        {
+        // A log text that ends in `#2` needs an explicit `#1`, or it would be parsed as the count.
+        let is_ambiguous =
+            matches!(self, Self::Event(occurrence, _) if occurrence.to_string().contains(" #"));
+        if nth > 1 || is_ambiguous {
             write!(f, " #{nth}")?;
         }
         Ok(())

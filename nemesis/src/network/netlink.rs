@@ -12,9 +12,11 @@ use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockType, recv, send, 
 /// A hardware address.
 pub(super) type Mac = [u8; 6];
 
+const NO_FLAGS: i32 = 0;
+
 /// Sets the transmit queue length of `interface` to `packets`.
 pub(super) fn set_queue_length(interface: &str, packets: u32) -> io::Result<()> {
-    let mut request = Request::for_link(libc::RTM_NEWLINK, 0, interface, 0);
+    let mut request = Request::for_link(libc::RTM_NEWLINK, NO_FLAGS, interface, NO_FLAGS);
     request.attribute(libc::IFLA_TXQLEN, &packets.to_ne_bytes());
     request.execute()
 }
@@ -28,24 +30,24 @@ pub(super) fn add_veth(
     namespace: BorrowedFd<'_>,
 ) -> io::Result<()> {
     const VETH_INFO_PEER: u16 = 1;
-    let mut other = vec![0; INTERFACE_INFO];
-    attribute(&mut other, libc::IFLA_IFNAME, &c_string(peer));
-    attribute(&mut other, libc::IFLA_ADDRESS, &mac);
+    let mut peer_info = vec![0; INTERFACE_INFO];
+    attribute(&mut peer_info, libc::IFLA_IFNAME, &c_string(peer));
+    attribute(&mut peer_info, libc::IFLA_ADDRESS, &mac);
     let descriptor = namespace.as_raw_fd().to_ne_bytes();
-    attribute(&mut other, libc::IFLA_NET_NS_FD, &descriptor);
+    attribute(&mut peer_info, libc::IFLA_NET_NS_FD, &descriptor);
     let mut data = Vec::new();
-    attribute(&mut data, VETH_INFO_PEER, &other);
-    add(name, "veth", &data)
+    attribute(&mut data, VETH_INFO_PEER, &peer_info);
+    add_link(name, "veth", &data)
 }
 
 /// Creates a bridge called `name`.
 pub(super) fn add_bridge(name: &str) -> io::Result<()> {
-    add(name, "bridge", &[])
+    add_link(name, "bridge", &[])
 }
 
 /// Attaches `interface` to the bridge with index `bridge`, and brings it up.
 pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
-    let mut request = Request::for_link(libc::RTM_NEWLINK, 0, interface, 0);
+    let mut request = Request::for_link(libc::RTM_NEWLINK, NO_FLAGS, interface, NO_FLAGS);
     request.attribute(libc::IFLA_MASTER, &bridge.to_ne_bytes());
     request.execute()?;
     raise(interface)
@@ -53,12 +55,12 @@ pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
 
 /// Brings `interface` up.
 pub(super) fn raise(interface: &str) -> io::Result<()> {
-    Request::for_link(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).execute()
+    Request::for_link(libc::RTM_NEWLINK, NO_FLAGS, interface, libc::IFF_UP).execute()
 }
 
 /// Disables ARP on `interface`, so that all its packets go directly to its peer.
 pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
-    Request::for_link(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).execute()
+    Request::for_link(libc::RTM_NEWLINK, NO_FLAGS, interface, libc::IFF_NOARP).execute()
 }
 
 /// Returns true if the operational state (RFC 2863) of `interface` is up, which means that its
@@ -68,11 +70,12 @@ pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
 /// "not known to be down", and packets are dropped.
 pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
     const IF_OPER_UP: u8 = 6;
-    let response = Request::for_link(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
+    let response =
+        Request::for_link(libc::RTM_GETLINK, NO_FLAGS, interface, NO_FLAGS).exchange()?;
     let kind = response.get(4..6).unwrap_or_default();
     if kind == libc::RTM_NEWLINK.to_ne_bytes() {
-        let attributes = response.get(16 + INTERFACE_INFO..).unwrap_or_default();
-        let state = value(attributes, libc::IFLA_OPERSTATE);
+        let attributes = response.get(HEADER + INTERFACE_INFO..).unwrap_or_default();
+        let state = find_attribute(attributes, libc::IFLA_OPERSTATE);
         return Ok(state == Some(&[IF_OPER_UP]));
     }
     parse_ack(&response).and(Ok(false))
@@ -99,14 +102,15 @@ pub(super) fn route_group_traffic(interface: &str) -> io::Result<()> {
 
 /// Deletes `interface`. Deleting a veth also deletes its peer.
 pub(super) fn remove(interface: &str) -> io::Result<()> {
-    Request::for_link(libc::RTM_DELLINK, 0, interface, 0).execute()
+    Request::for_link(libc::RTM_DELLINK, NO_FLAGS, interface, NO_FLAGS).execute()
 }
 
-fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
+/// Creates the interface `name`. `data` has the attributes that are specific to its `kind`.
+fn add_link(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
     const INFO_KIND: u16 = 1;
     const INFO_DATA: u16 = 2;
     let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-    let mut request = Request::for_link(libc::RTM_NEWLINK, create, name, 0);
+    let mut request = Request::for_link(libc::RTM_NEWLINK, create, name, NO_FLAGS);
     let mut info = Vec::new();
     attribute(&mut info, INFO_KIND, kind.as_bytes());
     if !data.is_empty() {
@@ -116,6 +120,8 @@ fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
     request.execute()
 }
 
+/// The length of an `nlmsghdr`, with which every message starts.
+const HEADER: usize = 16;
 /// The length of an `ifinfomsg`.
 const INTERFACE_INFO: usize = 16;
 
@@ -174,8 +180,10 @@ impl Request {
 
 /// Parses an acknowledgment into success or an OS error.
 fn parse_ack(response: &[u8]) -> io::Result<()> {
-    // The 16-byte header is followed by 0 or a negated errno.
-    let code = response.get(16..20).and_then(|bytes| bytes.try_into().ok());
+    // The header is followed by 0 or a negated errno.
+    let code = response
+        .get(HEADER..HEADER + 4)
+        .and_then(|bytes| bytes.try_into().ok());
     match code.map(i32::from_ne_bytes) {
         Some(0) => Ok(()),
         Some(code) => Err(io::Error::from_raw_os_error(code.saturating_neg())),
@@ -184,7 +192,7 @@ fn parse_ack(response: &[u8]) -> io::Result<()> {
 }
 
 /// Returns the value of the first attribute of type `wanted`.
-fn value(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
+fn find_attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let (length, rest) = attributes.split_first_chunk::<2>()?;
         let (kind, _) = rest.split_first_chunk::<2>()?;
@@ -220,11 +228,11 @@ mod tests {
         let mut all = Vec::new();
         attribute(&mut all, 3, &c_string("eth0"));
         attribute(&mut all, 16, &[6]);
-        assert_eq!(value(&all, 3), Some(b"eth0\0".as_slice()));
-        assert_eq!(value(&all, 16), Some([6].as_slice()));
-        assert_eq!(value(&all, 17), None);
-        assert_eq!(value(&all[..16], 16), None);
-        assert_eq!(value(&[0; 8], 1), None);
+        assert_eq!(find_attribute(&all, 3), Some(b"eth0\0".as_slice()));
+        assert_eq!(find_attribute(&all, 16), Some([6].as_slice()));
+        assert_eq!(find_attribute(&all, 17), None);
+        assert_eq!(find_attribute(&all[..16], 16), None);
+        assert_eq!(find_attribute(&[0; 8], 1), None);
     }
 
     #[test]

@@ -25,14 +25,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Waits until `namespace` holds no connection from `node` to another endpoint.
 pub(super) fn await_orphans(namespace: &Namespace, node: Node) -> Result<(), NetworkError> {
-    let call = |call| move |source| failed(node.into(), (call, source));
+    let failed_to = |call| move |source| failed(node.into(), (call, source));
     let own = address(node);
-    let waited = namespace.run(move || wait(own));
-    let waited = waited.map_err(call("enter the namespace"))?;
-    waited.map_err(call("wait for orphaned connections to close"))
+    let waited = namespace.run(move || expire_orphans(own));
+    let waited = waited.map_err(failed_to("enter the namespace"))?;
+    waited.map_err(failed_to("wait for orphaned connections to close"))
 }
 
-fn wait(own: Ipv4Addr) -> io::Result<()> {
+/// Makes the kernel give up early on the connections of the address `own`, and waits until it has.
+fn expire_orphans(own: Ipv4Addr) -> io::Result<()> {
     const RETRIES: &str = "/proc/sys/net/ipv4/tcp_orphan_retries";
     let original = fs::read_to_string(RETRIES)?;
     // With one retry, the kernel gives up after about half a second.

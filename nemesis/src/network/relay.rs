@@ -75,12 +75,12 @@ impl Relay {
         [Delay, Reset, Refuse, Rate]
     };
 
-    /// Creates a network of `nodes` nodes for the run with this `mark`. `others` returns the other
-    /// handlers for the system calls of a node.
+    /// Creates a network of `nodes` nodes for the run with this `mark`. `other_handlers`
+    /// returns the other handlers for the system calls of a node.
     pub(crate) fn create(
         mark: Mark,
         nodes: u16,
-        others: impl Fn(Node) -> Vec<Box<dyn Interceptor>> + Clone + Send + Sync + 'static,
+        other_handlers: impl Fn(Node) -> Vec<Box<dyn Interceptor>> + Clone + Send + Sync + 'static,
     ) -> Result<Self, NetworkError> {
         let faults = FaultTable::new(nodes)?;
         let start = || {
@@ -98,14 +98,14 @@ impl Relay {
             let engine = Engine::start(block, faults, tasks.handle());
             let machine: Arc<[_]> = machine_addresses().into();
             let namespaces = Node::first(nodes).map(|node| {
-                let others = others.clone();
+                let other_handlers = other_handlers.clone();
                 Namespace::with_substitute(Arc::new(Redirector {
                     node: node.into(),
                     mark: mark.of_node(node),
                     block,
                     machine: Arc::clone(&machine),
                     engine: Arc::clone(&engine),
-                    others: Arc::new(move || others(node)),
+                    others: Arc::new(move || other_handlers(node)),
                     sockets: BTreeMap::new(),
                 }))
             });
@@ -128,6 +128,7 @@ impl Relay {
         lock(&self.engine).denial.clone()
     }
 
+    /// Applies `change` to the fault table, and then the table to the relay's sockets.
     fn change<T>(&self, change: impl FnOnce(&mut FaultTable) -> T) -> Result<T, NetworkError> {
         let mut engine = lock(&self.engine);
         let changed = change(&mut engine.faults);
@@ -162,6 +163,7 @@ impl Relay {
         if !Node::first(self.nodes()).any(|node| is_cut_off(&node.into())) {
             return Ok(None);
         }
+        // A client that connects to a node's real address does not pass through the relay.
         let mut direct = read_table("tcp", Some(ESTABLISHED))?;
         direct.retain(|row| *row.local.ip() == Ipv4Addr::LOCALHOST);
         direct.retain(|row| !engine.own_connections.contains(&row.inode));
@@ -292,6 +294,7 @@ impl Network for Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
+        // This drops the sender, which ends the thread.
         let thread = self.thread.take().map(|(_stop, thread)| thread);
         drop(thread.map(JoinHandle::join));
     }

@@ -51,8 +51,11 @@ pub(crate) fn last_attempt(
     let mut last = None;
     for (end, peers) in peers {
         let attempt = match end.node() {
-            None => read(&peers),
-            Some(node) => network.namespace(node).run(move || read(&peers)).flatten(),
+            None => last_attempt_to(&peers),
+            Some(node) => network
+                .namespace(node)
+                .run(move || last_attempt_to(&peers))
+                .flatten(),
         };
         last = last.max(attempt.map_err(|source| failed(end, ("list TCP connections", source)))?);
     }
@@ -60,16 +63,19 @@ pub(crate) fn last_attempt(
 }
 
 /// Returns the latest upcoming retransmission to `peers` in the calling thread's namespace.
-fn read(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
+fn last_attempt_to(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
     let sockets = table("tcp")?;
     let now = Instant::now();
-    let waits = sockets.lines().filter_map(|line| wait(line, peers));
+    let waits = sockets
+        .lines()
+        .filter_map(|line| time_until_resend(line, peers));
     Ok(waits.max().map(|wait| now + wait))
 }
 
 /// Returns the time until the connection in `line` retransmits, if it leads to one of `peers`, is
 /// not orphaned, and has already retransmitted.
-fn wait(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
+fn time_until_resend(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
+    const RETRANSMISSION_TIMER: &str = "01";
     const SYN_SENT: &str = "02";
     const CLOSE_WAIT: &str = "08";
     let fields: Vec<&str> = line.split_whitespace().collect();
@@ -82,7 +88,7 @@ fn wait(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
     }
     let (timer, when) = timer.split_once(':')?;
     let retries = match timer {
-        "01" => u32::from_str_radix(resent, 16).ok()?,
+        RETRANSMISSION_TIMER => u32::from_str_radix(resent, 16).ok()?,
         // The zero-window probe timer: the peer's window update may have been lost.
         "04" => probes.parse().ok()?,
         _ => 0,
@@ -106,7 +112,7 @@ mod tests {
              {probes} 1570 2 00000000f0306878 100 0 0 10 0"
         );
         let peers = [Ipv4Addr::new(10, 77, 0, 2), Ipv4Addr::new(10, 77, 0, 3)];
-        wait(&line, &peers.into()).map(|wait| wait.as_millis())
+        time_until_resend(&line, &peers.into()).map(|wait| wait.as_millis())
     }
 
     #[test]
@@ -148,7 +154,7 @@ mod tests {
         let peers = BTreeSet::new();
         let head = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt";
         for line in [head, "", "0: 1 2 3", "0: a:1 b:2 01 c d e f g h"] {
-            assert_eq!(wait(line, &peers), None, "{line}");
+            assert_eq!(time_until_resend(line, &peers), None, "{line}");
         }
     }
 }

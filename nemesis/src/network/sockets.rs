@@ -8,6 +8,7 @@ use std::{
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
+// TCP states, as the tables print them.
 pub(super) const ESTABLISHED: &str = "01";
 pub(super) const LISTENING: &str = "0A";
 
@@ -34,10 +35,15 @@ impl Listeners {
         ))
     }
 
-    /// Returns the first of `all` addresses that has a socket on `port`.
-    pub(super) fn find(&self, kind: Protocol, all: &[Ipv4Addr], port: u16) -> Option<Ipv4Addr> {
+    /// Returns the first of `candidates` that has a socket on `port`.
+    pub(super) fn find(
+        &self,
+        kind: Protocol,
+        candidates: &[Ipv4Addr],
+        port: u16,
+    ) -> Option<Ipv4Addr> {
         let exists = |ip: &Ipv4Addr| self.0.contains(&(kind, SocketAddrV4::new(*ip, port)));
-        all.iter().copied().find(exists)
+        candidates.iter().copied().find(exists)
     }
 }
 
@@ -74,20 +80,22 @@ pub(super) fn table(protocol: &str) -> io::Result<String> {
 
 fn row(line: &str, state: Option<&str>) -> Option<Row> {
     let fields = Vec::from_iter(line.split_whitespace());
-    let [_, local, remote, actual, _, _, _, _, _, inode] = *fields.first_chunk()?;
+    let [_, local, remote, actual_state, _, _, _, _, _, inode] = *fields.first_chunk()?;
     let ip = |text| ipv4(text).unwrap_or(Ipv4Addr::UNSPECIFIED);
     let port = u16::from_str_radix(local.split_once(':')?.1, 16).ok()?;
     let inode = inode.parse().ok()?;
-    state.is_none_or(|wanted| wanted == actual).then(|| Row {
-        local: SocketAddrV4::new(ip(local), port),
-        remote: ip(remote),
-        inode,
-    })
+    state
+        .is_none_or(|wanted| wanted == actual_state)
+        .then(|| Row {
+            local: SocketAddrV4::new(ip(local), port),
+            remote: ip(remote),
+            inode,
+        })
 }
 
 /// Parses the address in `ADDRESS:PORT`, if it is an IPv4 or IPv4-mapped address.
-pub(super) fn ipv4(remote: &str) -> Option<Ipv4Addr> {
-    let (address, _) = remote.split_once(':')?;
+pub(super) fn ipv4(field: &str) -> Option<Ipv4Addr> {
+    let (address, _) = field.split_once(':')?;
     let mapped = format!("{:016X}{:08X}", 0, u32::from_ne_bytes([0, 0, 0xFF, 0xFF]));
     let word = address.strip_prefix(&mapped).unwrap_or(address);
     let word = (word.len() == 8).then(|| u32::from_str_radix(word, 16).ok())??;
@@ -99,6 +107,7 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
     // The lengths of `nlmsghdr`, and of it with `inet_diag_req_v2`.
     const HEADER: usize = 16;
     const REQUEST: u8 = 72;
+    const SOCK_DIAG_BY_FAMILY: i32 = 20;
     let family = AddressFamily::Netlink;
     let protocol = SockProtocol::NetlinkSockDiag;
     let socket = socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
@@ -116,11 +125,12 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
         loop {
             let length = rustix::io::read(&socket, &mut buffer[..])?;
             let mut rest = &buffer[..length];
+            // Each message starts with its length in four bytes, followed by its type.
             while let [low, high, _, _, kind, ..] = *rest {
                 let length = usize::from(u16::from_le_bytes([low, high])).next_multiple_of(4);
                 match (kind.into(), rest.get(HEADER..length)) {
                     (libc::NLMSG_DONE, Some([0, 0, 0, 0])) => continue 'families,
-                    (20, Some(message)) => found.extend(local_address(message)),
+                    (SOCK_DIAG_BY_FAMILY, Some(message)) => found.extend(local_address(message)),
                     _ => return Err(io::ErrorKind::Unsupported.into()),
                 }
                 rest = &rest[length..];

@@ -67,16 +67,19 @@ impl VethPairs {
         backoff: TcpBackoff,
     ) -> Result<Self, NetworkError> {
         let here = Endpoint::Clients;
-        let call = |of: Endpoint, step| move |source| failed(of, (step, source));
+        let failed_to = |of: Endpoint, step| move |source| failed(of, (step, source));
         let mut bounds_tcp_backoff = prepare(here, backoff)?;
         steer_to_one_cpu(endpoint_index(here));
-        let clients = Namespace::of_this_thread().map_err(call(here, "open the namespace"))?;
-        let made = Namespace::create_each(Node::first(nodes), move |node| {
+        let clients = Namespace::of_this_thread().map_err(failed_to(here, "open the namespace"))?;
+        let prepared = Namespace::create_each(Node::first(nodes), move |node| {
             steer_to_one_cpu(endpoint_index(node.into()));
             prepare(node.into(), backoff)
         })?;
-        bounds_tcp_backoff &= made.iter().all(|(_, bounds)| *bounds);
-        let namespaces: Vec<_> = made.into_iter().map(|(namespace, _)| namespace).collect();
+        bounds_tcp_backoff &= prepared.iter().all(|(_, bounds)| *bounds);
+        let namespaces: Vec<_> = prepared
+            .into_iter()
+            .map(|(namespace, _)| namespace)
+            .collect();
         let all = std::iter::once(&clients).chain(&namespaces).cloned();
         let ends: Vec<_> = endpoints(nodes).zip(all).collect();
         let hub = create_hub(&ends, mtu)?;

@@ -174,6 +174,8 @@ impl FaultPlan {
     /// Returns an upper bound on the number of disks that the plan destroys. A role such as
     /// `leader` may match different nodes in each fault.
     pub fn max_destroyed(&self, count: u16) -> usize {
+        // Faults on named nodes are collected, so that each node counts once. For targets that are
+        // chosen at run time, only the number of disks is known.
         let mut named = Self::default();
         let mut unnamed = 0;
         // The named nodes with fsync errors, and how many of them lose power afterward.
@@ -196,20 +198,21 @@ impl FaultPlan {
                 (FaultAction::Disk(disk), Some(targets))
                     if disk.ailment == DiskFaultKind::FsyncError =>
                 {
-                    let most = targets.max_nodes(count);
-                    let mut taken = 0;
+                    let max_failing = targets.max_nodes(count);
+                    let mut lost_disks = 0;
                     for loss in &later_losses {
-                        taken = most.min(taken + max_powered_off(fault, loss, count));
-                        if taken == most {
+                        lost_disks =
+                            max_failing.min(lost_disks + max_powered_off(fault, loss, count));
+                        if lost_disks == max_failing {
                             break;
                         }
                     }
                     match targets {
                         Targets::Nodes(nodes) => {
                             failing.extend(nodes);
-                            powered_off += taken;
+                            powered_off += lost_disks;
                         }
-                        _ => unnamed += taken,
+                        _ => unnamed += lost_disks,
                     }
                 }
                 _ => named.faults.push(planned.clone()),

@@ -62,16 +62,21 @@ pub fn is_sweep(name: &str) -> bool {
 /// comes first and the others last, so that the rest meet a cluster of mixed versions.
 pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let mut bursts = upgrades(model, seed);
-    let own = model
+    let custom_faults = model
         .custom
         .keys()
         .filter_map(|name| custom(model, name, FAULT_MS));
-    let middle = bursts.len().min(1);
-    bursts.splice(middle..middle, own.chain(admin_operations(model, seed)));
+    let after_first_step = bursts.len().min(1);
+    bursts.splice(
+        after_first_step..after_first_step,
+        custom_faults.chain(admin_operations(model, seed)),
+    );
     bursts
 }
 
-/// Returns faults of the custom faults and added nemeses `names` for about `time_ms`.
+/// Returns faults of the custom faults and added nemeses `names` for about `time_ms`. The names
+/// take turns. The two ranges are for the duration of a custom fault, and for the time after a
+/// fault that is not part of a sweep.
 pub fn named_bursts(
     model: &ClusterModel,
     names: &BTreeSet<String>,
@@ -84,7 +89,7 @@ pub fn named_bursts(
     let mut bursts = Vec::new();
     let mut total_ms = 0;
     for turn in 0.. {
-        let count = bursts.len();
+        let count_before = bursts.len();
         for name in names {
             let next = match ADDED.iter().find(|(added, _)| *added == name) {
                 Some((_, steps)) if is_sweep(name) => {
@@ -102,7 +107,7 @@ pub fn named_bursts(
                 bursts.push(burst);
             }
         }
-        if bursts.len() == count || total_ms >= time_ms {
+        if bursts.len() == count_before || total_ms >= time_ms {
             break;
         }
     }
@@ -141,7 +146,7 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let custom = harmless.map(|(name, _)| custom(model, name, POINT_MS));
     let compact = ["compact leader", "snapshot leader"].into_iter();
     let compact = compact.filter_map(|text| burst(model, text, POINT_MS));
-    let during = custom.flatten().chain(compact.take(1)).map(|command| {
+    let during_commands = custom.flatten().chain(compact.take(1)).map(|command| {
         let mut crash = at_point("that", COMMAND_MS)?;
         crash.overlay(&command, POINT_REST_MS);
         Some(crash)
@@ -155,7 +160,7 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     } else {
         None
     };
-    during
+    during_commands
         .chain([at_point("that", POINT_MS), all])
         .flatten()
         .collect()
@@ -185,19 +190,19 @@ fn upgrades(model: &ClusterModel, _: u64) -> Vec<Burst> {
 /// Returns an upgrade of a minority of `role`, then of the rest, and then a downgrade of one node.
 fn upgrade_steps(model: &ClusterModel, role: &str) -> Vec<Burst> {
     let count = model.topology.members(Some(role)).len();
-    let first = minority(count).max(1);
+    let first_count = minority(count).max(1);
     let scope = match model.topology.roles.len() {
         1 => String::new(),
         _ => format!(" of {role}"),
     };
-    let some = if count > 2 {
+    let first_step = if count > 2 {
         "upgrade minority"
     } else {
         "upgrade one"
     };
     let steps = [
-        (some, first),
-        ("upgrade all", count - first),
+        (first_step, first_count),
+        ("upgrade all", count - first_count),
         ("downgrade one", 1),
     ];
     let steps = steps.into_iter().filter(|(_, restarts)| *restarts > 0);

@@ -113,7 +113,11 @@ pub fn sequence(bursts: Vec<Burst>, time_ms: u64) -> FaultPlan {
     let mut plan = FaultPlan::default();
     let mut start_ms = REST_MS.min(end_ms / 4);
     for burst in bursts {
-        let margin_ms = u64::from(burst.needs_catch_up()) * CATCH_UP_MS;
+        let margin_ms = if burst.needs_catch_up() {
+            CATCH_UP_MS
+        } else {
+            0
+        };
         for mut fault in burst.faults {
             fault.at_ms += start_ms + margin_ms;
             // The last fault may be shortened, but not to less than half.
@@ -133,16 +137,19 @@ pub fn within(fault: &FaultSpec, topology: &Topology, group: &str) -> Option<Fau
     if topology.roles.len() == 1 {
         return Some(fault.clone());
     }
+    // n1 becomes the first member of the group, and so on. Higher numbers become spares.
     let members = topology.members(Some(group));
     let nodes = members
         .into_iter()
         .chain((topology.count() + 1..).map(Node));
     let mut fault = fault.renamed(|node| nodes.clone().nth(usize::from(node.0) - 1))?;
-    let is_relative = match &fault.action {
+    // Nodes that are chosen at run time, such as the leader, must be chosen within the group.
+    let needs_scope = match &fault.action {
         FaultAction::Partition(Shape::ClientCut(nodes)) => {
-            nodes
-                .iter()
-                .find(|node| node.0 <= topology.serving_count())?;
+            let serves_clients = nodes.iter().any(|node| node.0 <= topology.serving_count());
+            if !serves_clients {
+                return None;
+            }
             false
         }
         FaultAction::Packets(_)
@@ -154,7 +161,7 @@ pub fn within(fault: &FaultSpec, topology: &Topology, group: &str) -> Option<Fau
         FaultAction::Admin(_) | FaultAction::Member(_) => true,
         _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
     };
-    fault.scope = is_relative.then(|| group.to_owned());
+    fault.scope = needs_scope.then(|| group.to_owned());
     Some(fault)
 }
 

@@ -35,7 +35,12 @@ enum Pool {
 
 /// Declares the nemeses. Each row has a variant, a name, generators and a one-line description. The
 /// generators are either lists prefixed with their [`Pool`], or `=` and a selection from other
-/// rows.
+/// rows:
+///
+/// ```text
+/// Wipe "wipe" Swarm[disk::WIPE], "erase a node's disk";
+/// Clock "clock" = of_class(FaultKind::Clock, Pool::Swarm), "rotate through …";
+/// ```
 macro_rules! nemeses {
     ($(
         $variant:ident $name:literal $($pool:ident [$($generator:expr),+])* $(= $selection:expr)?,

@@ -66,7 +66,7 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn draw(spec: &PlanSpec, spacing: Spacing, rng: &mut ChaCha8Rng) -> Self {
-        let mut within = |range: &RangeInclusive<u64>, max: u64| {
+        let mut random_subrange = |range: &RangeInclusive<u64>, max: u64| {
             let max = max.max(*range.start());
             let ends = [0; 2].map(|_: u8| rng.random_range(*range.start()..=max.min(*range.end())));
             ends[0].min(ends[1])..=ends[0].max(ends[1])
@@ -78,12 +78,12 @@ impl Pace {
         let available_ms = spec.time_ms - FINAL_IDLE_MS;
         match spec.nemesis {
             Nemesis::Swarm => {
-                interval_ms = within(&interval_ms, available_ms - duration_ms.start());
+                interval_ms = random_subrange(&interval_ms, available_ms - duration_ms.start());
                 first_ms = spacing.first_ms(&interval_ms);
-                duration_ms = within(&duration_ms, available_ms - first_ms);
+                duration_ms = random_subrange(&duration_ms, available_ms - first_ms);
             }
             Nemesis::FlipFlop => {
-                let length_ms = *within(&duration_ms, available_ms - first_ms).end();
+                let length_ms = *random_subrange(&duration_ms, available_ms - first_ms).end();
                 let period_ms = match spacing {
                     Spacing::Overlapping => length_ms.saturating_mul(2),
                     Spacing::Sequential => length_ms,

@@ -37,7 +37,8 @@ pub(super) fn generators(
         let all = nemesis.generators();
         let mut generators = supported(nemesis);
         generators.retain(is_safe);
-        if (1..=NODES_MAX).contains(&nodes) && (!generators.is_empty() || all.is_empty()) {
+        let is_unsupported = generators.is_empty() && !all.is_empty();
+        if (1..=NODES_MAX).contains(&nodes) && !is_unsupported {
             return Ok(generators);
         }
         let least = all.iter().map(|generator| {

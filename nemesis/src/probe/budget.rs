@@ -19,11 +19,11 @@ pub(crate) struct ProbeBudget {
     pub(crate) times: u32,
 }
 
-const FIRST: ProbeBudget = ProbeBudget {
+const FIRST_ATTEMPT: ProbeBudget = ProbeBudget {
     wait: Duration::from_secs(1),
     times: 3,
 };
-const SECOND: ProbeBudget = ProbeBudget {
+const SECOND_ATTEMPT: ProbeBudget = ProbeBudget {
     wait: Duration::from_secs(10),
     times: 12,
 };
@@ -188,8 +188,8 @@ fn retry_with_load<T>(
     attempt: impl Fn(&ProbeBudget) -> Result<T, ProbeError>,
     load: &str,
 ) -> Result<T, String> {
-    let result = match attempt(&FIRST) {
-        Err(ProbeError::TimedOut(_)) => attempt(&SECOND),
+    let result = match attempt(&FIRST_ATTEMPT) {
+        Err(ProbeError::TimedOut(_)) => attempt(&SECOND_ATTEMPT),
         result => result,
     };
     result.map_err(|error| match error {

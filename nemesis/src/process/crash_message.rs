@@ -51,8 +51,8 @@ fn find_crash(lines: &[Line<'_>]) -> Option<Crash> {
         let is_python = index > 0 && lines[index - 1].kind == LineKind::PythonFrame;
         let is_java = next.is_some_and(|next| next.kind == LineKind::JavaFrame)
             && (line.text.contains("Exception") || line.text.contains("Error"));
-        if starts_crash(line.text) || ((is_python || is_java) && trailing <= TRAILING_MESSAGES_MAX)
-        {
+        let is_unhandled = (is_python || is_java) && trailing <= TRAILING_MESSAGES_MAX;
+        if starts_crash(line.text) || is_unhandled {
             return Some(assemble(lines, index, is_python));
         }
         trailing += 1;

@@ -51,9 +51,10 @@ pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {
 /// Returns the message that explains an exit. An allocation that a memory limit has refused comes
 /// first, because other threads go on logging their exceptions while the process dies.
 pub(super) fn cause(crash: Option<String>, refusal: Option<String>) -> Option<String> {
-    let crash =
-        crash.filter(|message| refusal.is_none() || crash_message::is_out_of_memory(message));
-    crash.or(refusal)
+    match crash {
+        Some(message) if crash_message::is_out_of_memory(&message) => Some(message),
+        other => refusal.or(other),
+    }
 }
 
 /// Returns the last `lines_max` lines of the log at `path`, skipping blank lines and stack traces.

@@ -32,7 +32,7 @@ pub(super) struct MemoryLimits {
     log_from: u64,
     /// A map from each limit that was applied, in bytes, to the original limit that lifting it
     /// restores. The key also identifies the processes that were given that limit or inherited it.
-    before: BTreeMap<u64, Rlimit>,
+    originals: BTreeMap<u64, Rlimit>,
     programs: ProgramLimits,
 }
 
@@ -120,26 +120,30 @@ impl MemoryLimits {
         loop {
             let mut is_done = true;
             for (pid, thread) in tree.scan()?.processes() {
-                let known = (data_bytes(pid, thread), limits(pid), program(pid));
-                let (Ok(had), Ok(now), Ok(program)) = known else {
+                let known = (data_bytes(pid, thread), data_limit(pid), program(pid));
+                let (Ok(usage), Ok(present), Ok(program)) = known else {
                     // The process has exited since the scan.
                     continue;
                 };
-                let most = self.programs.get(&program).copied();
+                let program_limit = self.programs.get(&program).copied();
                 // A limit set by this module, on the process or on one of its ancestors.
-                let applied = now.current.filter(|limit| self.before.contains_key(limit));
-                if applied.is_some_and(|limit| most.is_none_or(|most| limit <= most)) {
+                let applied = present
+                    .current
+                    .filter(|limit| self.originals.contains_key(limit));
+                let is_strict_enough = |limit: u64| program_limit.is_none_or(|max| limit <= max);
+                if applied.is_some_and(is_strict_enough) {
                     continue;
                 }
                 is_done = false;
-                let before = applied.map_or(now, |limit| self.before[&limit]);
-                let wanted = most.unwrap_or(had.saturating_add(self.headroom));
-                let current = Some(before.current.map_or(wanted, |most| most.min(wanted)));
-                let now = set(pid, Rlimit { current, ..before })?;
+                let original = applied.map_or(present, |limit| self.originals[&limit]);
+                let wanted = program_limit.unwrap_or(usage.saturating_add(self.headroom));
+                let current = Some(original.current.map_or(wanted, |limit| limit.min(wanted)));
+                let maximum = original.maximum;
+                let updated = set_data_limit(pid, Rlimit { current, maximum })?;
                 let unchanged = || io::Error::other("the memory limit did not take effect");
-                let limit = now.current.filter(|limit| *limit <= wanted);
+                let limit = updated.current.filter(|limit| *limit <= wanted);
                 let limit = limit.ok_or_else(unchanged)?;
-                self.before.insert(limit, before);
+                self.originals.insert(limit, original);
                 let largest = programs.entry(program).or_default();
                 *largest = limit.max(*largest);
             }
@@ -157,14 +161,14 @@ impl MemoryLimits {
         loop {
             let mut is_done = true;
             for (pid, _) in tree.scan()?.processes() {
-                let now = limits(pid).ok().and_then(|now| now.current);
-                let before = now.and_then(|limit| self.before.get(&limit));
+                let present = data_limit(pid).ok().and_then(|present| present.current);
+                let original = present.and_then(|limit| self.originals.get(&limit));
                 // If the original limit was already at least as strict, it was never changed.
-                let Some(before) = before.filter(|before| before.current != now) else {
+                let Some(original) = original.filter(|original| original.current != present) else {
                     continue;
                 };
                 is_done = false;
-                if set(pid, *before)?.current != before.current {
+                if set_data_limit(pid, *original)?.current != original.current {
                     let why = "the memory limit is still set after it was lifted";
                     return Err(io::Error::other(why));
                 }
@@ -180,7 +184,7 @@ impl MemoryLimits {
     fn effective_usage(&self, tree: &ProcessTree) -> io::Result<u64> {
         let scan = tree.scan()?;
         let headrooms = scan.processes().filter_map(|(pid, thread)| {
-            let limit = i128::from(limits(pid).ok()?.current?);
+            let limit = i128::from(data_limit(pid).ok()?.current?);
             Some(limit - i128::from(data_bytes(pid, thread).ok()?))
         });
         let least = headrooms.min().ok_or_else(exiting_error)?;
@@ -189,10 +193,10 @@ impl MemoryLimits {
 }
 
 /// Sets the data limit of process `pid` and reads it back.
-fn set(pid: i32, limit: Rlimit) -> io::Result<Rlimit> {
+fn set_data_limit(pid: i32, limit: Rlimit) -> io::Result<Rlimit> {
     let before = prlimit(Pid::from_raw(pid), Resource::Data, limit);
     match before {
-        Ok(_) => limits(pid).or(Ok(limit)),
+        Ok(_) => data_limit(pid).or(Ok(limit)),
         // The process has exited since the scan.
         Err(rustix::io::Errno::SRCH) => Ok(limit),
         Err(errno) => Err(errno.into()),
@@ -202,14 +206,14 @@ fn set(pid: i32, limit: Rlimit) -> io::Result<Rlimit> {
 /// Returns the total data memory of all processes in `tree`, in bytes.
 fn total_data_bytes(tree: &ProcessTree) -> io::Result<u64> {
     let scan = tree.scan()?;
-    let each = scan.processes();
-    let each: Vec<u64> = each
+    let sizes: Vec<u64> = scan
+        .processes()
         .filter_map(|(pid, thread)| data_bytes(pid, thread).ok())
         .collect();
-    if each.is_empty() {
+    if sizes.is_empty() {
         Err(exiting_error())
     } else {
-        Ok(each.into_iter().sum())
+        Ok(sizes.into_iter().sum())
     }
 }
 
@@ -235,7 +239,7 @@ fn exiting_error() -> io::Error {
 }
 
 /// Parses the line `Max data size   SOFT   HARD   bytes` of `/proc/PID/limits`.
-fn limits(pid: i32) -> io::Result<Rlimit> {
+fn data_limit(pid: i32) -> io::Result<Rlimit> {
     let text = fs::read_to_string(format!("/proc/{pid}/limits"))?;
     let malformed = || io::Error::other("/proc/PID/limits has no valid `Max data size` line");
     let line = text

@@ -68,6 +68,9 @@ fn is_rust_trace(line: &str, next: &str) -> bool {
         || (line.starts_with("note: ") && line.contains("RUST_BACKTRACE"))
 }
 
+/// The width to which Go pads the name of a register.
+const REGISTER_WIDTH: usize = 7;
+
 /// Go prints each frame on two lines: the function, and its location after a tab.
 fn is_go_trace(line: &str, next: &str) -> bool {
     let is_location = |line: &str| {
@@ -78,7 +81,8 @@ fn is_go_trace(line: &str, next: &str) -> bool {
     let is_register = line.split_once(' ').is_some_and(|(name, value)| {
         let digits = value.trim_start().strip_prefix("0x");
         let is_hex = digits.is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok());
-        is_hex && line.len() - value.trim_start().len() >= 7 && name.len() < 7
+        let value_column = line.len() - value.trim_start().len();
+        is_hex && name.len() < REGISTER_WIDTH && value_column >= REGISTER_WIDTH
     });
     is_location(line)
         || is_location(next)

@@ -169,6 +169,7 @@ impl Supervisor {
         Ok(pid)
     }
 
+    /// Starts the command. Returns its processes, and the log offset at which its output starts.
     fn spawn(&self) -> Result<(ProcessTree, u64), ProcessError> {
         let NodeCommand {
             program,
@@ -182,9 +183,9 @@ impl Supervisor {
             what,
             source,
         };
-        let open = |source| failed(format!("log {}", path.display()), source);
-        let (log, log_from) = log::open(path).map_err(open)?;
-        let stdout = log.try_clone().map_err(open)?;
+        let log_error = |source| failed(format!("log {}", path.display()), source);
+        let (log, log_from) = log::open(path).map_err(log_error)?;
+        let stdout = log.try_clone().map_err(log_error)?;
         let mut command = Command::new(program);
         command
             .args(args)

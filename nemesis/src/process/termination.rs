@@ -68,13 +68,13 @@ impl Supervisor {
             process.paused = false;
             process.tree.clone()
         };
-        let sent = |sent: std::io::Result<()>| {
+        let check_sent = |sent: std::io::Result<()>| {
             sent.map_err(|source| self.call("pidfd_send_signal", source))
         };
-        sent(tree.signal_root(Signal::TERM))?;
+        check_sent(tree.signal_root(Signal::TERM))?;
         // A stopped process cannot handle SIGTERM until it is resumed.
         let scan = tree.scan().unwrap_or_default();
-        sent(tree.signal(&scan, Signal::CONT))?;
+        check_sent(tree.signal(&scan, Signal::CONT))?;
         tree.await_root_exit(Some(deadline / 2));
         let scan = tree.scan().unwrap_or_default();
         tree.signal_others(&scan, Signal::TERM);

@@ -62,11 +62,13 @@ impl Supervisor {
         let stats = Arc::new(Mutex::new(ThrottleStats::default()));
         let supervisor = Arc::clone(self);
         let thread_stop = stop.clone();
-        let counts = Arc::clone(&stats);
-        let slowed = tree.clone();
+        let thread_stats = Arc::clone(&stats);
+        let thread_tree = tree.clone();
         let thread = thread::Builder::new()
             .name(format!("slow {}", self.node))
-            .spawn(move || supervisor.run_duty_cycle(&slowed, percent, &thread_stop, &counts))
+            .spawn(move || {
+                supervisor.run_duty_cycle(&thread_tree, percent, &thread_stop, &thread_stats)
+            })
             .map_err(|source| self.call("thread creation", source))?;
         process.slowed = true;
         let pid = tree.number();
@@ -137,22 +139,22 @@ impl Supervisor {
         stop: &Stop,
         stats: &Mutex<ThrottleStats>,
     ) {
-        let runs = PERIOD * percent.into() / 100;
-        while !stop.wait_for(runs) && self.lock().is_live(tree) {
+        let running_time = PERIOD * percent.into() / 100;
+        while !stop.wait_for(running_time) && self.lock().is_live(tree) {
             let Ok(scan) = tree.scan() else { break };
             // Errors are ignored: a stop is counted only if the scan below confirms it.
             let _ = tree.signal(&scan, Signal::STOP);
-            let stopped = Instant::now();
-            let is_stopping = stop.wait_for(PERIOD - runs);
+            let stopped_at = Instant::now();
+            let is_cancelled = stop.wait_for(PERIOD - running_time);
             let scan = tree.scan().unwrap_or_default();
             if scan.is_frozen() {
                 let mut stats = lock(stats);
                 stats.stops += 1;
-                stats.stopped += stopped.elapsed();
+                stats.stopped += stopped_at.elapsed();
                 stats.cpu = scan.cpu_time();
             }
             let _ = tree.signal(&scan, Signal::CONT);
-            if is_stopping {
+            if is_cancelled {
                 break;
             }
         }

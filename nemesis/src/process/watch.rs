@@ -111,8 +111,8 @@ impl Supervisor {
     /// Waits for the processes that outlive the root, for as long as they are allowed to run.
     /// Returns true if the root exited successfully and left processes behind.
     fn await_descendants(&self, tree: &ProcessTree, root_status: ExitStatus) -> bool {
-        let ended = Instant::now();
-        let mut is_up = false;
+        let root_exited_at = Instant::now();
+        let mut has_listened = false;
         let mut daemonized = false;
         let mut empty_scans = 0;
         loop {
@@ -132,14 +132,16 @@ impl Supervisor {
                 Some(ExitRequest::Kill) => false,
                 Some(ExitRequest::Terminate) => true,
                 None => {
-                    is_up |= !is_up && !scan.is_empty() && self.is_listening().unwrap_or(false);
-                    is_up || ended.elapsed() < DAEMON_STARTUP_TIMEOUT
+                    if !has_listened && !scan.is_empty() {
+                        has_listened = self.is_listening().unwrap_or(false);
+                    }
+                    has_listened || root_exited_at.elapsed() < DAEMON_STARTUP_TIMEOUT
                 }
             };
             if scan.is_finished() || empty_scans == 2 || !may_continue {
                 return daemonized;
             }
-            scan.await_any_exit(if is_up {
+            scan.await_any_exit(if has_listened {
                 SIGNAL_DEADLINE
             } else {
                 POLL_INTERVAL
@@ -166,12 +168,13 @@ impl Supervisor {
     }
 }
 
-/// Returns the exit status of the root process.
+/// Returns the exit status of the root process, and reaps it unless `options` has `NOWAIT`.
 fn status(tree: &ProcessTree, options: WaitIdOptions) -> ExitStatus {
     let ended = waitid(
         WaitId::PidFd(tree.pidfd().as_fd()),
         WaitIdOptions::EXITED | options,
     );
+    // Encode the status as wait(2) does.
     ExitStatus::from_raw(match ended.ok().flatten() {
         Some(status) => match status.terminating_signal() {
             Some(signal) => signal | if status.dumped() { 0x80 } else { 0 },

@@ -15,8 +15,9 @@ use crate::{
     text::{counted, joined},
 };
 
-/// Declares an enum with the measurements of the backends, followed by its own variants. The
-/// released `Proof` has only these, so a new kind of evidence is a variant of [`Confirmation`].
+/// Declares an enum that has the variants below, which are the measurements of the backends,
+/// followed by its own. Two enums share them: [`Confirmation`], and `Proof` in the stable API.
+/// `Proof` must not change, so add a new kind of evidence to [`Confirmation`] only.
 macro_rules! with_measurements {
     ($(#[$attribute:meta])* pub enum $name:ident { $($own:tt)* }) => {
         $(#[$attribute])*
@@ -216,7 +217,9 @@ impl Confirmation {
             Self::Members { .. } | Self::AskedAlone { .. } => Vec::new(),
             Self::Led { .. } | Self::Logs { .. } => Vec::new(),
             Self::Command { .. } | Self::Held { .. } => Vec::new(),
-            Self::CrashPoint { proof: it, .. } | Self::Aimed { effect: it, .. } => it.restarted(),
+            Self::CrashPoint { proof: inner, .. } | Self::Aimed { effect: inner, .. } => {
+                inner.restarted()
+            }
         }
     }
 }
@@ -239,19 +242,19 @@ fn loop_restarts(nodes: &[CrashLooped]) -> Vec<Node> {
 impl fmt::Display for Confirmation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Killed { processes } => each(f, processes),
-            Self::Paused { processes } => each(f, processes),
-            Self::Stopped { processes } => each(f, processes),
-            Self::CrashLooped { nodes } => each(f, nodes),
-            Self::StartKilled { processes } => each(f, processes),
-            Self::Slowed { processes } => each(f, processes),
-            Self::Starved { processes } => each(f, processes),
+            Self::Killed { processes } => write_each(f, processes),
+            Self::Paused { processes } => write_each(f, processes),
+            Self::Stopped { processes } => write_each(f, processes),
+            Self::CrashLooped { nodes } => write_each(f, nodes),
+            Self::StartKilled { processes } => write_each(f, processes),
+            Self::Slowed { processes } => write_each(f, processes),
+            Self::Starved { processes } => write_each(f, processes),
             Self::Cut(dropped) => dropped.fmt(f),
             Self::Shaped(shaped) => shaped.fmt(f),
-            Self::PowerLost { nodes } => each(f, nodes),
-            Self::DiskMet { nodes } => each(f, nodes),
-            Self::Damaged { nodes } => each(f, nodes),
-            Self::Clocks { nodes } => each(f, nodes),
+            Self::PowerLost { nodes } => write_each(f, nodes),
+            Self::DiskMet { nodes } => write_each(f, nodes),
+            Self::Damaged { nodes } => write_each(f, nodes),
+            Self::Clocks { nodes } => write_each(f, nodes),
             Self::Members {
                 before,
                 during,
@@ -282,7 +285,7 @@ impl fmt::Display for Confirmation {
                     "leader {before} in term {old}, then {after} in term {new}"
                 )
             }
-            Self::Logs { nodes } => each(f, nodes),
+            Self::Logs { nodes } => write_each(f, nodes),
             Self::CrashPoint {
                 point,
                 paths,
@@ -295,7 +298,7 @@ impl fmt::Display for Confirmation {
             Self::Held {
                 connections,
                 packets,
-            } => held(f, connections, *packets),
+            } => write_held(f, connections, *packets),
             Self::Command { command, nodes } => {
                 write!(f, "{command} succeeded on {}", outputs(nodes))
             }
@@ -318,7 +321,7 @@ impl fmt::Display for Cause {
     }
 }
 
-fn held(f: &mut fmt::Formatter<'_>, all: &[(Edge, [u16; 2])], packets: usize) -> fmt::Result {
+fn write_held(f: &mut fmt::Formatter<'_>, all: &[(Edge, [u16; 2])], packets: usize) -> fmt::Result {
     let all = all.iter();
     let all = all.map(|(edge, [from, to])| format!("{}:{from} and {}:{to}", edge.from, edge.to));
     let packets = counted(packets, "packet");
@@ -333,6 +336,6 @@ fn outputs(nodes: &[(Node, String)]) -> String {
     joined(nodes, ", ")
 }
 
-fn each<T: fmt::Display>(f: &mut fmt::Formatter<'_>, all: &[T]) -> fmt::Result {
+fn write_each<T: fmt::Display>(f: &mut fmt::Formatter<'_>, all: &[T]) -> fmt::Result {
     f.write_str(&joined(all, "; "))
 }

@@ -16,7 +16,7 @@ pub(crate) trait StoppedProcess {
 }
 
 /// Implements [`StoppedProcess`] for types that have `node` and `successor` fields, either directly
-/// or in the named field.
+/// (`Killed;`) or in the field after the comma (`PowerLost, killed;`).
 macro_rules! ended {
     ($($type:ty $(, $field:ident)?;)+) => {$(
         impl $crate::proof::StoppedProcess for $type {

@@ -21,6 +21,7 @@ use nix::{
 };
 
 use super::{
+    INTERNAL_ERROR,
     guard::destroy,
     namespaces::{MOUNT_PROC, SET_MARK},
     outer::{exit_code, report_text},
@@ -29,7 +30,7 @@ use crate::{mark::Mark, sys};
 
 /// Sets up the sandbox and forks. Returns only in the harness.
 pub(super) fn run(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>, report: OwnedFd) {
-    let failed = match set_up(outer, watched, mark) {
+    let (call, errno) = match set_up(outer, watched, mark) {
         Ok(ForkSide::Harness) => return,
         Ok(ForkSide::Init { harness, signals }) => {
             drop(report);
@@ -41,10 +42,10 @@ pub(super) fn run(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>, report:
         }
         Err(failed) => failed,
     };
-    let text = report_text(failed.0, failed.1);
+    let text = report_text(call, errno);
     // If the write fails, outer has exited and the error cannot be reported.
     let _ = std::fs::File::from(report).write_all(text.as_bytes());
-    sys::exit_now(70)
+    sys::exit_now(INTERNAL_ERROR)
 }
 
 enum ForkSide {
@@ -71,7 +72,11 @@ fn become_pid_1(outer: &OwnedFd) -> Result<(), FailedCall> {
 
 fn set_up(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>) -> Result<ForkSide, FailedCall> {
     let adopt_orphans = || set_child_subreaper(true).map_err(|e| ("prctl", e));
-    mark.map_or_else(|| become_pid_1(outer), |_| adopt_orphans())?;
+    if mark.is_some() {
+        adopt_orphans()?;
+    } else {
+        become_pid_1(outer)?;
+    }
     setsid().map_err(|e| ("setsid", e))?;
     let signals = SignalFd::with_flags(watched, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|e| ("signalfd", e))?;
@@ -135,7 +140,7 @@ fn reap(harness: Pid) -> Option<i32> {
         let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
         match status {
             Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, _, _)) if pid == harness => {
-                return Some(exit_code(status).unwrap_or(70));
+                return Some(exit_code(status).unwrap_or(INTERNAL_ERROR));
             }
             Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) => {}
             _ => return None,

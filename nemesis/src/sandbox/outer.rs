@@ -20,7 +20,7 @@ use nix::{
     unistd::Pid,
 };
 
-use super::SandboxError;
+use super::{INTERNAL_ERROR, SandboxError};
 use crate::sys;
 
 /// Waits for init to exit, runs `cleanup`, and exits with the harness's code. Returns only if the
@@ -92,7 +92,7 @@ pub(super) fn exit_code(status: nix::Result<WaitStatus>) -> Option<i32> {
         Ok(WaitStatus::Exited(_, code)) => Some(code),
         Ok(WaitStatus::Signaled(_, signal, _)) => Some(128 + signal as i32),
         // The child was reaped elsewhere, so its exit code is lost.
-        Err(Errno::ECHILD) => Some(70),
+        Err(Errno::ECHILD) => Some(INTERNAL_ERROR),
         _ => None,
     }
 }

@@ -119,7 +119,7 @@ impl StepList {
         let mut names = BoundNames::new(model);
         let mut timeline = Timeline::default();
         for (number, step) in (1..).zip(&self.steps) {
-            let at = |key| {
+            let error_at = |key| {
                 move |why| ScriptError {
                     step: number,
                     key,
@@ -127,27 +127,29 @@ impl StepList {
                 }
             };
             match step {
-                Step::Let { name, nodes } => names.bind(name, nodes).map_err(at("is"))?,
+                Step::Let { name, nodes } => names.bind(name, nodes).map_err(error_at("is"))?,
                 Step::Inject {
                     fault: text, name, ..
                 } => {
-                    let fault = names.fault(text).map_err(at("inject"))?;
-                    names.name_fault(name.as_deref()).map_err(at("as"))?;
+                    let fault = names.fault(text).map_err(error_at("inject"))?;
+                    names.name_fault(name.as_deref()).map_err(error_at("as"))?;
                     let added = timeline.inject(number, step, text, fault, &model.topology);
-                    added.map_err(at("inject"))?;
+                    added.map_err(error_at("inject"))?;
                 }
                 Step::Admin(text) => {
-                    let fault = names.command(text).map_err(at("admin"))?;
+                    let fault = names.command(text).map_err(error_at("admin"))?;
                     let added = timeline.inject(number, step, text, fault, &model.topology);
-                    added.map_err(at("admin"))?;
+                    added.map_err(error_at("admin"))?;
                 }
-                Step::Await(name) => names.check_injected(name).map_err(at("await"))?,
-                Step::Heal(Heal::Named(name)) => names.check_injected(name).map_err(at("heal"))?,
+                Step::Await(name) => names.check_injected(name).map_err(error_at("await"))?,
+                Step::Heal(Heal::Named(name)) => {
+                    names.check_injected(name).map_err(error_at("heal"))?;
+                }
                 Step::Wait { until, .. } => {
-                    names.check_condition(until).map_err(at("wait"))?;
+                    names.check_condition(until).map_err(error_at("wait"))?;
                 }
                 Step::Expect { that, .. } => {
-                    names.check_condition(that).map_err(at("expect"))?;
+                    names.check_condition(that).map_err(error_at("expect"))?;
                 }
                 Step::Heal(Heal::All) | Step::Sleep(_) | Step::Workload(_) => {}
             }
@@ -176,7 +178,7 @@ impl StepList {
         let timeline = self.timeline(model).unwrap_or_default();
         let faults = timeline.schedule().of_group(&model.topology, group).faults;
         let count = model.topology.size(group);
-        let nodes = |fault: &FaultSpec| {
+        let max_targets = |fault: &FaultSpec| {
             fault
                 .targets()
                 .map_or(0, |targets| targets.max_nodes(count))
@@ -184,15 +186,15 @@ impl StepList {
         let power_losses_from = |index: usize| -> usize {
             let later = faults[index..].iter().map(|planned| &planned.fault);
             let losses = later.filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)));
-            losses.map(nodes).sum()
+            losses.map(max_targets).sum()
         };
         let destroyed = faults.iter().enumerate().map(|(index, planned)| {
-            let all = nodes(&planned.fault);
+            let targeted = max_targets(&planned.fault);
             let disks = match (&planned.fault.action, planned.fault.disk_fault_kind()) {
-                (FaultAction::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => all,
-                (_, Some(kind)) if kind.is_silent_loss() && power_losses_from(0) > 0 => all,
+                (FaultAction::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => targeted,
+                (_, Some(kind)) if kind.is_silent_loss() && power_losses_from(0) > 0 => targeted,
                 // The data of a failed fsync is lost only if a power loss follows.
-                (_, Some(DiskFaultKind::FsyncError)) => all.min(power_losses_from(index)),
+                (_, Some(DiskFaultKind::FsyncError)) => targeted.min(power_losses_from(index)),
                 _ => 0,
             };
             (timeline.faults[planned.id as usize - 1].number, disks)

@@ -79,7 +79,7 @@ impl<'a> Timeline<'a> {
         topology: &Topology,
     ) -> Result<(), String> {
         let count = topology.count();
-        let (name, lasts) = match step {
+        let (name, duration_ms) = match step {
             // Only a `heal` step is certain to end a fault that waits for events.
             Step::Inject { name, .. } if fault.may_overrun() => (name.as_deref(), None),
             Step::Inject { name, lasts, .. } => {
@@ -104,9 +104,9 @@ impl<'a> Timeline<'a> {
             fault,
             text,
             name,
-            is_timed: lasts.is_some(),
+            is_timed: duration_ms.is_some(),
             at_ms: self.now_ms,
-            heal_ms: lasts.map_or(u64::MAX, |ms| self.now_ms + ms),
+            heal_ms: duration_ms.map_or(u64::MAX, |ms| self.now_ms + ms),
             clocks,
         };
         let mut active = self

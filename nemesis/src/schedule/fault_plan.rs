@@ -1,6 +1,5 @@
 //! The faults of a plan, for a cluster with any topology.
 
-use crate::fault::FaultClass;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
@@ -9,8 +8,8 @@ use super::ScheduleError;
 use crate::{
     backend::AdminCommandKind,
     fault::{
-        AdminFault, CommandTarget, FaultAction, FaultKind, FaultSpec, InvalidFault, ScheduledFault,
-        Shape, Targets,
+        AdminFault, CommandTarget, FaultAction, FaultClass, FaultKind, FaultSpec, InvalidFault,
+        ScheduledFault, Shape, Targets,
     },
     node::Node,
     text::spaced,
@@ -140,7 +139,10 @@ impl FaultSpec {
     /// Returns true if the fault must replace all voters with a single command.
     #[doc(hidden)]
     pub fn changes_members_at_once(&self) -> bool {
-        matches!(&self.action, FaultAction::Member(it) if it.asked == CommandTarget::Isolated)
+        match &self.action {
+            FaultAction::Member(change) => change.asked == CommandTarget::Isolated,
+            _ => false,
+        }
     }
 
     /// Returns the classes that the machine and the target must support for this fault.
@@ -150,10 +152,11 @@ impl FaultSpec {
             self.class(),
             CrashLoop | Damage | Memory | PowerLoss | StartKill
         );
-        let has_delay = matches!(&self.action, FaultAction::Chase(it) if it.shaping.is_some());
+        let shapes_packets =
+            matches!(&self.action, FaultAction::Chase(chase) if chase.shaping.is_some());
         let others = [
             (kills, FaultClass::Kill),
-            (has_delay, FaultClass::Packet),
+            (shapes_packets, FaultClass::Packet),
             // Only the simulated disk can hold a node.
             (self.watches_disk(), FaultClass::PowerLoss),
         ];
@@ -173,7 +176,7 @@ impl FaultSpec {
             .scope
             .as_ref()
             .map_or(count, |scope| topology.size(scope));
-        let is_empty = self
+        let is_empty_in_scope = self
             .targets()
             .is_some_and(|targets| targets.max_nodes(size) == 0);
         let fault = self.to_string();
@@ -184,7 +187,7 @@ impl FaultSpec {
                 why,
                 count,
             }),
-            Ok(()) if !is_empty || self.scope.is_none() => Ok(()),
+            Ok(()) if self.scope.is_none() || !is_empty_in_scope => Ok(()),
             _ => Err(ScheduleError::NoOp {
                 id,
                 fault,
@@ -219,6 +222,7 @@ impl FaultSpec {
             },
             (fault @ FaultAction::Member(_), ..) => fault.clone(),
             (fault, Some(targets), Targets::Nodes(nodes)) => {
+                // Replace the targets in the notation: `kill leader` becomes `kill n4 n5 n6`.
                 let text = fault.to_string();
                 let text = text.replacen(&format!(" {targets}"), &format!(" {}", spaced(nodes)), 1);
                 text.parse().unwrap_or_else(|_| fault.clone())

@@ -36,15 +36,16 @@ impl Condition {
         });
         let results = groups.into_iter().map(|group| {
             let members = topology.members(Some(group));
-            let mut own = nodes.to_vec();
-            own.retain(|node| topology.contains(group, *node));
-            let own = if *self == Self::Converged {
+            let mut group_nodes = nodes.to_vec();
+            group_nodes.retain(|node| topology.contains(group, *node));
+            let group_nodes = if *self == Self::Converged {
                 &members
             } else {
-                &own
+                &group_nodes
             };
-            self.holds(&now.within(&members), &then.within(&members), own)
+            self.holds(&now.within(&members), &then.within(&members), group_nodes)
         });
+        // The first group in which the condition fails, or else the first group.
         let worst = results.min_by_key(|(holds, _)| *holds);
         let (holds, state) = match worst {
             Some(worst) if topology.roles.len() > 1 => worst,
@@ -57,15 +58,15 @@ impl Condition {
     /// observation from the start of the step. Returns the result and a description of the observed
     /// state.
     fn holds(&self, now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, String) {
-        let each = |failure: &str, predicate: &dyn Fn(&NodeObservation) -> bool| {
+        let check_each = |failure: &str, predicate: &dyn Fn(&NodeObservation) -> bool| {
             let fails = |node: &&Node| !now.of(**node).is_some_and(predicate);
             match nodes.iter().find(fails) {
                 Some(node) => (false, format!("{node} {failure}")),
                 None => (true, format!("true for {}", spaced(nodes))),
             }
         };
-        let ok = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
-        let successes = format!("{} operations succeeded", ok(nodes));
+        let ok_since_start = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
+        let successes = format!("{} operations succeeded", ok_since_start(nodes));
         let leader = now.leader();
         let leadership = leader.map_or("there is no leader".to_owned(), |node| {
             format!("{node} is the leader")
@@ -87,17 +88,17 @@ impl Condition {
                 None if now.leaders.len() > 1 => (true, format!("true for {}", spaced(nodes))),
                 None => (true, leadership),
             },
-            Self::Answers(_) => each("does not respond", &|state| state.answers),
-            Self::Silent(_) => each("responds", &|state| !state.answers),
-            Self::Down(_) => each("is running", &|state| !state.runs),
-            Self::Serves(_) => match nodes.iter().find(|node| ok(&[**node]) == 0) {
+            Self::Answers(_) => check_each("does not respond", &|state| state.answers),
+            Self::Silent(_) => check_each("responds", &|state| !state.answers),
+            Self::Down(_) => check_each("is running", &|state| !state.runs),
+            Self::Serves(_) => match nodes.iter().find(|node| ok_since_start(&[**node]) == 0) {
                 Some(node) => (false, format!("{node} has served no client")),
                 None => (true, format!("true for {}", spaced(nodes))),
             },
-            Self::Ok(min, _) => (ok(nodes) >= *min, successes),
-            Self::NoOk(_) => (ok(nodes) == 0, successes),
+            Self::Ok(min, _) => (ok_since_start(nodes) >= *min, successes),
+            Self::NoOk(_) => (ok_since_start(nodes) == 0, successes),
             Self::CaughtUp(_) => caught_up(now, then, nodes),
-            Self::Installed(_) => each("has not installed a snapshot", &|state| {
+            Self::Installed(_) => check_each("has not installed a snapshot", &|state| {
                 state.installed.is_some_and(|snapshots| snapshots > 0)
             }),
             Self::Converged => converged(now, nodes),

@@ -48,7 +48,7 @@ impl<'a> BoundNames<'a> {
 
     /// Binds `name` to placeholder nodes, as many as `template` will resolve to.
     pub(crate) fn bind(&mut self, name: &str, template: &Template) -> Result<(), String> {
-        self.known(template)?;
+        self.check_names_and_nodes(template)?;
         let mut bindings = Bindings {
             topology: &self.model.topology,
             leaders: &self.model.topology.members(None),
@@ -61,6 +61,7 @@ impl<'a> BoundNames<'a> {
         Ok(())
     }
 
+    /// Records the name that a step gives its fault with `as`. It must be unique.
     pub(crate) fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
         let Some(name) = name else { return Ok(()) };
         if self.faults.insert(name.to_owned()) {
@@ -85,9 +86,12 @@ impl<'a> BoundNames<'a> {
     }
 
     pub(crate) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
-        condition.nodes().map_or(Ok(()), |nodes| self.known(nodes))
+        condition
+            .nodes()
+            .map_or(Ok(()), |nodes| self.check_names_and_nodes(nodes))
     }
 
+    /// Checks the fault in `template`, and returns it with example nodes.
     pub(crate) fn fault(&self, template: &Template) -> Result<FaultSpec, String> {
         let mut checked = self.checked.borrow_mut();
         let known = checked.entry((template.to_string(), self.nodes.clone()));
@@ -95,7 +99,7 @@ impl<'a> BoundNames<'a> {
     }
 
     fn check_fault(&self, template: &Template) -> Result<FaultSpec, String> {
-        self.bound(template)?;
+        self.check_names(template)?;
         let fault = self.example(&template.timed(EXAMPLE_ELECTION))?;
         if fault.is_in_first_start() {
             return Err("steps begin after the first start; use a [[fault]] table".to_owned());
@@ -117,13 +121,13 @@ impl<'a> BoundNames<'a> {
     }
 
     /// Checks that every `$name` in `template` is defined and every named node exists.
-    fn known(&self, template: &Template) -> Result<(), String> {
-        self.bound(template)?;
+    fn check_names_and_nodes(&self, template: &Template) -> Result<(), String> {
+        self.check_names(template)?;
         check_nodes_exist(template, self.model.topology.count(), &BTreeSet::new())
     }
 
     /// Checks that every `$name` in `template` is a role or was bound by `let`.
-    fn bound(&self, template: &Template) -> Result<(), String> {
+    fn check_names(&self, template: &Template) -> Result<(), String> {
         let roles = self.model.topology.names();
         for scope in template.scopes() {
             self.model.check_scope(scope)?;
@@ -145,7 +149,7 @@ impl<'a> BoundNames<'a> {
         let leader = Node::first(count).find(|node| !used.contains(node));
         // Try several assignments, because a role and a name may resolve to the same node by
         // chance.
-        let mut last = Err(String::new());
+        let mut fallback = Err(String::new());
         for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
         {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -166,11 +170,12 @@ impl<'a> BoundNames<'a> {
             let text = template.fill(&mut bindings).map_err(unbound_message)?;
             match self.model.parse(&text) {
                 Ok(fault) if fault.check_nodes(1, topology).is_ok() => return Ok(fault),
-                other if last.is_err() => last = other,
+                // Keep the first fault that parses, or else the last error.
+                other if fallback.is_err() => fallback = other,
                 _ => {}
             }
         }
-        last
+        fallback
     }
 
     /// Returns the `let` bindings with each node replaced by a random one of the same role.

@@ -66,7 +66,7 @@ impl Observation {
         self.nodes.get(usize::from(node.0).checked_sub(1)?)
     }
 
-    /// Returns the observation without the leadership and state of all nodes but `members`.
+    /// Returns a copy in which only `members` keep their state and their claims to leadership.
     pub(super) fn within(&self, members: &[Node]) -> Self {
         let mut within = self.clone();
         within.leaders.retain(|node| members.contains(node));

@@ -42,6 +42,7 @@ impl StepDraft {
             let why = format!("`repeat` must result in 1 to {limit} steps, got {count}");
             return Err(StepError::Condition(why));
         }
+        // The last round keeps the fault names as written, so later steps can refer to them.
         let earlier = (1..times).flat_map(|round| with_numbered_faults(&body, round));
         Ok(earlier.chain(body.iter().cloned()).collect())
     }

@@ -39,7 +39,8 @@ const ROLES: [&str; 8] = [
 #[serde(into = "String", try_from = "String")]
 pub struct Template(String);
 
-/// The separator that joins a placeholder and its role or group into one word.
+/// The separator that joins a placeholder and its role or group into one word: a template stores
+/// `$leader of shard1` as `$leader@shard1`.
 const SCOPE: &str = "@";
 
 /// An error for a placeholder with an invalid name.

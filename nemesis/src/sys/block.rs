@@ -47,6 +47,7 @@ pub(crate) fn attach_loop_device(backing: &File) -> io::Result<(File, PathBuf)> 
         flags: LO_FLAGS_AUTOCLEAR,
         after_flags: [0; 60],
     };
+    // Finding a free device does not reserve it, so this may take several attempts.
     for _ in 0..100 {
         // SAFETY: the ioctl takes no argument.
         let number = unsafe { ioctl::free_loop_device(control.as_raw_fd()) }?;

@@ -79,21 +79,22 @@ impl CallRule {
     fn instructions(&self, action: u32) -> Vec<libc::sock_filter> {
         let mut steps = vec![finish(action)];
         for condition in self.conditions.iter().rev() {
-            let rest = distance(&steps);
+            let to_next_rule = distance(&steps);
             let test = match *condition {
                 Condition::Equal { index, mask, value } => vec![
                     load(offset_of(index)),
                     instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, mask),
-                    compare(value, 0, rest),
+                    compare(value, 0, to_next_rule),
                 ],
                 Condition::Unequal { index, value } => {
-                    vec![load(offset_of(index)), compare(value, rest, 0)]
+                    vec![load(offset_of(index)), compare(value, to_next_rule, 0)]
                 }
                 Condition::NotNull { index } => vec![
                     load(offset_of(index)),
+                    // If the lower half is not 0, skip the test of the upper half.
                     compare(0, 0, 2),
                     load(offset_of(index) + 4),
-                    compare(0, rest, 0),
+                    compare(0, to_next_rule, 0),
                 ],
             };
             steps.splice(..0, test);
@@ -108,11 +109,11 @@ impl CallRule {
 /// Builds a BPF program that suspends `calls`, fails `blocked` with ENOSYS, and allows everything
 /// else.
 pub(super) fn program(calls: &[CallRule], blocked: &[i64]) -> Vec<libc::sock_filter> {
-    let missing = libc::SECCOMP_RET_ERRNO | libc::ENOSYS.unsigned_abs();
+    let fail_with_enosys = libc::SECCOMP_RET_ERRNO | libc::ENOSYS.unsigned_abs();
     // Other architectures number their calls differently. Such a program may escape a disk fault,
     // which is then not confirmed, but it must not escape a partition.
     let guards_network = calls.iter().any(|rule| rule.number == libc::SYS_connect);
-    let foreign = if guards_network {
+    let on_other_architecture = if guards_network {
         libc::SECCOMP_RET_KILL_PROCESS
     } else {
         libc::SECCOMP_RET_ALLOW
@@ -120,10 +121,10 @@ pub(super) fn program(calls: &[CallRule], blocked: &[i64]) -> Vec<libc::sock_fil
     let mut steps = vec![
         load(ARCH),
         compare(AUDIT_ARCH.unwrap_or_default(), 1, 0),
-        finish(foreign),
+        finish(on_other_architecture),
     ];
     for number in blocked {
-        steps.extend(CallRule::from(*number).instructions(missing));
+        steps.extend(CallRule::from(*number).instructions(fail_with_enosys));
     }
     for rule in calls {
         steps.extend(rule.instructions(libc::SECCOMP_RET_USER_NOTIF));

@@ -119,8 +119,8 @@ impl PendingExec {
             // When a non-main thread calls exec, it takes over the pid of the process. Polling the
             // thread id first ensures that at least one of the two ids is valid.
             let stops = [self.thread, self.process].map(poll_stop);
-            for one in &stops {
-                match *one {
+            for stop in &stops {
+                match *stop {
                     Ok(WaitStatus::PtraceEvent(pid, _, libc::PTRACE_EVENT_EXEC)) => {
                         return Some(TracedProcess(pid));
                     }

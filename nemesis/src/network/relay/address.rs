@@ -1,7 +1,10 @@
 //! The loopback addresses of one run, and the rules that translate a node's addresses into them.
 //!
+//! Each run has a block of 64 × 256 addresses. An address encodes two numbers, called its sender
+//! and its receiver. In block 0, for example, n1 reaches n2 through `127.64.1.2`.
+//!
 //! ```text
-//!   127 . run . run + SENDER . RECEIVER      64 senders and 256 receivers for each run
+//!   127 . X . Y + SENDER . RECEIVER      X and Y select the block
 //!
 //!   sender 0, receiver j    the address of node j, as clients and other nodes know it
 //!   sender i, receiver j    the relay's entrance for the connections of node i to node j
@@ -17,6 +20,9 @@ use crate::node::{Endpoint, NODES_MAX, Node};
 
 /// The number of runs that can have addresses at the same time.
 pub(super) const BLOCKS: u32 = 640;
+
+/// The number of address bits within a block: 6 for the sender, and 8 for the receiver.
+const BLOCK_BITS: u32 = 14;
 
 /// The receiver from which nodes get the datagrams of clients.
 const CLIENT_PROXY: u8 = 253;
@@ -55,15 +61,15 @@ pub(super) enum Destination {
 impl Block {
     fn at(self, sender: Endpoint, receiver: u8) -> Ipv4Addr {
         let sender = sender.node().map_or(0, |_| host(sender));
-        let first = u32::from_be_bytes([127, 64, sender, receiver]);
-        Ipv4Addr::from(first + (self.0 << 14))
+        let in_first_block = u32::from_be_bytes([127, 64, sender, receiver]);
+        Ipv4Addr::from(in_first_block + (self.0 << BLOCK_BITS))
     }
 
     /// Returns the sender and the receiver of `address`, if it is in this block.
     pub(super) fn split(self, address: Ipv4Addr) -> Option<(u8, u8)> {
         let offset = u32::from(address).checked_sub(self.at(Endpoint::Clients, 0).into())?;
         let [_, _, sender, receiver] = offset.to_be_bytes();
-        (offset < 1 << 14).then_some((sender, receiver))
+        (offset < 1 << BLOCK_BITS).then_some((sender, receiver))
     }
 
     /// Returns the address to which `from` connects in order to reach `to`.
@@ -97,7 +103,8 @@ impl Block {
         self.reachable(node).contains(&address).then_some(node)
     }
 
-    /// Returns the address for the proxy of the UDP socket of `owner` at `real`.
+    /// Returns the address for the proxy of the UDP socket of `owner` at `real`. The port is 0 if
+    /// any free one will do.
     pub(super) fn proxy(self, owner: Endpoint, real: SocketAddrV4) -> (Ipv4Addr, u16) {
         match (owner, self.split(*real.ip())) {
             (Endpoint::Clients, _) => (self.at(owner, CLIENT_PROXY), 0),
@@ -172,8 +179,8 @@ pub(super) fn machine_addresses() -> Vec<IpAddr> {
     let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
     let addresses = interfaces.filter_map(|interface| {
         let address = interface.address?;
-        let four = address.as_sockaddr_in().map(|four| IpAddr::V4(four.ip()));
-        four.or_else(|| Some(IpAddr::V6(address.as_sockaddr_in6()?.ip())))
+        let v4 = address.as_sockaddr_in().map(|v4| IpAddr::V4(v4.ip()));
+        v4.or_else(|| Some(IpAddr::V6(address.as_sockaddr_in6()?.ip())))
     });
     addresses.filter(|ip| !ip.is_loopback()).collect()
 }

@@ -19,15 +19,16 @@ pub(super) struct Argument<'a> {
 impl<'a> Argument<'a> {
     /// Returns `None` for another family, and for an address that the kernel will reject.
     pub(super) fn read(memory: &'a File, pointer: u64, length: u64) -> Option<Self> {
+        // This fits a `sockaddr_in`, or a `sockaddr_in6` up to the end of its address.
         let mut bytes = [0; 24];
         let length = usize::try_from(length & u64::from(u32::MAX))
             .ok()?
             .min(bytes.len());
         memory.read_exact_at(&mut bytes[..length], pointer).ok()?;
-        let [low, high, port_high, port_low, a, b, c, d, six @ ..] = bytes;
-        let ip = match (u16::from_ne_bytes([low, high]).into(), length) {
+        let [family_0, family_1, port_high, port_low, a, b, c, d, v6 @ ..] = bytes;
+        let ip = match (u16::from_ne_bytes([family_0, family_1]).into(), length) {
             (libc::AF_INET, 16..) => IpAddr::from([a, b, c, d]),
-            (libc::AF_INET6, 24) => IpAddr::from(six),
+            (libc::AF_INET6, 24) => IpAddr::from(v6),
             _ => return None,
         };
         let address = SocketAddr::new(ip, u16::from_be_bytes([port_high, port_low]));
@@ -54,6 +55,7 @@ impl<'a> Argument<'a> {
     /// Replaces the IP address, and lets the call continue.
     pub(super) fn replace(&self, ip: Ipv4Addr) -> io::Result<SyscallReply> {
         let write = |bytes: &[u8], offset| self.memory.write_all_at(bytes, self.pointer + offset);
+        // The offsets are those of `sin_addr` and `sin6_addr`.
         match self.address.ip() {
             old if old.to_canonical() == ip => {}
             IpAddr::V4(_) => write(&ip.octets(), 4)?,
@@ -65,9 +67,12 @@ impl<'a> Argument<'a> {
 
 /// Answers `getsockname` with `address`. `pointers` are its last two arguments.
 pub(super) fn answer(memory: &File, pointers: [u64; 2], address: SocketAddr) -> io::Result<()> {
+    const AF_INET: u16 = 2;
+    const AF_INET6: u16 = 10;
+    let [address_pointer, length_pointer] = pointers;
     let (family, rest) = match address.ip() {
-        IpAddr::V4(ip) => (2_u16, [&ip.octets()[..], &[0; 8]].concat()),
-        IpAddr::V6(ip) => (10, [&[0; 4][..], &ip.octets(), &[0; 4]].concat()),
+        IpAddr::V4(ip) => (AF_INET, [&ip.octets()[..], &[0; 8]].concat()),
+        IpAddr::V6(ip) => (AF_INET6, [&[0; 4][..], &ip.octets(), &[0; 4]].concat()),
     };
     let mut bytes = [
         &family.to_ne_bytes()[..],
@@ -77,8 +82,8 @@ pub(super) fn answer(memory: &File, pointers: [u64; 2], address: SocketAddr) -> 
     .concat();
     let mut capacity = [0; 4];
     let length = u32::try_from(bytes.len()).expect("at most 28");
-    memory.read_exact_at(&mut capacity, pointers[1])?;
+    memory.read_exact_at(&mut capacity, length_pointer)?;
     bytes.truncate(u32::from_ne_bytes(capacity) as usize);
-    memory.write_all_at(&bytes, pointers[0])?;
-    memory.write_all_at(&length.to_ne_bytes(), pointers[1])
+    memory.write_all_at(&bytes, address_pointer)?;
+    memory.write_all_at(&length.to_ne_bytes(), length_pointer)
 }

@@ -77,13 +77,15 @@ impl Connection {
                         Err(Stop::Withheld) => drop(changes.changed().await),
                     }
                 };
-                let is_next = window.available_permits() == WINDOW && due <= Instant::now();
-                if is_next && changes.borrow().on(edge).cuts.is_empty() {
+                let can_skip_queue = window.available_permits() == WINDOW && due <= Instant::now();
+                if can_skip_queue && changes.borrow().on(edge).cuts.is_empty() {
                     self.deliver(edge, piece, to).await?;
                     continue;
                 }
-                let share = window.acquire_many(u32::try_from(size + 1).expect("reads are short"));
-                drop(queue.send((due, piece, share.await)));
+                // The extra byte makes an empty piece count too, so that nothing overtakes it.
+                let window_share =
+                    window.acquire_many(u32::try_from(size + 1).expect("reads are short"));
+                drop(queue.send((due, piece, window_share.await)));
                 if is_reset {
                     break;
                 }
@@ -93,7 +95,7 @@ impl Connection {
         };
         let deliver = async {
             let mut changes = self.matrix.subscribe();
-            while let Some((due, piece, _share)) = queued.recv().await {
+            while let Some((due, piece, _window_share)) = queued.recv().await {
                 self.wait(edge, due).await;
                 // A partition also stops what is still on its way.
                 drop(changes.wait_for(|matrix| matrix.on(edge).passes()).await);
@@ -128,9 +130,11 @@ impl Connection {
         let is_shaped = !self.matrix.borrow().on(edge).links.is_empty();
         let mut bytes = Vec::with_capacity(if is_shaped { SHAPED_READ } else { 1 << 16 });
         let size = from.read_buf(&mut bytes).await.ok()?;
-        (size > 0 || !self.is_broken(edge).load(Relaxed)).then(|| bytes.into())
+        let is_reset = size == 0 && self.is_broken(edge).load(Relaxed);
+        (!is_reset).then(|| bytes.into())
     }
 
+    /// Writes `piece` to the socket `to`. An error means that the connection is over.
     async fn deliver(&self, edge: Edge, piece: Piece, to: &TcpStream) -> Result<(), Closed> {
         let mut rest = piece.as_deref().ok_or(Closed::Reset)?;
         if rest.is_empty() {

@@ -26,7 +26,7 @@ use crate::{
 const BUFFER_BYTES: usize = 16 << 20;
 
 /// A UDP socket and its endpoint.
-type Owned = (Endpoint, SocketAddrV4);
+type EndpointSocket = (Endpoint, SocketAddrV4);
 
 #[derive(Default)]
 pub(super) struct Datagrams {
@@ -47,6 +47,7 @@ pub(super) struct Datagrams {
 struct Datagram {
     due: Instant,
     edge: Edge,
+    /// The sender's proxy.
     through: Arc<UdpSocket>,
     target: SocketAddrV4,
     bytes: Vec<u8>,
@@ -83,19 +84,19 @@ impl Engine {
         let noted = self.note_direct_traffic();
         let proxies = &mut self.datagrams.proxies;
         let unused = proxies.extract_if(.., |(owner, port), (proxy, _, real)| {
-            let [four, six] = self.block.reachable(*owner);
-            let addresses = [four, six, *real, Ipv4Addr::UNSPECIFIED];
+            let [v4, v6] = self.block.reachable(*owner);
+            let addresses = [v4, v6, *real, Ipv4Addr::UNSPECIFIED];
             // Delayed datagrams keep the proxy of their sender.
             proxy.strong_count() <= 1 && self.listeners.find(Udp, &addresses, *port).is_none()
         });
         unused.for_each(|(_, (_, task, _))| task.abort());
         let bound = self.reachable(Udp).into_iter();
-        let results = bound.map(|socket| self.proxy(socket).map(drop));
+        let results = bound.map(|(owner, real)| self.proxy(owner, real).map(drop));
         results.fold(noted, io::Result::and)
     }
 
-    /// Returns the proxy of a socket, and opens it if necessary.
-    fn proxy(&mut self, (owner, real): Owned) -> io::Result<Arc<UdpSocket>> {
+    /// Returns the proxy of the socket of `owner` at `real`, and opens it if necessary.
+    fn proxy(&mut self, owner: Endpoint, real: SocketAddrV4) -> io::Result<Arc<UdpSocket>> {
         let key = (owner, real.port());
         let _context = self.runtime.enter();
         if let Some(proxy) = self
@@ -120,14 +121,18 @@ impl Engine {
     fn receive(
         &mut self,
         source: SocketAddrV4,
-        (to, real): Owned,
+        receiver: EndpointSocket,
         bytes: &[u8],
     ) -> io::Result<Option<Datagram>> {
+        let (to, real) = receiver;
         let sender = self.sender(source)?;
         let matrix = self.matrix.borrow();
         let edge = Edge::new(sender.unwrap_or(Endpoint::Clients), to);
-        let cross = || matrix.cross(edge, [source.port(), real.port()], None, bytes.len());
-        let Some(Ok([_, due])) = matrix.on(edge).passes().then(cross) else {
+        if !matrix.on(edge).passes() {
+            return Ok(None);
+        }
+        let ports = [source.port(), real.port()];
+        let Ok([_, due]) = matrix.cross(edge, ports, None, bytes.len()) else {
             return Ok(None);
         };
         if sender.is_none() {
@@ -142,7 +147,7 @@ impl Engine {
         Ok(Some(Datagram {
             due,
             edge,
-            through: self.proxy((edge.from, source))?,
+            through: self.proxy(edge.from, source)?,
             target: SocketAddrV4::new(bound.unwrap_or(*real.ip()), real.port()),
             bytes: bytes.to_vec(),
         }))
@@ -163,13 +168,14 @@ impl Engine {
 }
 
 /// Forwards the datagrams that arrive at `proxy` to `socket`.
-async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: Owned) {
+async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: EndpointSocket) {
     let mut changes = lock(&engine).matrix.subscribe();
     let mut buffer = vec![0; 1 << 16];
     // The delayed datagrams, by due time and sequence number.
     let mut delayed = BTreeMap::<(Instant, u64), Datagram>::new();
     for number in 0.. {
-        let first = delayed.keys().next().map(|(due, _)| *due - Instant::now());
+        let until_next_due = delayed.keys().next().map(|(due, _)| *due - Instant::now());
+        // Only datagrams that are due within this time are examined below.
         let mut horizon = Duration::ZERO;
         tokio::select! {
             received = proxy.recv_from(&mut buffer) => {
@@ -183,7 +189,7 @@ async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: Owned) {
                     Err(_) => engine.failures += 1,
                 }
             }
-            () = sleep(first.unwrap_or_default()), if first.is_some() => {}
+            () = sleep(until_next_due.unwrap_or_default()), if until_next_due.is_some() => {}
             // The end of a packet fault releases datagrams however long their delay is.
             _ = changes.changed() => horizon = Duration::from_secs(u32::MAX.into()),
         }

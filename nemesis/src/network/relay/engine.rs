@@ -109,6 +109,11 @@ impl Engine {
         self.scan_soon.notify_one();
     }
 
+    /// Returns true shortly after a call of [`Self::expect_socket`].
+    fn is_expecting_socket(&self) -> bool {
+        self.scan_interval < SCAN_INTERVAL
+    }
+
     /// Lists the nodes' sockets, and makes the relay's own match them.
     pub(super) fn scan(&mut self) {
         let listed = Listeners::read().map(|listeners| self.listeners = listeners);
@@ -131,7 +136,7 @@ impl Engine {
 
     /// Returns the first of a node's `own` addresses that has a socket on `port`.
     pub(super) fn find(&mut self, kind: Protocol, own: &[Ipv4Addr], port: u16) -> Option<Ipv4Addr> {
-        if self.listeners.find(kind, own, port).is_none() && self.scan_interval < SCAN_INTERVAL {
+        if self.listeners.find(kind, own, port).is_none() && self.is_expecting_socket() {
             self.scan();
         }
         self.listeners.find(kind, own, port)
@@ -164,10 +169,10 @@ impl Engine {
         self.entrances.entry(route).or_default();
         // Nothing announces that a socket was closed, or that the clients have opened one.
         let may_be_stale = self.target(route).is_some() || edge.to == Clients;
-        if may_be_stale || self.scan_interval < SCAN_INTERVAL {
+        if may_be_stale || self.is_expecting_socket() {
             self.scan();
-        } else {
-            self.failures += u64::from(self.update_entrance(route).is_err());
+        } else if self.update_entrance(route).is_err() {
+            self.failures += 1;
         }
         self.entrances[&route].strong_count() > 0
     }
@@ -221,7 +226,8 @@ impl Engine {
     /// Returns true if a partition blocks a handshake in either direction.
     fn blocks(&self, edge: Edge) -> bool {
         let matrix = self.matrix.borrow();
-        !(matrix.on(edge).cuts.is_empty() && matrix.on(edge.reversed()).cuts.is_empty())
+        let is_cut = |edge: Edge| !matrix.on(edge).cuts.is_empty();
+        is_cut(edge) || is_cut(edge.reversed())
     }
 
     /// Returns true if a packet fault refuses the next connection.
@@ -233,6 +239,7 @@ impl Engine {
     /// Continues an accepted connection to the node, which sees the sender's usual address.
     fn connect(&mut self, route: Route, accepted: (TcpStream, SocketAddr)) -> io::Result<()> {
         let (edge, port) = route;
+        // `near` is connected to the sender, and `far` to the receiver.
         let (mut near, source) = accepted;
         // A node's attempt has already had its chance, in the system call.
         if edge.from == Clients && self.refuses(edge) {

@@ -25,7 +25,8 @@ pub(super) struct Gate {
     pub(super) socket: OwnedFd,
     /// The edges on which a partition closes the gate.
     edges: Vec<Edge>,
-    /// The counters of the partitions that keep it closed, and the socket's own at the last look.
+    /// The drop counters of the partitions that keep the gate closed, and the kernel's drop count
+    /// for the socket when they were last updated.
     counters: Mutex<(Vec<Arc<AtomicU64>>, u32)>,
 }
 
@@ -48,6 +49,7 @@ impl Gate {
         self.close_for(blocking.unwrap_or_default())
     }
 
+    /// Closes the gate for the partitions with the counters `cuts`, or opens it if there are none.
     fn close_for(&self, cuts: &[Arc<AtomicU64>]) -> io::Result<()> {
         let socket = &self.socket;
         let (counters, counted) = &mut *lock(&self.counters);

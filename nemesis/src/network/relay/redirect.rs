@@ -63,9 +63,9 @@ impl SubstituteNamespace for Redirector {
 
     fn contain(&self, command: &mut Command) -> io::Result<()> {
         sys::mark_before_exec(command, self.mark.number());
-        let mut all = (self.others)();
-        all.push(Box::new(self.clone()));
-        filter(all, true).map(|filter| filter.install_before_exec(command))
+        let mut interceptors = (self.others)();
+        interceptors.push(Box::new(self.clone()));
+        filter(interceptors, true).map(|filter| filter.install_before_exec(command))
     }
 
     fn mark(&self) -> Mark {
@@ -97,14 +97,19 @@ impl Interceptor for Redirector {
             libc::SYS_sendmmsg,
             libc::SYS_getsockname,
         ];
-        let some = [
+        let conditional = [
+            // Argument 5 is the length of the address.
             CallRule::from(libc::SYS_sendto).unless(5, 0),
             CallRule::from(libc::SYS_sendmsg).unless(2, sys::HANDOVER.bits()),
             CallRule::from(libc::SYS_setsockopt)
                 .only_if(1, libc::IPPROTO_IPV6)
                 .only_if(2, libc::IPV6_V6ONLY),
         ];
-        always.map(CallRule::from).into_iter().chain(some).collect()
+        always
+            .map(CallRule::from)
+            .into_iter()
+            .chain(conditional)
+            .collect()
     }
 
     fn handle(&mut self, listener: &OwnedFd, call: &Syscall) {
@@ -129,6 +134,7 @@ impl Interceptor for Redirector {
 }
 
 impl Redirector {
+    /// Rewrites the addresses that `call` passes in, and returns the reply to it.
     fn decide(&mut self, call: &Syscall) -> io::Result<SyscallReply> {
         let [_, second, third, fourth, fifth, sixth] = call.args;
         let int = |argument: u64| argument & u64::from(u32::MAX);
@@ -148,15 +154,16 @@ impl Redirector {
                 let arguments = headers.map(|header| Argument::of_message(memory, header));
                 (arguments.collect(), fourth)
             }
+            // `bind` or `connect`.
             number => {
                 let argument = Argument::read(memory, second, third);
-                return match argument.and_then(|argument| Some((argument, socket(call)?))) {
+                return match argument.and_then(|argument| Some((argument, socket_of(call)?))) {
                     None => Ok(SyscallReply::Continue),
                     Some((argument, (_, inode))) if number == libc::SYS_bind => {
                         self.bind(&argument, inode)
                     }
-                    Some((argument, (Protocol::Tcp, inode))) => self.connect(&argument, inode),
-                    Some((argument, (Protocol::Udp, inode))) => self.associate(&argument, inode),
+                    Some((argument, (Protocol::Tcp, inode))) => self.connect_tcp(&argument, inode),
+                    Some((argument, (Protocol::Udp, inode))) => self.connect_udp(&argument, inode),
                 };
             }
         };
@@ -165,14 +172,14 @@ impl Redirector {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
         for argument in arguments.iter().flatten() {
-            self.send(argument, socket(call).map_or(0, |(_, inode)| inode))?;
+            self.send(argument, socket_of(call).map_or(0, |(_, inode)| inode))?;
         }
         Ok(SyscallReply::Continue)
     }
 
     /// Handles the calls that pass no address in.
     fn inspect(&self, memory: &File, call: &Syscall) -> SyscallReply {
-        let socket = socket(call);
+        let socket = socket_of(call);
         let known = socket.and_then(|(_, inode)| self.sockets.get(&inode));
         let address = match (call.number, socket) {
             // An unbound socket would listen on all interfaces.
@@ -211,7 +218,7 @@ impl Redirector {
         argument.replace(ip)
     }
 
-    fn connect(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+    fn connect_tcp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let port = argument.address.port();
         let block = self.block;
         let ip = match self.destination(argument) {
@@ -257,6 +264,7 @@ impl Redirector {
     /// announce. The real one is 127.0.0.1, with a port that the kernel has yet to choose.
     fn show_own_address(&mut self, inode: u64, peer: SocketAddr) {
         let ip = self.own_address(peer);
+        // Derive a port of at least 32768 from the inode.
         let [low, high, ..] = inode.to_le_bytes();
         let invented = SocketAddr::new(ip, u16::from_le_bytes([low, high | 0x80]));
         let bound = self.sockets.get(&inode).copied().unwrap_or(Some(invented));
@@ -268,7 +276,7 @@ impl Redirector {
 
     /// Connects a UDP socket. Programs do that to learn the address at which others can reach them,
     /// so the socket shows the node's unless it leads to the loopback interface.
-    fn associate(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+    fn connect_udp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let reply = self.send(argument, inode)?;
         let peer = argument.address;
         let leaves_loopback = match peer.ip().to_canonical() {
@@ -330,7 +338,7 @@ fn with_port(address: SocketAddr, inode: u64) -> Option<SocketAddr> {
 
 /// Returns the protocol and the inode of the socket in the first argument of `call`. Any protocol
 /// other than TCP is treated like UDP.
-fn socket(call: &Syscall) -> Option<(Protocol, u64)> {
+fn socket_of(call: &Syscall) -> Option<(Protocol, u64)> {
     let descriptor = call.args[0] & u64::from(u32::MAX);
     let path = format!("/proc/{}/fd/{descriptor}", call.thread);
     let mut name = [0; 32];

@@ -84,7 +84,8 @@ fn over_packet_sockets(
     options: &SwitchOptions,
     why: &str,
 ) -> Result<(Wiring, Vec<Port>), NetworkError> {
-    let veth = VethPairs::create(nodes, options.mtu, false, options.backoff)?;
+    let uses_arp = false;
+    let veth = VethPairs::create(nodes, options.mtu, uses_arp, options.backoff)?;
     let open = move || endpoints(nodes).map(Port::open_packet).collect();
     let opened: io::Result<Result<_, _>> = veth.hub.run(open);
     let ports = opened

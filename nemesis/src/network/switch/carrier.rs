@@ -55,7 +55,7 @@ pub(super) struct Carrier {
     next_tick: Instant,
     /// The value of [`Matrix::healed`] when the delayed packets of healed faults were last
     /// delivered. A different value means that another packet fault has been healed since.
-    released: u64,
+    healed_seen: u64,
     /// The time at which the ports' drop counters were last read.
     polled_at: Instant,
 }
@@ -100,7 +100,7 @@ impl Carrier {
             delayed: DelayQueue::default(),
             timer_at: None,
             next_tick: Instant::now(),
-            released: 0,
+            healed_seen: 0,
             polled_at: Instant::now(),
         })
     }
@@ -255,14 +255,14 @@ impl Carrier {
     /// Applies the packet faults of an edge to `packet`, and those of the reverse edge to any
     /// forged resets.
     fn carry_shaped(&mut self, matrix: &Matrix, from: usize, to: usize, packet: &[u8]) {
-        let due = Instant::now();
+        let now = Instant::now();
         // Deliver packets that are already due first, to preserve the order.
-        self.deliver_delayed(matrix, due);
-        let output = LinkOutput::of(due, packet.to_vec());
-        for bytes in self.cross(matrix, from, to, output, due) {
+        self.deliver_delayed(matrix, now);
+        let output = LinkOutput::of(now, packet.to_vec());
+        for bytes in self.cross(matrix, from, to, output, now) {
             if self.passes(matrix, to, from) {
-                let reset = LinkOutput::forged(due, bytes);
-                let replies = self.cross(matrix, to, from, reset, due);
+                let reset = LinkOutput::forged(now, bytes);
+                let replies = self.cross(matrix, to, from, reset, now);
                 assert!(
                     replies.is_empty(),
                     "a forged reset never triggers another one"
@@ -279,7 +279,7 @@ impl Carrier {
         from: usize,
         to: usize,
         mut output: LinkOutput,
-        due: Instant,
+        now: Instant,
     ) -> Vec<Vec<u8>> {
         for link in &matrix.edges[from][to].links {
             let mut link = lock(link);
@@ -288,7 +288,7 @@ impl Carrier {
             }
         }
         for packet in output.onward {
-            if packet.due <= due {
+            if packet.due <= now {
                 self.deliver(to, &packet.bytes);
             } else if !self.delayed.push(packet.due, from, to, packet.bytes) {
                 self.shared.counters.undelivered.fetch_add(1, Relaxed);
@@ -317,10 +317,10 @@ impl Carrier {
 
     /// Delivers the delayed packets of edges that no longer have a packet fault.
     fn release_healed(&mut self, matrix: &Matrix) {
-        if matrix.healed == self.released {
+        if matrix.healed == self.healed_seen {
             return;
         }
-        self.released = matrix.healed;
+        self.healed_seen = matrix.healed;
         let is_shaped = |from: usize, to: usize| !matrix.edges[from][to].links.is_empty();
         for packet in self.delayed.release(is_shaped) {
             self.deliver_unless_cut(matrix, packet.from, packet.to, &packet.bytes);

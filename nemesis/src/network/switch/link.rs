@@ -130,15 +130,16 @@ impl ShapedLink {
             self.count(PacketEffect::Corrupt);
         }
         let sent = packet.due;
-        let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), true) else {
+        let may_drop = true;
+        let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), may_drop) else {
             return;
         };
         if disposition.duplicated {
             self.count(PacketEffect::Duplicate);
         }
         let copies = std::iter::repeat_n(packet.bytes, 1 + usize::from(disposition.duplicated));
-        for (bytes, part) in copies.zip(disposition.delays) {
-            let due = self.due(sent, transmitted, part, disposition.held_back);
+        for (bytes, jitter) in copies.zip(disposition.delays) {
+            let due = self.due(sent, transmitted, jitter, disposition.held_back);
             output.onward.push(PacketInFlight { due, bytes });
         }
     }
@@ -158,7 +159,8 @@ impl ShapedLink {
         }
         // The rate limit counts the IP and UDP headers.
         let transmitted = self.transmitted(sent, payload + 28, !is_stream)?;
-        let due = self.due(sent, transmitted, disposition.delays[0], false);
+        let held_back = false;
+        let due = self.due(sent, transmitted, disposition.delays[0], held_back);
         Some([transmitted, due])
     }
 
@@ -179,7 +181,7 @@ impl ShapedLink {
     /// Returns the time at which a packet of `bytes` bytes has been transmitted under the rate
     /// limit, or `None` if it `may_drop` and would wait too long.
     fn transmitted(&mut self, sent: Instant, bytes: usize, may_drop: bool) -> Option<Instant> {
-        let Some(takes) = self.shaping.transmission_time(bytes) else {
+        let Some(duration) = self.shaping.transmission_time(bytes) else {
             return Some(sent);
         };
         self.count(PacketEffect::Rate);
@@ -187,18 +189,24 @@ impl ShapedLink {
         if may_drop && begins.saturating_duration_since(sent) > QUEUE_DELAY_MAX {
             return None;
         }
-        let ends = begins + takes;
+        let ends = begins + duration;
         self.busy_until = Some(ends);
         Some(ends)
     }
 
     /// Returns the delivery time of a packet transmitted at `transmitted`, and counts the packets
-    /// that it overtakes.
-    fn due(&mut self, sent: Instant, transmitted: Instant, part: u32, held_back: bool) -> Instant {
+    /// that it overtakes. `jitter` selects the delay within its range, as a fraction of `u32::MAX`.
+    fn due(
+        &mut self,
+        sent: Instant,
+        transmitted: Instant,
+        jitter: u32,
+        held_back: bool,
+    ) -> Instant {
         let mut due = transmitted;
         if let Some((shortest, range)) = self.shaping.delay() {
             self.count(PacketEffect::Delay);
-            due += shortest + range.mul_f64(f64::from(part) / f64::from(u32::MAX));
+            due += shortest + range.mul_f64(f64::from(jitter) / f64::from(u32::MAX));
         }
         if held_back {
             due += HELD_BACK;

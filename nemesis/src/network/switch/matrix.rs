@@ -56,7 +56,7 @@ pub(crate) struct FaultTable {
     pub(crate) cuts: BTreeMap<PartitionId, CutCounters>,
     pub(crate) shapings: BTreeMap<PacketFaultId, ShapedLinks>,
     pub(crate) taps: BTreeMap<u32, Arc<dyn Tap>>,
-    next: u64,
+    last_id: u64,
     healed: u64,
 }
 
@@ -92,10 +92,10 @@ impl FaultTable {
 
     pub(crate) fn cut(&mut self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         check_nodes(grudge.edges(), self.nodes)?;
-        self.next += 1;
+        self.last_id += 1;
         let counters = CutCounters(grudge.edges().map(|edge| (edge, Arc::default())).collect());
-        self.cuts.insert(PartitionId(self.next), counters);
-        Ok(PartitionId(self.next))
+        self.cuts.insert(PartitionId(self.last_id), counters);
+        Ok(PartitionId(self.last_id))
     }
 
     /// Returns the counters, which may still grow until the matrix has been replaced.
@@ -115,11 +115,11 @@ impl FaultTable {
         seed: PacketSeed,
     ) -> Result<PacketFaultId, NetworkError> {
         check_nodes(edges.iter().copied(), self.nodes)?;
-        self.next += 1;
+        self.last_id += 1;
         let link = |edge| Arc::new(Mutex::new(ShapedLink::new(edge, shaping, seed)));
         let links = ShapedLinks(edges.iter().map(|edge| (*edge, link(*edge))).collect());
-        self.shapings.insert(PacketFaultId(self.next), links);
-        Ok(PacketFaultId(self.next))
+        self.shapings.insert(PacketFaultId(self.last_id), links);
+        Ok(PacketFaultId(self.last_id))
     }
 
     pub(crate) fn unshape(&mut self, id: PacketFaultId) -> Result<ShapedLinks, NetworkError> {
@@ -160,7 +160,8 @@ impl Matrix {
     }
 
     /// Applies the taps and the packet faults of `edge` to a datagram, or to the piece of a stream
-    /// with this `number`. Returns the times at which it has left a slow link, and arrives.
+    /// with this `number`. Returns two times: when the rate limits have let it through, and when it
+    /// arrives.
     pub(crate) fn cross(
         &self,
         edge: Edge,
@@ -184,8 +185,8 @@ impl Matrix {
         } else {
             links.try_fold([now; 2], |[transmitted, due], link| {
                 let carried = lock(link).carry_data(due, payload, number.is_some());
-                let [left, arrived] = carried.ok_or(Stop::Lost)?;
-                Ok([transmitted + (left - due), arrived])
+                let [departed, arrived] = carried.ok_or(Stop::Lost)?;
+                Ok([transmitted + (departed - due), arrived])
             })
         };
         for (tap, verdict) in self.taps.iter().zip(verdicts) {

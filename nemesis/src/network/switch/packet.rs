@@ -16,11 +16,19 @@ pub(super) fn destination(packet: &[u8]) -> Option<Ipv4Addr> {
 
 /// Returns the offset of the IP payload, if `packet` is an unfragmented IPv4 packet.
 fn transport_at(packet: &[u8]) -> Option<usize> {
-    let first = *packet.first()?;
-    let at = usize::from(first & 0xf) * 4;
+    let version_and_length = *packet.first()?;
+    let at = usize::from(version_and_length & 0xf) * 4;
     let fragment = u16::from_be_bytes([*packet.get(6)?, *packet.get(7)?]) & 0x3fff;
-    (first >> 4 == 4 && at >= 20 && at < packet.len() && fragment == 0).then_some(at)
+    (version_and_length >> 4 == 4 && at >= 20 && at < packet.len() && fragment == 0).then_some(at)
 }
+
+/// The offset of the protocol number in the IP header.
+const PROTOCOL_AT: usize = 9;
+// Offsets in the TCP header.
+const SEQUENCE_AT: usize = 4;
+const ACKNOWLEDGED_AT: usize = 8;
+const HEADER_LENGTH_AT: usize = 12;
+const FLAGS_AT: usize = 13;
 
 const TCP: u8 = 6;
 const UDP: u8 = 17;
@@ -41,9 +49,9 @@ pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     let Some(at) = transport_at(packet) else {
         return false;
     };
-    let protocol = packet[9];
+    let protocol = packet[PROTOCOL_AT];
     let segment = &mut packet[at..];
-    let (payload_at, checksum_at) = match (protocol, segment.get(12)) {
+    let (payload_at, checksum_at) = match (protocol, segment.get(HEADER_LENGTH_AT)) {
         (TCP, Some(offset)) => (usize::from(offset >> 4) * 4, 16),
         (UDP, _) => (8, 6),
         _ => return false,
@@ -102,10 +110,12 @@ fn long_word(bytes: &[u8], at: usize) -> u32 {
 pub(super) fn segment(edge: Edge, packet: &[u8]) -> Option<Segment<'_>> {
     let segment = &packet[transport_at(packet)?..];
     let number = |at| long_word(segment, at);
-    let (tcp, header) = match (packet[9], segment.len()) {
+    let (tcp, header) = match (packet[PROTOCOL_AT], segment.len()) {
         (TCP, 20..) => {
-            let header = usize::from(segment[12] >> 4) * 4;
-            (Some((number(4), number(8), segment[13])), header)
+            let header = usize::from(segment[HEADER_LENGTH_AT] >> 4) * 4;
+            let sequence = number(SEQUENCE_AT);
+            let acknowledged = number(ACKNOWLEDGED_AT);
+            (Some((sequence, acknowledged, segment[FLAGS_AT])), header)
         }
         (UDP, 8..) => (None, 8),
         _ => return None,
@@ -121,8 +131,8 @@ pub(super) fn segment(edge: Edge, packet: &[u8]) -> Option<Segment<'_>> {
 
 /// Returns true if `packet` is the SYN that opens a TCP connection.
 pub(super) fn opens_connection(packet: &[u8]) -> bool {
-    let flags = transport_at(packet).and_then(|at| packet.get(at + 13));
-    flags.is_some_and(|flags| packet[9] == TCP && flags & (SYN | ACK | RST) == SYN)
+    let flags = transport_at(packet).and_then(|at| packet.get(at + FLAGS_AT));
+    flags.is_some_and(|flags| packet[PROTOCOL_AT] == TCP && flags & (SYN | ACK | RST) == SYN)
 }
 
 /// The two resets that replace one TCP segment.
@@ -144,18 +154,19 @@ const ACK: u8 = 16;
 pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     let at = transport_at(packet)?;
     let segment = &packet[at..];
-    if packet[9] != TCP || segment.len() < 20 {
+    if packet[PROTOCOL_AT] != TCP || segment.len() < 20 {
         return None;
     }
-    let flags = segment[13];
+    let flags = segment[FLAGS_AT];
     if flags & RST != 0 {
         return None;
     }
-    let sequence = long_word(segment, 4);
-    let acknowledged = long_word(segment, 8);
-    let offset = usize::from(segment[12] >> 4) * 4;
+    let sequence = long_word(segment, SEQUENCE_AT);
+    let acknowledged = long_word(segment, ACKNOWLEDGED_AT);
+    let offset = usize::from(segment[HEADER_LENGTH_AT] >> 4) * 4;
     let payload = u32::try_from(segment.len().saturating_sub(offset)).expect("a packet is short");
     let length = payload + u32::from(flags & SYN != 0) + u32::from(flags & FIN != 0);
+    // Both addresses, then both ports. The rotations swap source and destination.
     let forward = [&packet[12..20], &segment[..4]].concat();
     let mut reverse = forward.clone();
     reverse[..8].rotate_left(4);

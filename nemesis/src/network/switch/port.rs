@@ -38,7 +38,6 @@ impl Port {
     /// namespace caps the TCP backoff.
     pub(super) fn open_tun(
         of: Endpoint,
-
         mtu: u16,
         backoff: TcpBackoff,
     ) -> Result<(Self, bool), NetworkError> {
