@@ -20,11 +20,12 @@ pub(crate) fn over(
     targets: &Targets,
     fresh_seed: impl FnOnce() -> u64,
 ) -> Result<(Plan, bool), PlanError> {
+    // With `--time`, episodes repeat until that time is up.
     if flags.time.is_some() && (file.episode.is_some() || file.fills_time.is_some()) {
         flags.fills_time = Some(true);
     }
     if flags.node_binary.is_some() || flags.node_flags.is_some() {
-        // The promise was made by other nodes.
+        // The file's promise of availability holds only for its own binary and flags.
         file.availability = None;
     }
     let Some(file_faults) = FileFaults::of(&file) else {
@@ -144,19 +145,20 @@ impl FileFaults {
         file: Draft,
         targets: &Targets,
     ) -> Option<PlanError> {
-        let rest = Draft {
+        let without_both = Draft {
             nodes: None,
             time: None,
             ..flags.clone()
         };
-        let rest = rest.or(file);
-        rest.clone().validate(targets, || 0).ok()?;
-        let mut with_nodes = rest.clone();
-        let mut with_time = rest;
+        let without_both = without_both.or(file);
+        let any_seed = || 0;
+        without_both.clone().validate(targets, any_seed).ok()?;
+        let mut with_nodes = without_both.clone();
+        let mut with_time = without_both;
         with_nodes.nodes = flags.nodes;
         with_time.time = flags.time;
-        let conflict = |flag: String, with: Draft| {
-            let reason = with.validate(targets, || 0).err()?;
+        let conflict = |flag: String, draft: Draft| {
+            let reason = draft.validate(targets, any_seed).err()?;
             Some(self.conflict(flag, reason.to_string()))
         };
         let nodes = flags
@@ -188,12 +190,13 @@ impl Draft {
         }
         // A stored plan recorded its guarantees for one system and workload.
         let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();
-        let is_outdated = is_changed && other.format.is_some();
+        let is_stored = other.format.is_some();
+        let is_outdated = is_changed && is_stored;
         let has_outdated_guarantees = is_outdated && other.guarantees.is_some();
         if is_outdated {
             other.guarantees = None;
         }
-        // Each option is a setting of its own, unless it belongs to another target.
+        // Options are merged one by one, unless those of `other` belong to another target.
         let is_same_target = self.target.is_none() || self.target == other.target;
         if is_same_target && let Some(options) = &mut self.options {
             for (name, value) in other.options.take().into_iter().flatten() {

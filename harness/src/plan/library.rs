@@ -3,7 +3,8 @@
 use super::{Draft, PlanError, draft};
 use std::path::Path;
 
-/// Pairs each name with the contents of its TOML file in a directory of this package.
+/// Embeds TOML files of this package. `embedded!["themes": "blackout",]` is a slice with one pair:
+/// `"blackout"` and the contents of `themes/blackout.toml`.
 macro_rules! embedded {
     ($directory:literal: $($name:literal,)*) => {
         &[$(($name, include_str!(concat!("../../", $directory, "/", $name, ".toml"))),)*]
@@ -71,11 +72,11 @@ pub(crate) fn scenario(name: &Path) -> Result<Draft, PlanError> {
 /// Returns the name of each built-in scenario, with its summary and expected exit code.
 pub(crate) fn summaries() -> Vec<(&'static str, String)> {
     let summaries = SCENARIOS.iter().map(|(name, _)| {
-        let head = scenario(Path::new(name))
+        let table = scenario(Path::new(name))
             .ok()
             .and_then(|draft| draft.scenario);
-        let head = head.expect("built-in scenarios are valid");
-        (*name, format!("{} (exit {})", head.summary, head.exit))
+        let table = table.expect("built-in scenarios are valid");
+        (*name, format!("{} (exit {})", table.summary, table.exit))
     });
     summaries.collect()
 }

@@ -13,6 +13,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 
+/// The cluster size that is assumed for looking up names, if the target gives none.
+const FALLBACK_NODES: u16 = 5;
+
 /// One or more distinct nemeses. `none` and the combined nemeses occur only alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Nemeses {
@@ -144,21 +147,22 @@ impl Declarations {
     /// Returns the model of a cluster of the default size.
     fn model(&self) -> ClusterModel {
         let Self::Described(system) = self else {
-            return ClusterModel::new(Topology::uniform(5));
+            return ClusterModel::new(Topology::uniform(FALLBACK_NODES));
         };
-        system.model(u16::try_from(system.default_nodes()).unwrap_or(5))
+        system.model(u16::try_from(system.default_nodes()).unwrap_or(FALLBACK_NODES))
     }
 }
 
 impl Draft {
-    /// Expands the prefixes in the `--nemesis` flag. The target, or else the one in `plan`,
-    /// may declare further names. If one of these cannot be read, validation will say so.
+    /// Expands abbreviated names in the `--nemesis` flag. Further names may be declared by the
+    /// target of this draft, or else by that of the file `plan`. If a file cannot be read, an
+    /// unknown name is left for validation to report.
     pub(crate) fn complete_nemesis(&mut self, plan: Option<&Path>) -> Result<(), UnknownName> {
         let has_file = |list: &str| list.split(',').map(str::trim).any(names::is_path);
         let Some(list) = self.nemesis.as_mut().filter(|list| !has_file(list)) else {
             return Ok(());
         };
-        // A pipe can be read only once.
+        // Only a regular file is read here, because a pipe could not be read again later.
         let file = || read(plan.filter(|path| path.is_file())?).ok();
         let target = match (&self.target, plan) {
             (Some(name), _) => Declarations::of_target(name),
@@ -181,6 +185,7 @@ impl Draft {
 
 impl fmt::Display for Nemeses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Beside declared names, `none` is only a placeholder.
         let members = self
             .members
             .iter()

@@ -38,7 +38,8 @@ impl BackendChoices {
 }
 
 impl ResolvedPlan {
-    /// Returns the contents of the run's `plan.toml`. A reader of plans ignores the choices.
+    /// Returns the contents of the run's `plan.toml`: the plan, with the backend choices inserted
+    /// before its `network` key. They are ignored when the file is read as a plan.
     pub(crate) fn to_toml(&self) -> String {
         let choices = toml::to_string(&self.backends).expect("two strings serialize to TOML");
         self.plan

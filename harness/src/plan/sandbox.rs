@@ -57,16 +57,19 @@ impl Plan {
         self.check_without_namespaces().map(|()| self)
     }
 
+    /// Fails if the plan runs unprivileged, but a setting, the target or a fault needs namespaces.
     pub(super) fn check_without_namespaces(&self) -> Result<(), PlanError> {
-        let of_faults = || {
+        if self.backends.sandbox != SandboxSetting::Unprivileged {
+            return Ok(());
+        }
+        let need_of_faults = || {
             self.possible_faults().faults.iter().find_map(|planned| {
                 let reason = needs_namespaces(&planned.fault)?;
                 Some(format!("cannot inject `{}`: {reason}", planned.fault))
             })
         };
-        let is_limited = self.backends.sandbox == SandboxSetting::Unprivileged;
-        let reason = is_limited.then(|| self.need_for_namespaces().or_else(of_faults));
-        reason.flatten().map_or(Ok(()), |reason| {
+        let reason = self.need_for_namespaces().or_else(need_of_faults);
+        reason.map_or(Ok(()), |reason| {
             Err(PlanError::Invalid(format!(
                 "{reason}; change the plan, or run it with `--sandbox namespaces` on a machine \
                  that allows them (see `ordeal doctor`)"

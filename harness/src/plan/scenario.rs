@@ -176,7 +176,8 @@ impl ScenarioDraft {
             steps.extend(expanded.map_err(|why| Problem::in_step(number, why))?);
             lines.resize(steps.len(), self.origin.line(number));
             if steps.len() > STEPS_MAX {
-                let count = steps.len() + self.step.len() - number;
+                let unexpanded = self.step.len() - number;
+                let count = steps.len() + unexpanded;
                 let message = format!("a scenario may have at most {STEPS_MAX} steps, got {count}");
                 return Err(Problem {
                     step: number,
@@ -237,6 +238,7 @@ fn check_destroyed_disks(
     Ok(())
 }
 
+/// Describes a step that loses data too close in time to another fault.
 fn too_close(pair: StepPair) -> Problem {
     let [(step, data_loss), (other_step, other)] = pair;
     let seconds = CATCH_UP_MS / 1000;

@@ -48,10 +48,10 @@ pub(super) fn listed(
 }
 
 /// Generates the faults of `plan`, without the classes that `target` does not support. If they are
-/// episodes, they get the settings in `keys`.
+/// episodes, they get the settings in `episode_settings`.
 pub(super) fn generate_supported(
     plan: &mut Plan,
-    keys: Episodes,
+    episode_settings: Episodes,
     target: &dyn Target,
 ) -> Result<(), PlanError> {
     if plan.injection.nemesis == Nemesis::FlipFlop
@@ -70,7 +70,7 @@ pub(super) fn generate_supported(
     if plan.injection.nemesis.is_combined() {
         plan.injection.excluded_faults.extend(unsupported.clone());
     }
-    generate(plan, keys, target)?;
+    generate(plan, episode_settings, target)?;
     let faults = plan.faults.scheduled().iter();
     let mut classes = faults.map(|planned| planned.fault.class());
     match classes.find_map(|class| unsupported.get(&class.released()?)) {
@@ -112,18 +112,22 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 }
 
 /// Gives `plan` new episodes or a new schedule, as its nemesis requires.
-fn generate(plan: &mut Plan, keys: Episodes, target: &dyn Target) -> Result<(), PlanError> {
+fn generate(
+    plan: &mut Plan,
+    episode_settings: Episodes,
+    target: &dyn Target,
+) -> Result<(), PlanError> {
     if plan.backends.sandbox == SandboxSetting::Unprivileged && plan.injection.nemesis.is_combined()
     {
         let reason = |class| (class, "it needs namespaces and FUSE".to_owned());
         let classes = [FaultClass::PowerLoss, FaultClass::Damage];
         plan.injection.excluded_faults.extend(classes.map(reason));
     }
-    let themes = plan.selected_themes(&keys.themes)?;
+    let themes = plan.selected_themes(&episode_settings.themes)?;
     plan.faults = if themes.is_empty() {
         Faults::Schedule(generate_schedule(plan)?)
     } else {
-        plan.pack(&themes, keys, target)?
+        plan.pack(&themes, episode_settings, target)?
     };
     Ok(())
 }
@@ -131,33 +135,36 @@ fn generate(plan: &mut Plan, keys: Episodes, target: &dyn Target) -> Result<(), 
 fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
     let time_ms = plan.phases.time.as_millis();
     let mut faults = first_crashes(plan);
-    let first = u32::try_from(faults.len()).expect("there are few first crashes");
+    let id_offset = u32::try_from(faults.len()).expect("there are few first crashes");
     let offset_ms = if plan.phases.crash_first_start {
         FIRST_CRASH_MS + atlas::CATCH_UP_MS
     } else {
         0
     };
+    // Other faults follow the first crashes only if those leave at least half of the time.
     if faults.is_empty() || time_ms >= 2 * offset_ms {
         for mut planned in draw(plan, time_ms - offset_ms)?.faults {
-            planned.id += first;
+            planned.id += id_offset;
             planned.at_ms += offset_ms;
             faults.push(planned);
         }
     }
-    faults.retain(|planned| {
-        !(plan.injection.nemesis.is_combined() && plan.backends.disk.lacks(&planned.fault))
-    });
-    // A requested class of which no fault is possible stays, so that it is reported.
+    let is_combined = plan.injection.nemesis.is_combined();
+    if is_combined {
+        faults.retain(|planned| !plan.backends.disk.lacks(&planned.fault));
+    }
+    // Impossible faults are dropped. But if that would drop a whole class that the user requested,
+    // its faults stay, so that a later check reports them.
     let is_possible = |planned: &ScheduledFault| plan.site_obstacle(&planned.fault).is_none();
-    let classes = BTreeSet::from_iter(
+    let possible_classes = BTreeSet::from_iter(
         faults
             .iter()
             .filter(|planned| is_possible(planned))
             .map(class_of),
     );
     faults.retain(|planned| {
-        is_possible(planned)
-            || !(plan.injection.nemesis.is_combined() || classes.contains(&class_of(planned)))
+        let must_be_reported = !is_combined && !possible_classes.contains(&class_of(planned));
+        is_possible(planned) || must_be_reported
     });
     validate(plan, FaultPlan { faults })
 }
@@ -172,30 +179,29 @@ fn first_crashes(plan: &Plan) -> Vec<ScheduledFault> {
     if !plan.phases.crash_first_start {
         return Vec::new();
     }
-    let mut texts = vec![("power-loss all".to_owned(), FIRST_CRASH_MS)];
+    let mut crashes = vec![("power-loss all".to_owned(), FIRST_CRASH_MS)];
     // With several roles, a node may need others that only the startup brings up in order.
     if plan.injection.nemesis.declared().contains(CRASH_POINTS) && plan.topology().roles.len() == 1
     {
-        let crash = if plan.seed % 2 == 1 {
-            "kill"
-        } else {
-            "power-loss"
-        };
-        let nodes = if plan.seed.wrapping_sub(1) % 4 < 2 {
-            "all"
-        } else {
-            "n1"
+        let (crash, nodes) = match plan.seed % 4 {
+            1 => ("kill", "all"),
+            2 => ("power-loss", "all"),
+            3 => ("kill", "n1"),
+            _ => ("power-loss", "n1"),
         };
         let text = format!("{crash} {nodes} at new-point in first-start");
-        texts = vec![(text, 1); FIRST_START_CRASHES];
+        let for_ms = 1;
+        crashes = vec![(text, for_ms); FIRST_START_CRASHES];
     }
 
-    let planned = (1..).zip(texts).map(|(id, (text, for_ms))| ScheduledFault {
-        id,
-        at_ms: u64::from(id - 1),
-        for_ms,
-        fault: text.parse().expect("the notation is valid"),
-    });
+    let planned = (1..)
+        .zip(crashes)
+        .map(|(id, (text, for_ms))| ScheduledFault {
+            id,
+            at_ms: u64::from(id - 1),
+            for_ms,
+            fault: text.parse().expect("the notation is valid"),
+        });
     planned.collect()
 }
 
@@ -215,12 +221,12 @@ fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
     let seconds = atlas::CATCH_UP_MS / 1000;
     match schedule.footprint(&topology).too_close(plan.cluster.nodes) {
         None => Ok(schedule),
-        Some((one, other)) => Err(PlanError::Invalid(format!(
+        Some((data_loss, other)) => Err(PlanError::Invalid(format!(
             "fault {} (`{}`) makes a node lose acknowledged data that other nodes may not have \
              because of fault {} (`{}`); no fault that stops, slows or partitions nodes may be \
              active within {seconds} s of such a loss. Move them apart, or add --unsurvivable \
              (in a plan: `unsurvivable = true`)",
-            one.id, one.fault, other.id, other.fault
+            data_loss.id, data_loss.fault, other.id, other.fault
         ))),
     }
 }
@@ -238,9 +244,9 @@ fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults
             _ => FaultClass::Admin,
         };
         // A description can declare some of a class's operations, and only those are generated.
-        let is_other = |other: &AdminCommandKind| *other != AdminCommandKind::Membership;
+        let is_in_admin_class = |other: &AdminCommandKind| *other != AdminCommandKind::Membership;
         let is_declared = plan.capabilities().declares_admin_commands;
-        if class == FaultClass::Admin && is_declared && supported.iter().any(is_other) {
+        if class == FaultClass::Admin && is_declared && supported.iter().any(is_in_admin_class) {
             continue;
         }
         let reason = || plan.unsupported_command_reason(*kind);
@@ -276,7 +282,7 @@ impl Plan {
         missing: &[&Row],
         target: &dyn Target,
     ) -> Result<bool, PlanError> {
-        let is_required = |row: &&&Row| match row.fault {
+        let is_required = |row: &&Row| match row.fault {
             // These classes define the nemesis, so they cannot be excluded.
             FaultClass::Kill | FaultClass::Pause | FaultClass::Partition => true,
             class => {
@@ -286,19 +292,23 @@ impl Plan {
         };
         let is_flexible =
             self.injection.nemesis.is_combined() || self.faults.policy().chooses_classes;
-        if !is_flexible || missing.iter().any(|row| is_required(&row)) {
+        if !is_flexible || missing.iter().any(is_required) {
             return Ok(false);
         }
         // Exclude the classes that need a simulated disk first. Without them, another disk backend
         // may be able to provide the remaining ones.
         let needs_simulated_disk =
             |row: &&&Row| row.fault.needs_disk() && row.fault != FaultClass::Disk;
-        let first: Vec<&Row> = missing
+        let disk_rows: Vec<&Row> = missing
             .iter()
             .filter(needs_simulated_disk)
             .copied()
             .collect();
-        let missing = if first.is_empty() { missing } else { &first };
+        let missing = if disk_rows.is_empty() {
+            missing
+        } else {
+            &disk_rows
+        };
         for row in missing {
             let reason = row.reason().unwrap_or_default();
             self.injection

@@ -28,7 +28,7 @@ impl Plan {
         {
             return text;
         }
-        // Frozen wording; see `uses_protocol_2`.
+        // This wording must not change; see `uses_protocol_2`.
         let substitute = match self.fixed_primary() {
             Some(primary) => format!("{primary} always does"),
             None => "another node stands for it every 5 s".to_owned(),
@@ -42,7 +42,7 @@ impl Plan {
         if self.uses_protocol_2() {
             format!("target {target} does not support the admin command `{kind}`")
         } else {
-            // Frozen wording; see `uses_protocol_2`.
+            // This wording must not change; see `uses_protocol_2`.
             format!("target {target} takes no orders of the kind `{kind}`")
         }
     }

@@ -50,25 +50,26 @@ impl Draft {
 }
 
 impl Plan {
-    /// Makes a generated schedule follow `target`, unless the user chose otherwise.
+    /// Makes a generated schedule wait for the elections and the recovery of `target`, unless the
+    /// user turned that off in `written`, or set a fixed duration or interval.
     pub(super) fn follow_target(&mut self, target: &dyn Target, written: WaitKeys) {
-        let default = !self.faults.scheduled().is_empty();
-        let elections = written.elections.unwrap_or(default);
-        let recovery = written.recovery.unwrap_or(default);
-        let elects = self.has_visible_failover() && target.tells_leader();
+        let has_faults = !self.faults.scheduled().is_empty();
+        let elections = written.elections.unwrap_or(has_faults);
+        let recovery = written.recovery.unwrap_or(has_faults);
+        let shows_elections = self.has_visible_failover() && target.tells_leader();
         let timing = &mut self.injection.timing;
-        timing.await_elections = elections && elects && timing.fault_duration.is_none();
+        timing.await_elections = elections && shows_elections && timing.fault_duration.is_none();
         timing.await_recovery = recovery && timing.fault_interval.is_none();
     }
 
     /// Returns true if some group can replace its leader, and reports which node leads.
     pub(crate) fn has_visible_failover(&self) -> bool {
         let topology = self.topology();
-        topology
-            .groups()
-            .iter()
-            .any(|group| topology.can_fail_over(group))
-            && (!self.capabilities().needs_promotion || self.cluster.promote_after.is_some())
+        let groups = topology.groups();
+        let can_fail_over = groups.iter().any(|group| topology.can_fail_over(group));
+        let gets_new_leader =
+            !self.capabilities().needs_promotion || self.cluster.promote_after.is_some();
+        can_fail_over && gets_new_leader
     }
 
     /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for

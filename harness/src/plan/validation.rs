@@ -67,15 +67,16 @@ impl Draft {
             recovery: draft.await_recovery,
         };
         let closing = draft.closing_keys();
-        let has_bound = draft.recovery_bound.is_some();
+        let has_recovery_bound = draft.recovery_bound.is_some();
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
         if is_generated {
             plan.follow_target(&*target, waits);
         }
         plan.set_closing_steps(closing, is_generated);
-        if !has_bound {
+        if !has_recovery_bound {
             plan.allow_for_tcp_backoff(*RECOVERY.end());
         }
+        // A random flag that saves memory would leave the memory faults without effect.
         if has_random_flags
             && plan
                 .possible_faults()
@@ -261,31 +262,33 @@ impl Draft {
         rate.unwrap_or(workers.default_rate())
     }
 
+    /// Returns the cluster size: the user's, or else that of an external cluster, or else one that
+    /// `seed` selects, or else the target's default.
     fn node_count(&self, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
         let options = self.options.clone().unwrap_or_default();
         let system = self.system.as_ref();
         let min = system.map_or(1, |system| system.min_nodes(&options));
-        let listed = system
+        let external_count = system
             .map(Description::external_nodes)
             .filter(|count| *count > 0);
-        if let Some((listed, nodes)) = listed.zip(self.nodes)
-            && listed != nodes
+        if let Some((external_count, nodes)) = external_count.zip(self.nodes)
+            && external_count != nodes
         {
             return Err(PlanError::Invalid(format!(
-                "the external cluster has {listed} nodes, but `nodes` is {nodes}; remove it"
+                "the external cluster has {external_count} nodes, but `nodes` is {nodes}; remove it"
             )));
         }
         // Flags or a binary of the user's own may be meant for the fixed default.
-        let is_free = self.node_flags.is_none() && self.node_binary.is_none();
-        let varied = match target.sizes() {
-            Some(sizes) if is_free && self.has_default_faults() => {
+        let may_vary = self.node_flags.is_none() && self.node_binary.is_none();
+        let size_for_seed = match target.sizes() {
+            Some(sizes) if may_vary && self.has_default_faults() => {
                 let allowed = min.max(*sizes.start())..=min.max(*sizes.end());
                 Some(size(&allowed, seed))
             }
             _ => None,
         };
-        let fixed = min.max(system.map_or(5, Description::default_nodes));
-        let default = listed.or(varied).unwrap_or(fixed);
+        let fixed_size = min.max(system.map_or(5, Description::default_nodes));
+        let default = external_count.or(size_for_seed).unwrap_or(fixed_size);
         let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
         Ok(u16::try_from(nodes).expect("the node count is within NODES"))
     }
@@ -362,17 +365,19 @@ fn known_defects(target: &dyn Target, mut defects: Vec<String>) -> Result<Vec<St
 /// Checks that `path` is executable and makes it absolute, because nodes run in other directories.
 fn resolve_executable(path: &Path) -> Result<PathBuf, PlanError> {
     use std::os::unix::fs::PermissionsExt;
-    let binary = |reason: String| PlanError::Binary {
+    let unusable = |reason: String| PlanError::Binary {
         path: path.to_owned(),
         reason,
     };
-    let metadata = path.metadata().map_err(|error| binary(error.to_string()))?;
+    let metadata = path
+        .metadata()
+        .map_err(|error| unusable(error.to_string()))?;
     if !metadata.is_file() {
-        return Err(binary("it is not a file".into()));
+        return Err(unusable("it is not a file".into()));
     }
     if metadata.permissions().mode() & 0o111 == 0 {
-        return Err(binary("it is not executable".into()));
+        return Err(unusable("it is not executable".into()));
     }
     path.canonicalize()
-        .map_err(|error| binary(error.to_string()))
+        .map_err(|error| unusable(error.to_string()))
 }

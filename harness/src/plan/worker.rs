@@ -99,6 +99,7 @@ impl Generator for RestrictedGenerator {
         match request.f {
             "cas" if !self.has_cas => Request {
                 f: "write",
+                // The argument of a compare-and-set is `[expected, new]`.
                 value: request.value[1].clone(),
                 ..request
             },
@@ -228,8 +229,9 @@ impl Plan {
 
     /// Returns true if the worker with index `worker` has a short timeout.
     pub(crate) fn has_short_timeout(&self, worker: u64) -> bool {
-        let short_timeout =
-            self.clients.concurrency - self.special_role_counts().1..self.clients.concurrency;
+        let (_, short_timeout_count) = self.special_role_counts();
+        let standard = self.clients.concurrency;
+        let short_timeout = standard - short_timeout_count..standard;
         let first_reader = self.clients.concurrency + self.clients.long_timeout_clients;
         let readers = first_reader..first_reader + self.short_timeout_readers();
         u32::try_from(worker)
@@ -246,7 +248,7 @@ impl Plan {
 
     /// Returns how many standard workers pause between bursts, and how many have a short timeout.
     fn special_role_counts(&self) -> (u32, u32) {
-        // A round is over before a worker with the full timeout has given up on the old leader.
+        // A brief fault is over before a worker with the full timeout gives up on the old leader.
         if self.faults.policy().has_brief_faults && self.clients.long_timeout_clients > 0 {
             return (0, self.clients.concurrency / 2);
         }
@@ -267,13 +269,13 @@ impl Plan {
         let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
         let has_large_values = self.faults.policy().has_varied_load;
         let (bursty, short_timeout) = self.special_role_counts();
-        let full_timeout = self.clients.concurrency - short_timeout;
+        let first_short = self.clients.concurrency - short_timeout;
         let kinds = [
-            (Role::Standard, 0..full_timeout - bursty, timeout),
-            (Role::Bursty, full_timeout - bursty..full_timeout, timeout),
+            (Role::Standard, 0..first_short - bursty, timeout),
+            (Role::Bursty, first_short - bursty..first_short, timeout),
             (
                 Role::ShortTimeout,
-                full_timeout..self.clients.concurrency,
+                first_short..self.clients.concurrency,
                 timeout / SHORT_TIMEOUT_DIVISOR,
             ),
             (
@@ -325,36 +327,37 @@ impl Draft {
             self.concurrency.unwrap_or(10),
             1..=WORKERS_MAX,
         )?;
-        let is_explicit = self.concurrency.is_some() || !policy.has_varied_load;
+        let omits_extras = self.concurrency.is_some() || !policy.has_varied_load;
         let nodes = u32::from(topology.serving_count());
-        let default_nodes = if is_explicit { 0 } else { nodes };
-        let reads = load.read_generator(0, 0).is_some();
+        let nodes_with_extras = if omits_extras { 0 } else { nodes };
+        let (any_seed, any_worker) = (0, 0);
+        let has_reads = load.read_generator(any_seed, any_worker).is_some();
         let allowed = 0..=WORKERS_MAX - concurrency;
         let long_timeout = within(
             self.spellings.name(LONG_TIMEOUT_CLIENTS),
             self.long_timeout_clients
-                .unwrap_or((LONG_TIMEOUT_WORKERS_PER_NODE * default_nodes).min(*allowed.end())),
+                .unwrap_or((LONG_TIMEOUT_WORKERS_PER_NODE * nodes_with_extras).min(*allowed.end())),
             allowed,
         )?;
         let allowed = 0..=WORKERS_MAX - concurrency - long_timeout;
-        let per_node = match (reads, policy.has_brief_faults) {
+        let readers_per_node = match (has_reads, policy.has_brief_faults) {
             (false, _) => 0,
             (true, false) => 1,
             (true, true) => EPISODE_READERS_PER_NODE,
         };
-        let default = (per_node * default_nodes).min(*allowed.end());
+        let default = (readers_per_node * nodes_with_extras).min(*allowed.end());
         let readers = within("readers", self.readers.unwrap_or(default), allowed)?;
-        match readers {
-            1.. if !reads => Err(PlanError::Invalid(format!(
+        if readers > 0 && !has_reads {
+            return Err(PlanError::Invalid(format!(
                 "readers must be 0, got {readers}: workload {workload} has no reads before its \
                  final phase"
-            ))),
-            _ => Ok(WorkerCounts {
-                standard: concurrency,
-                long_timeout,
-                readers,
-            }),
+            )));
         }
+        Ok(WorkerCounts {
+            standard: concurrency,
+            long_timeout,
+            readers,
+        })
     }
 }
 

@@ -16,6 +16,9 @@ use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use std::path::{Path, PathBuf};
 
+/// The number of workers for which a workload is built here. Validation only inspects it.
+const ONE_WORKER: u32 = 1;
+
 impl Draft {
     /// Returns the requested workload, or else a mix of all that the target supports. For `mixed`,
     /// also stores the mix in the draft.
@@ -49,20 +52,16 @@ impl Draft {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
         // A stored plan that names `mixed` without its parts keeps the parts that it had.
-        let is_released = self.format.is_some() && self.workload.is_some();
-        let can_mix = if is_released {
+        let is_stored = self.format.is_some() && self.workload.is_some();
+        let can_mix = if is_stored {
             WorkloadName::MIXED.is_served(&served)
         } else {
             served.len() > 1
         };
-        // A node binary may have only the first release's HTTP API, which a mix exceeds.
+        // The user's own node binary may lack some of the HTTP API that a mix needs.
+        let prefers_mix = self.node_binary.is_none() && (policy.has_varied_load || !is_stored);
         let default = match served.first() {
-            _ if can_mix
-                && self.node_binary.is_none()
-                && (policy.has_varied_load || !is_released) =>
-            {
-                WorkloadName::MIXED
-            }
+            _ if can_mix && prefers_mix => WorkloadName::MIXED,
             Some(first) if !served.contains(&WorkloadName::REGISTER) => *first,
             _ => WorkloadName::REGISTER,
         };
@@ -92,24 +91,24 @@ impl Draft {
                 supported: join_names(&served),
             }),
             None => Ok(match &self.mix {
-                Some(mix) => (WorkloadName::MIXED, mix.build(1)),
+                Some(mix) => (WorkloadName::MIXED, mix.build(ONE_WORKER)),
                 None if workload == WorkloadName::MIXED => {
-                    let mix = if is_released || !can_mix {
+                    let mix = if is_stored || !can_mix {
                         Mix::of_served(&served)
                     } else {
                         mix_of_all(&served)
                     };
-                    let load = mix.build(1);
+                    let load = mix.build(ONE_WORKER);
                     self.mix = Some(mix);
                     (workload, load)
                 }
-                None => (workload, workload.build(1)),
+                None => (workload, workload.build(ONE_WORKER)),
             }),
         }
     }
 
-    /// Returns the rule for replacing keys. A stored plan that names none keeps its requests, and
-    /// so does a scenario, whose steps may rely on keys that outlive its faults.
+    /// Returns the rule for replacing keys. It defaults to fixed lifetimes in a stored plan, which
+    /// must repeat its requests, and in a scenario, whose steps may need keys to outlive faults.
     pub(super) fn key_lifetimes(&self, policy: FaultPolicy) -> KeyLifetimes {
         let is_stored = self.format.is_some() && self.workload.is_some();
         let is_fixed = is_stored || !policy.has_varied_load;
@@ -123,15 +122,19 @@ impl Draft {
     /// Returns the workload of a target with test commands, whose requests are never sent.
     fn select_test_commands(&self) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let own = WorkloadName::CUSTOM;
-        let is_other = self
+        let names_other_workload = self
             .workload
             .as_ref()
             .is_some_and(|name| name != own.as_str());
-        if is_other || self.custom.is_some() || self.mix.is_some() || self.scenario.is_some() {
+        if names_other_workload
+            || self.custom.is_some()
+            || self.mix.is_some()
+            || self.scenario.is_some()
+        {
             let message = "a target with `test_commands` runs no workload or scenario; remove it";
             return Err(PlanError::Invalid(message.to_owned()));
         }
-        Ok((own, own.build(1)))
+        Ok((own, own.build(ONE_WORKER)))
     }
 
     fn select_custom(
@@ -153,11 +156,11 @@ impl Draft {
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let name = settings.workload.name();
         let base = settings.workload.base();
-        let is_other = self
+        let names_other_workload = self
             .workload
             .as_ref()
             .is_some_and(|name| name != base.as_str());
-        if is_other || self.mix.is_some() || self.custom.is_some() {
+        if names_other_workload || self.mix.is_some() || self.custom.is_some() {
             return Err(PlanError::Invalid(format!(
                 "the [maelstrom] table selects the workload {name}; remove the plan's `workload`, \
                  or start another test with `ordeal maelstrom test`"
@@ -175,7 +178,7 @@ impl Draft {
         settings.check_ids(self.nodes).map_err(PlanError::Invalid)?;
         Ok((
             base,
-            maelstrom::load(settings, 1, RequestSettings::default()),
+            maelstrom::load(settings, ONE_WORKER, RequestSettings::default()),
         ))
     }
 

@@ -1,4 +1,7 @@
 //! Explains one example of each group of anomalies: its statement, its cause and its sequence.
+//!
+//! A group has the anomalies that the verdict reports together, such as several lost writes. The
+//! sequence is a short, timed list of the faults, elections and operations around the example.
 
 use super::RunView;
 use super::anomaly_text::AnomalyText;
@@ -72,7 +75,7 @@ impl<'a> ExplainedAnomaly<'a> {
     fn as_checked(run: &RunView<'a>, group: &Group) -> Option<Self> {
         let (axis, finding, anomaly) = run.verdict.example(group)?;
         let history: &'a [Operation] = &run.clients.operations;
-        let find = |index: &u64| {
+        let invoked_at = |index: &u64| {
             history
                 .iter()
                 .find(|operation| operation.invocation.index == *index)
@@ -81,14 +84,14 @@ impl<'a> ExplainedAnomaly<'a> {
         let write = if group.is_consequence {
             None
         } else {
-            group.write.as_ref().and_then(find)
+            group.write.as_ref().and_then(invoked_at)
         };
         let mut subject = Subject::of(anomaly);
         if let Some(write) = write {
             subject.add_keys_of(&write.invocation);
         }
         let observer = if details::lists_observer_first(anomaly) {
-            anomaly.events.first().and_then(find)
+            anomaly.events.first().and_then(invoked_at)
         } else {
             None
         };
@@ -102,7 +105,7 @@ impl<'a> ExplainedAnomaly<'a> {
             validity: finding.validity,
             anomaly,
             text: AnomalyText::verbatim(axis, anomaly),
-            witnesses: anomaly.events.iter().filter_map(find).collect(),
+            witnesses: anomaly.events.iter().filter_map(invoked_at).collect(),
             steps: Vec::new(),
             observer,
             write,
@@ -120,7 +123,8 @@ impl<'a> ExplainedAnomaly<'a> {
 
     /// Returns the report's own statement of the anomaly, if its operations support one.
     fn claim(&self, run: &RunView<'a>, group: &Group) -> Option<Claim<'a>> {
-        // The narrator expects the operation at fault first, where a blamed one already is.
+        // The narrator expects the operation at fault first. If the checker blamed one, it is
+        // already there. Otherwise, the one that cannot follow the prefix is moved there.
         let mut witnesses = self.witnesses.clone();
         if details::blamed_count(self.anomaly) == 0
             && let Some(blocked) = self.blocked()
@@ -270,7 +274,7 @@ fn heading(verdict: &Verdict, group: &Group, name: &str) -> String {
     }
 }
 
-/// Returns what the example of `group` shows by itself.
+/// Returns the kind of the example itself, even if `group` is the consequence of another anomaly.
 fn own_kind(group: &Group) -> AnomalyKind {
     if group.is_consequence {
         AnomalyKind::named(&group.kind)

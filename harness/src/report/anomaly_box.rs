@@ -143,20 +143,20 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     if marks.is_empty() {
         marks.push([last.time; 2]);
     }
-    let is_early = |step: &&&Operation| match explained.write {
+    let is_in_zoom = |step: &&&Operation| match explained.write {
         Some(write) => **step == write,
         None => !step.is_final(),
     };
-    let early = steps.clone().filter(is_early).flat_map(interval);
+    let zoomed = steps.clone().filter(is_in_zoom).flat_map(interval);
     let cause = explained.cause.as_ref().and_then(|fault| fault.installed);
-    let times = early.chain(marks[0]).chain(cause).map(millis);
-    let first = times.clone().fold(f64::MAX, f64::min);
-    let last = times.fold(0.0, f64::max);
-    let margin = ((last - first) / 4.0).max(100.0);
+    let times = zoomed.chain(marks[0]).chain(cause).map(millis);
+    let from_ms = times.clone().fold(f64::MAX, f64::min);
+    let to_ms = times.fold(0.0, f64::max);
+    let margin = ((to_ms - from_ms) / 4.0).max(100.0);
     let marks = serde_json::json!(Vec::from_iter(marks.iter().map(|mark| mark.map(millis))));
     html! {
         p.look {
-            button type="button" hidden data-from=(first - margin) data-to=(last + margin)
+            button type="button" hidden data-from=(from_ms - margin) data-to=(to_ms + margin)
                 data-marks=(marks) { "show in the timeline" }
             @if let Some(key) = explained.steps.iter().find_map(|step| key_text(step)) {
                 " " button type="button" hidden data-key=(key) { "all operations on " (key) }

@@ -31,7 +31,7 @@ pub(crate) struct CampaignView<'a> {
     /// The results and the state of the campaign that the findings are compared with.
     baseline: Option<(Summary, &'a State)>,
     /// The reason why some runs have not finished, if any have not.
-    left: Option<String>,
+    incomplete_reason: Option<String>,
 }
 
 /// Returns the label for runs with the status `exit`.
@@ -58,14 +58,14 @@ impl<'a> CampaignView<'a> {
             summary,
             state,
             baseline: baseline.map(|baseline| (baseline.summary(), &baseline.state)),
-            left: None,
+            incomplete_reason: None,
         }
     }
 
     /// Sets the `reason` why some runs have not finished.
     pub(crate) fn incomplete(self, reason: Option<String>) -> Self {
         CampaignView {
-            left: reason,
+            incomplete_reason: reason,
             ..self
         }
     }
@@ -89,7 +89,7 @@ impl<'a> CampaignView<'a> {
 
     /// Returns the heading of a group: `new: lost write`, or `recurring, known: stale read`.
     fn heading(&self, group: &Group) -> String {
-        // Each of its runs has the error, whose numbers the symptom masks.
+        // The symptom of a harness error has its numbers masked. The runs show the full message.
         if group.exit == Exit::Harness {
             return word(group.exit).to_owned();
         }
@@ -124,7 +124,7 @@ impl<'a> CampaignView<'a> {
 
     /// Returns the lines below the heading of `group`: its signatures, and why it is accepted.
     fn details(&self, group: &Group) -> Vec<String> {
-        // A new finding has only new signatures.
+        // Signatures are marked as new only in a recurring finding. In a new one, all would be.
         let baseline = self.baseline.as_ref().map(|(summary, _)| summary);
         let baseline = baseline.filter(|old| group.trend(old) == Trend::Recurring);
         let describe = |(signature, runs): (&Signature, &usize)| {
@@ -137,12 +137,13 @@ impl<'a> CampaignView<'a> {
         let signatures = Vec::from_iter(group.signatures.iter().filter_map(describe));
         let mut lines = Vec::from_iter((!signatures.is_empty()).then(|| signatures.join("; ")));
         lines.extend(group.known.iter().map(|entry| format!("accepted: {entry}")));
-        // A run's summary is about its first finding, and has what a masked message lacks.
+        // A symptom's message has its numbers masked. The summary of the shortest run has them, but
+        // only if this group is that run's first finding.
         let run = &group.runs[0];
-        let is_unmasked = |first: &DistinctFinding| {
+        let adds_to_symptom = |first: &DistinctFinding| {
             group.symptom.message.is_some() && first.signature.symptom() == group.symptom
         };
-        if !group.is_finding() || run.findings.first().is_none_or(is_unmasked) {
+        if !group.is_finding() || run.findings.first().is_none_or(adds_to_symptom) {
             lines.push(run.summary.clone());
         }
         lines
@@ -226,11 +227,11 @@ impl<'a> CampaignView<'a> {
             title(self.summary.exit())
         };
         let runs = self.summary.runs.iter();
-        let limit = match runs.filter(|run| run.unprivileged).count() {
+        let caveat = match runs.filter(|run| run.unprivileged).count() {
             0 => String::new(),
             count => format!("; {count} had no namespaces, and so no power loss or file damage"),
         };
-        (word, format!("{done}: {}{limit}", tally(&exits)))
+        (word, format!("{done}: {}{caveat}", tally(&exits)))
     }
 }
 

@@ -163,6 +163,7 @@ impl HistoryView {
     }
 }
 
+/// Returns the length in milliseconds of a timeline that reaches `end`, with a margin of 1%.
 fn span(end: Time) -> f64 {
     (millis(end) * 1.01).ceil().max(1.0)
 }
@@ -180,7 +181,7 @@ struct HistoryStatistics {
     /// The invocation indices of the operations of the anomalies that the page explains.
     explained: BTreeSet<u64>,
     /// The keys of the operations in `explained`.
-    objects: BTreeSet<String>,
+    explained_keys: BTreeSet<String>,
     tally: Tally,
 }
 
@@ -201,7 +202,7 @@ impl HistoryStatistics {
     /// Returns true if the page needs this operation to explain an anomaly.
     fn is_explained(&self, invocation: &Event) -> bool {
         self.explained.contains(&invocation.index)
-            || object(invocation).is_some_and(|object| self.objects.contains(&object))
+            || key_of(invocation).is_some_and(|key| self.explained_keys.contains(&key))
     }
 
     fn record(&mut self, event: &Event) {
@@ -214,12 +215,13 @@ impl HistoryStatistics {
             self.invocations += 1;
             // A process with a pending operation has no end time.
             let lifetime = self.lifetimes.entry(event.process);
-            lifetime.or_insert((event.time, event.time)).1 = Time(u64::MAX);
+            let (_, end) = lifetime.or_insert((event.time, event.time));
+            *end = Time(u64::MAX);
             if self.explained.contains(&event.index) {
-                self.objects.extend(object(event));
+                self.explained_keys.extend(key_of(event));
             }
-        } else if let Some(lifetime) = self.lifetimes.get_mut(&event.process) {
-            lifetime.1 = event.time.max(lifetime.0);
+        } else if let Some((start, end)) = self.lifetimes.get_mut(&event.process) {
+            *end = event.time.max(*start);
         }
     }
 
@@ -236,7 +238,7 @@ impl HistoryStatistics {
 }
 
 /// Returns the key of `invocation` as a string, if it has one.
-fn object(invocation: &Event) -> Option<String> {
+fn key_of(invocation: &Event) -> Option<String> {
     invocation.key.as_ref().map(ToString::to_string)
 }
 

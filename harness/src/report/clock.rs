@@ -76,6 +76,7 @@ fn decades(ns: i64) -> f64 {
 
 /// Formats a scale label: `+1 s`, `0`, `-100 ms`.
 fn level(ns: i64) -> String {
+    // The steps are at 90 ms, 990 ms and so on, so adding 10 ms gives round labels.
     let ms = (ns.unsigned_abs() + 10_000_000) / 1_000_000;
     let sign = if ns < 0 { "-" } else { "+" };
     match ms {
@@ -88,13 +89,15 @@ fn level(ns: i64) -> String {
 /// Returns the SVG path through `readings`, with breaks at gaps longer than [`GAP_MS`].
 fn line(
     readings: &[&ClockReading],
-    of: impl Fn(&ClockReading) -> Option<i64>,
+    offset_of: impl Fn(&ClockReading) -> Option<i64>,
     height: impl Fn(i64) -> f64,
 ) -> String {
     let mut path = String::new();
     let mut last = f64::NEG_INFINITY;
     for reading in readings {
-        let Some(ns) = of(reading) else { continue };
+        let Some(ns) = offset_of(reading) else {
+            continue;
+        };
         let at = millis(reading.time);
         let pen = if at - last > GAP_MS { 'M' } else { 'L' };
         let _ = write!(path, "{pen}{at} {:.2}", height(ns));

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let (known, new): (Vec<_>, Vec<_>) =
         (verdict.findings.iter()).partition(|finding| finding.known.is_some());
+    let has_several_symptoms = new
+        .iter()
+        .any(|finding| finding.signature.symptom() != new[0].signature.symptom());
     let mut notes = Vec::new();
     if !known.is_empty() && !new.is_empty() {
         notes.push(("not known", listed(&new)));
-    } else if new
-        .iter()
-        .any(|finding| finding.signature.symptom() != new[0].signature.symptom())
-    {
+    } else if has_several_symptoms {
         notes.push(("findings", listed(&new)));
     }
     let mut by_reason: BTreeMap<String, Vec<&DistinctFinding>> = BTreeMap::new();

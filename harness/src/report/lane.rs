@@ -12,12 +12,14 @@ use std::fmt::Write as _;
 
 /// The number of clients that the label of a lane names.
 const NAMES_MAX: usize = 2;
+/// The height of a lane, in pixels.
+const ROW_HEIGHT: usize = 14;
 
 /// Renders one timeline row per lane, and highlights the operations of anomalies.
 pub(super) fn client_rows(lanes: &[Lane], span: f64) -> Markup {
     html! {
         @for (number, lane) in lanes.iter().enumerate() {
-            (row("client", &lane.label(), 14, &lane.render(number, span)))
+            (row("client", &lane.label(), ROW_HEIGHT, &lane.render(number, span)))
         }
     }
 }
@@ -50,7 +52,9 @@ impl Lane {
         }
     }
 
-    /// Records that the lane has `client`, which `is_named` by an explained anomaly or not.
+    /// Adds `client` to the label. It goes first if `is_named`, which means that an explained
+    /// anomaly mentions it. One extra client is kept, so that the label can show that there are
+    /// more.
     pub(super) fn name(&mut self, client: Process, is_named: bool) {
         if is_named {
             self.clients.retain(|other| *other != client);

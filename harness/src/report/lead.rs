@@ -92,6 +92,8 @@ impl<'a> Narrator<'_, 'a> {
     ) -> Option<Claim<'a>> {
         let observer = *self.witnesses.first()?;
         let is_transaction = observer.invocation.f == "txn";
+        // Some kinds have a sentence of their own, and return early. The others yield a clause that
+        // follows the description of the observer's response.
         let clause = match (AnomalyKind::named(&self.anomaly.kind), write) {
             (AnomalyKind::NotLinearizable, _) => {
                 return Some(match prove(self.anomaly, self.witnesses, history) {
@@ -151,6 +153,7 @@ impl<'a> Narrator<'_, 'a> {
         Claim::new(&AnomalyKind::NotLinearizable, &text, observer, None)
     }
 
+    /// States how `proof` shows that the result of `observer` is impossible.
     fn proved(&self, observer: &'a Operation, proof: Proof<'a>) -> Claim<'a> {
         let clause = match proof {
             Proof::AppliedTwice(write) => return self.duplicate(write, observer),
@@ -233,9 +236,9 @@ impl<'a> Narrator<'_, 'a> {
             .find(|edge| edge.dependency == Dependency::ReadWrite)?;
         let reader = *self.witnesses.get(edge.from)?;
         let writer = *self.witnesses.get(edge.to)?;
-        writer
-            .success()
-            .filter(|acknowledgement| acknowledgement.time < reader.invoked())?;
+        if writer.success()?.time >= reader.invoked() {
+            return None;
+        }
         let steps = steps(reader)?;
         let read = steps
             .iter()

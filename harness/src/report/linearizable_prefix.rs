@@ -146,7 +146,7 @@ impl<'a> LinearizablePrefix<'a> {
         TableRow { class, ..row }
     }
 
-    fn row(&self, rank: &Markup, summary: &OperationSummary, last: &Markup) -> TableRow {
+    fn row(&self, rank: &Markup, summary: &OperationSummary, remark: &Markup) -> TableRow {
         let operation = self.operation(summary);
         let text = html! { strong { (with_result(operation, &Subject::default())) } };
         let node = with_term(operation.node().unwrap_or("–"), operation.term());
@@ -156,7 +156,7 @@ impl<'a> LinearizablePrefix<'a> {
             operation.process(),
             node,
             figure(timing(operation)),
-            last
+            remark
         ]
     }
 }

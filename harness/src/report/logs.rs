@@ -12,7 +12,8 @@ use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
 use std::ops::Range;
 
-/// The limits for the first anomaly. The n-th gets an n-th of each, and each node an equal share.
+/// The amount of log text that the first anomaly shows. The second shows half as much, the third a
+/// third, and so on. Each amount is divided equally among the nodes.
 const BYTES_MAX: usize = 400 << 10;
 const LINES_MAX: usize = 3_000;
 /// The number of characters that are shown of a line.
@@ -33,16 +34,17 @@ fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
     merged.map(|(start, end)| Time(start)..Time(end)).collect()
 }
 
-/// Returns the lines of `node` nearest to `moments`, within a `share`-th of the limits, and the
-/// distance in nanoseconds beyond which lines are missing.
-fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], share: usize) -> (Vec<LogLine>, u64) {
-    let bytes_max = BYTES_MAX / share;
-    let lines_max = (LINES_MAX / share).max(1);
+/// Returns the lines of `node` nearest to `moments`, within the limits divided by `divisor`. Also
+/// returns the distance in nanoseconds beyond which lines are missing, or `u64::MAX` if none are.
+fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> (Vec<LogLine>, u64) {
+    let bytes_max = BYTES_MAX / divisor;
+    let lines_max = (LINES_MAX / divisor).max(1);
     let fits = |radius: &u64| {
         let intervals = near(moments, *radius);
         let sizes = intervals.iter().map(|interval| logs.bytes(node, interval));
         sizes.sum::<u64>() <= BYTES_MAX as u64
     };
+    // Shrink the radius by a fifth at a time, until there is little enough to read.
     let radii = std::iter::successors(Some(u64::MAX), |radius| Some(radius / 5 * 4));
     let mut radii = radii.take_while(|radius| *radius > RADIUS_MIN);
     let mut radius = radii.find(fits).unwrap_or(RADIUS_MIN);
@@ -61,6 +63,7 @@ fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], share: usize) -> (Vec<
         let distances = moments.iter().map(|moment| moment.0.abs_diff(line.time.0));
         distances.min().unwrap_or(0)
     };
+    // Of the lines that were read, keep the nearest ones that fit this node's share.
     lines.sort_by_key(distance);
     let mut bytes = 0;
     let is_over = |(count, line): (usize, &LogLine)| {
@@ -94,10 +97,10 @@ pub(super) fn logs(
         } };
     }
     let moments = Vec::from_iter(sequence.iter().map(|entry| entry.time));
-    let each = nodes
+    let per_node = nodes
         .iter()
         .map(|node| nearest(run.logs, *node, &moments, number * nodes.len()));
-    let (lines, radii): (Vec<_>, Vec<u64>) = each.unzip();
+    let (lines, radii): (Vec<_>, Vec<u64>) = per_node.unzip();
     let lines = Vec::from_iter(lines.into_iter().flatten());
     let trimmed = nodes
         .iter()
@@ -107,12 +110,13 @@ pub(super) fn logs(
         trimmed.map(|(node, radius)| format!("{} to {}", run.names.of(*node), length(*radius)));
     let count = counted(lines.len(), "line");
     let trimmed = Vec::from_iter(trimmed).join(", ");
-    let shown = near(&moments, radii.into_iter().fold(1, u64::max));
+    let intervals = near(&moments, radii.into_iter().fold(1, u64::max));
     let events = events
         .iter()
-        .filter(|event| shown.iter().any(|part| part.contains(&event.time)));
+        .filter(|event| intervals.iter().any(|part| part.contains(&event.time)));
     let entries = merged(lines, run.names, events.cloned());
-    let part = |entry: &Entry| shown.iter().position(|part| entry.time <= part.end);
+    let interval_of = |entry: &Entry| intervals.iter().position(|part| entry.time <= part.end);
+    let chunks = entries.chunk_by(|a, b| interval_of(a) == interval_of(b));
     html! {
         details.logs open[number == 1] {
             summary { "Logs of all nodes (" (count) ")" }
@@ -132,7 +136,7 @@ pub(super) fn logs(
                 output {}
             }
             div.lines tabindex="0" {
-                @for (index, entries) in entries.chunk_by(|a, b| part(a) == part(b)).enumerate() {
+                @for (index, entries) in chunks.enumerate() {
                     @if index > 0 { div.gap { "lines omitted" } }
                     @for entry in entries { (line(entry, sequence.contains(entry))) }
                 }

@@ -26,10 +26,11 @@ fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arr
     let distance =
         |message: &MessageRecord| moments.iter().map(|at| at.0.abs_diff(message.time.0)).min();
     let mut nearest = BTreeMap::new();
-    let firsts = logs
+    // The first record of a message is its sending, or its receipt if the sender has no journal.
+    let first_records = logs
         .messages()
         .filter(|message| message.sent || !nodes.contains(&*message.src));
-    for (number, message) in firsts.enumerate() {
+    for (number, message) in first_records.enumerate() {
         nearest.insert((distance(&message), number), message);
         if nearest.len() > MESSAGES_MAX {
             nearest.pop_last();
@@ -44,6 +45,7 @@ fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arr
     };
     let mut arrows = Vec::from_iter(nearest.into_values().map(arrow));
     arrows.sort_by_key(|arrow| arrow.message.time);
+    // Each receipt completes the earliest open arrow with the same text.
     for receipt in logs.messages().filter(|message| !message.sent) {
         let open = arrows.iter_mut().filter(|arrow| arrow.arrived.is_none());
         let mut sent = open.filter(|arrow| arrow.message.time <= receipt.time);
@@ -60,8 +62,9 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
     if arrows.is_empty() || moments.is_empty() {
         return html! {};
     }
-    // All clients share one column.
-    let party = |id: &str| match nodes.contains(id) {
+    // The columns are sorted by this key: one for all clients, then the nodes, then other parties.
+    // The length puts n2 before n10.
+    let column_key = |id: &str| match nodes.contains(id) {
         true => (1, id.len(), id.to_owned()),
         false if id.starts_with('c') => (0, 0, "clients".to_owned()),
         false => (2, 0, id.to_owned()),
@@ -69,12 +72,12 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
     let ends = arrows
         .iter()
         .flat_map(|arrow| [&arrow.message.src, &arrow.message.dest]);
-    let parties = BTreeSet::from_iter(ends.map(|id| party(id)));
+    let parties = BTreeSet::from_iter(ends.map(|id| column_key(id)));
     let times = arrows
         .iter()
         .flat_map(|arrow| [Some(arrow.message.time), arrow.arrived]);
     let times = BTreeSet::from_iter(times.flatten());
-    let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..party(id)).count() * COLUMN;
+    let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..column_key(id)).count() * COLUMN;
     let y = |time: Time| (3 + times.range(..time).count()) * ROW;
     let width = MARGIN + parties.len() * COLUMN;
     let height = (times.len() + 4) * ROW;

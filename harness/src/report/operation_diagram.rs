@@ -83,16 +83,16 @@ pub(super) fn diagram(
     let ends = cause
         .into_iter()
         .flat_map(|fault| [fault.installed, fault.healed]);
-    let moments = CompressedAxis::of(times.chain(ends).flatten());
+    let axis = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {
             div.drawing {
-                (faults(run, &moments, cause))
-                @for member in shown { (operation_lane(&moments, *member, subject)) }
+                (faults(run, &axis, cause))
+                @for member in shown { (operation_lane(&axis, *member, subject)) }
                 div.lane.moments {
                     div.name {}
                     div.track {
-                        @for (time, position) in &moments.positions {
+                        @for (time, position) in &axis.positions {
                             i style={ "left:" (percent(*position)) } title=(at(*time)) {}
                         }
                     }
@@ -110,8 +110,8 @@ fn percent(position: f64) -> String {
 }
 
 /// Renders `cause`, and the faults within the range of the axis that began nearest to it.
-fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>) -> Markup {
-    let mut times = moments.positions.keys().copied();
+fn faults(run: &RunView<'_>, axis: &CompressedAxis, cause: Option<&FaultView>) -> Markup {
+    let mut times = axis.positions.keys().copied();
     let first = times.next().unwrap_or_default();
     let last = times.next_back().unwrap_or(first);
     let joined = FaultView::joined(run.faults);
@@ -133,8 +133,8 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>
                 if is_cause { "witness" } else { "around" },
                 if is_cause { "likely cause" } else { "fault" },
                 &bar,
-                moments.position(from),
-                moments.position(to),
+                axis.position(from),
+                axis.position(to),
                 &fault.label(),
                 &format!("{} – {}", at(from), at(to)),
             ))
@@ -145,11 +145,12 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>
     }
 }
 
-/// Renders a lane of the CSS `class`: its `name`, a bar with a class and two ends, and two labels.
+/// Renders a lane of the CSS `class`, with `name` in the margin. Its bar reaches from `left` to
+/// `right`, in percent of the width, and is labeled with `title` and `note`.
 fn lane(
     class: &str,
     name: &str,
-    bar: &str,
+    bar_class: &str,
     left: f64,
     right: f64,
     title: &str,
@@ -165,7 +166,7 @@ fn lane(
         div class={ "lane " (class) } {
             div.name { (name) }
             div.track {
-                div class={ "bar " (bar) }
+                div class={ "bar " (bar_class) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
                 div.words style={ (side) ":" (percent(position)) } {
                     strong { (title) } " " span.note { (note) }
@@ -180,7 +181,7 @@ fn lane(
 /// An indeterminate operation can take effect at any time after its invocation, even after the
 /// client timed out, so its bar has no end.
 fn operation_lane(
-    moments: &CompressedAxis,
+    axis: &CompressedAxis,
     (operation, role): DiagramOperation<'_>,
     subject: &Subject,
 ) -> Markup {
@@ -190,8 +191,8 @@ fn operation_lane(
     } else {
         operation.completed()
     };
-    let left = moments.position(operation.invoked());
-    let right = moments.position(to.unwrap_or(Time(u64::MAX)));
+    let left = axis.position(operation.invoked());
+    let right = axis.position(to.unwrap_or(Time(u64::MAX)));
     let node = operation.node().map(|node| format!(" at {node}"));
     let name = format!("{}{}", operation.process(), node.unwrap_or_default());
     let term = known_term(operation.term()).map(|term| format!(" · term {term}"));
@@ -208,13 +209,13 @@ mod tests {
     #[test]
     fn axis_preserves_order_within_bounds() {
         let times = [5, 6, 1_000, 1_001, 30_000_000_000].map(Time);
-        let moments = CompressedAxis::of(times);
-        let positions: Vec<f64> = times.iter().map(|time| moments.position(*time)).collect();
+        let axis = CompressedAxis::of(times);
+        let positions: Vec<f64> = times.iter().map(|time| axis.position(*time)).collect();
         let is_spread = positions.windows(2).all(|pair| pair[1] - pair[0] > 1.0);
         assert!(is_spread && positions[0] >= 0.0 && positions[4] <= 100.0);
-        assert_eq!(moments.position(Time(0)), 0.0);
-        assert_eq!(moments.position(Time(u64::MAX)), 100.0);
-        let between = moments.position(Time(15_000_000_000));
+        assert_eq!(axis.position(Time(0)), 0.0);
+        assert_eq!(axis.position(Time(u64::MAX)), 100.0);
+        let between = axis.position(Time(15_000_000_000));
         assert!(between > positions[3] && between < positions[4]);
     }
 

@@ -4,6 +4,7 @@ use super::clients::HistoryView;
 use super::figure::length;
 use super::table::{TableRow, cells, figure, table};
 use crate::finding::facts::{FrequentError, OutcomeCount, Outcomes};
+use crate::time::latencies::Latencies;
 use maud::{Markup, html};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::render::grouped;
@@ -47,8 +48,8 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
             let rest = if is_cut { "…" } else { "" };
             format!(", {count} with {code}: {message:.60}{rest}")
         });
-        let [some, all] = [count.fail + count.info, total(count)].map(grouped);
-        format!("{some} of {all} {f} operations did not succeed{error}")
+        let [unsuccessful, attempted] = [count.fail + count.info, total(count)].map(grouped);
+        format!("{unsuccessful} of {attempted} {f} operations did not succeed{error}")
     });
     parts.reduce(|all, part| format!("{all}; {part}"))
 }
@@ -59,8 +60,8 @@ pub(super) fn outcomes_section(clients: &HistoryView) -> Markup {
     let errors = &clients.outcomes.errors;
     let rows = clients.latencies.iter().filter_map(|(f, latencies)| {
         let OutcomeCount { ok, fail, info } = *by_operation.get(f)?;
-        let cell = |count: u64, index: usize| {
-            let latency = &latencies[index];
+        let [ok_latency, fail_latency, info_latency] = latencies;
+        let cell = |count: u64, latency: &Latencies| {
             let percentiles = latency.percentile(50).zip(latency.percentile(99));
             html! {
                 (figure(grouped(count)))
@@ -69,7 +70,12 @@ pub(super) fn outcomes_section(clients: &HistoryView) -> Markup {
                 }
             }
         };
-        Some(cells![f, cell(ok, 0), cell(fail, 1), cell(info, 2)])
+        Some(cells![
+            f,
+            cell(ok, ok_latency),
+            cell(fail, fail_latency),
+            cell(info, info_latency)
+        ])
     });
     let error_rows = errors.iter().map(|error| {
         let count = figure(grouped(error.count));

@@ -11,7 +11,10 @@ use std::fmt::Write as _;
 
 /// The approximate number of time steps in a plot.
 const STEPS: f64 = 120.0;
+/// The height of a plot in SVG units, which are therefore also percentages.
 pub(super) const HEIGHT: f64 = 100.0;
+/// The height of a plot's row, in pixels.
+const ROW_HEIGHT: usize = 110;
 
 /// Completion counts and latencies over time, in steps of equal length.
 #[derive(Debug)]
@@ -109,20 +112,20 @@ pub(super) fn plot(
             (shapes)
         }
     };
-    row("plot", "", 110, &track)
+    row("plot", "", ROW_HEIGHT, &track)
 }
 
 /// Plots completions per second as stacked bars: `ok` at the bottom, then `fail`, then `info`.
 fn throughput(series: &Series, span: f64) -> Markup {
     let totals = series.counts.iter().map(|counts| counts.iter().sum());
-    let most = series.per_second(totals.max().unwrap_or(0)).max(1.0);
-    let level = nice(most / 3.0);
-    let most = (most / level).ceil() * level;
+    let peak = series.per_second(totals.max().unwrap_or(0)).max(1.0);
+    let grid_step = nice(peak / 3.0);
+    let axis_max = (peak / grid_step).ceil() * grid_step;
     let mut paths = [const { String::new() }; 3];
     for (index, counts) in series.counts.iter().enumerate() {
         let mut base = HEIGHT;
         for (path, count) in paths.iter_mut().zip(counts) {
-            let height = series.per_second(*count) / most * HEIGHT;
+            let height = series.per_second(*count) / axis_max * HEIGHT;
             if *count > 0 {
                 let left = float(index as u64) * series.step;
                 let width = series.step.min(span - left);
@@ -135,10 +138,10 @@ fn throughput(series: &Series, span: f64) -> Markup {
             base -= height;
         }
     }
-    let levels = std::iter::successors(Some(level), |above| Some(above + level));
-    let levels = levels.take_while(|above| *above <= most * 1.001);
+    let levels = std::iter::successors(Some(grid_step), |rate| Some(rate + grid_step));
+    let levels = levels.take_while(|rate| *rate <= axis_max * 1.001);
     let levels: Vec<_> = levels
-        .map(|above| (HEIGHT * (1.0 - above / most), above.to_string()))
+        .map(|rate| (HEIGHT * (1.0 - rate / axis_max), rate.to_string()))
         .collect();
     let legend = html! { "throughput (operations/s), excluding recovery probes and final reads" };
     let shapes = html! {

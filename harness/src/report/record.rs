@@ -29,6 +29,8 @@ use std::io::Write as _;
 const RECORDED_MAX: u64 = 150_000;
 /// The time resolution of embedded operations, in nanoseconds.
 const MOMENT_NS: u64 = 10_000;
+/// The bit of [`RecordedOperation::how`] that marks an operation of an anomaly.
+const WITNESS_FLAG: u8 = 4;
 
 /// A systematic sample of the operations to embed.
 #[derive(Debug, Default)]
@@ -36,6 +38,7 @@ pub(super) struct Selection {
     /// The sampling intervals: one in `every[0]` successful operations is embedded, and one in
     /// `every[1]` of the others.
     every: [u64; 2],
+    /// The numbers of successful and of other operations that were seen so far.
     counted: [u64; 2],
     /// The number of operations selected so far.
     pub(super) taken: u64,
@@ -48,9 +51,10 @@ impl Selection {
         let every = if all <= RECORDED_MAX {
             [1, 1]
         } else {
-            let other = others.div_ceil(RECORDED_MAX / 2).max(1);
-            let left = RECORDED_MAX - others.div_ceil(other);
-            [succeeded.div_ceil(left).max(1), other]
+            // Unsuccessful operations get up to half of the room, and successful ones the rest.
+            let others_interval = others.div_ceil(RECORDED_MAX / 2).max(1);
+            let room = RECORDED_MAX - others.div_ceil(others_interval);
+            [succeeded.div_ceil(room).max(1), others_interval]
         };
         Selection {
             every,
@@ -98,7 +102,7 @@ struct RecordedOperation {
     /// The invocation time, in units of [`MOMENT_NS`]. `to` is the completion time, if any.
     from: u64,
     to: Option<u64>,
-    /// The outcome's discriminant, plus 4 if the operation belongs to an anomaly.
+    /// The outcome's discriminant, plus [`WITNESS_FLAG`] if the operation belongs to an anomaly.
     how: u8,
     process: u64,
     f: String,
@@ -111,24 +115,24 @@ struct RecordedOperation {
 impl RecordedOperations {
     pub(super) fn add(&mut self, operation: &Operation, is_witness: bool) {
         let moment = |time: Time| time.0 / MOMENT_NS;
-        let fit = |text: &str| printable::line(text).into_owned();
-        let key = key_text(operation).map_or(String::new(), |key| fit(&key));
-        let invocation = fit(&invocation_text(operation));
+        let one_line = |text: &str| printable::line(text).into_owned();
+        let key = key_text(operation).map_or(String::new(), |key| one_line(&key));
+        let invocation = one_line(&invocation_text(operation));
         let invocation = match key.as_str() {
             "" => invocation,
             key => invocation.replacen(key, "\t", 1),
         };
-        let completion = fit(&completion_text(operation, &Subject::default()));
+        let completion = one_line(&completion_text(operation, &Subject::default()));
         self.0.push(RecordedOperation {
             from: moment(operation.invoked()),
             to: operation.completed().map(moment),
-            how: operation.status() as u8 + if is_witness { 4 } else { 0 },
+            how: operation.status() as u8 + if is_witness { WITNESS_FLAG } else { 0 },
             process: operation.process().0,
             text: format!("{invocation} → {completion}"),
-            f: fit(&operation.invocation.f),
+            f: one_line(&operation.invocation.f),
             key,
             responder: (
-                fit(operation.node().unwrap_or_default()),
+                one_line(operation.node().unwrap_or_default()),
                 known_term(operation.term()),
             ),
         });

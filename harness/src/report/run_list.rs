@@ -99,15 +99,19 @@ pub(crate) struct Filter {
 
 impl Filter {
     fn matches(&self, run: &ListedRun) -> bool {
-        let has = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
+        let contains_text = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
         let in_facts = run
             .facts
             .iter()
-            .any(|(name, value)| has(name) || has(value));
-        let in_summary =
-            || has(&run.summary().0) || run.worst_axis().is_some_and(|axis| has(&axis.summary));
-        let has_text = self.text.is_empty() || has(&run.id) || in_facts || in_summary();
-        let is = |wanted: &str, matches: fn(&Verdict, &str) -> bool| {
+            .any(|(name, value)| contains_text(name) || contains_text(value));
+        let in_summary = || {
+            contains_text(&run.summary().0)
+                || run
+                    .worst_axis()
+                    .is_some_and(|axis| contains_text(&axis.summary))
+        };
+        let has_text = self.text.is_empty() || contains_text(&run.id) || in_facts || in_summary();
+        let passes = |wanted: &str, matches: fn(&Verdict, &str) -> bool| {
             wanted.is_empty()
                 || run
                     .verdict
@@ -115,13 +119,13 @@ impl Filter {
                     .is_some_and(|verdict| matches(verdict, wanted))
         };
         (self.verdict.is_empty() || self.verdict == run.word())
-            && is(&self.target, |verdict, wanted| verdict.target == wanted)
-            && is(&self.workload, |verdict, wanted| verdict.workload == wanted)
-            && is(&self.nemesis, |verdict, wanted| verdict.nemesis == wanted)
-            && is(&self.seed, |verdict, wanted| {
+            && passes(&self.target, |verdict, wanted| verdict.target == wanted)
+            && passes(&self.workload, |verdict, wanted| verdict.workload == wanted)
+            && passes(&self.nemesis, |verdict, wanted| verdict.nemesis == wanted)
+            && passes(&self.seed, |verdict, wanted| {
                 verdict.seed.to_string() == wanted
             })
-            && is(&self.defect, |verdict, wanted| {
+            && passes(&self.defect, |verdict, wanted| {
                 verdict.defects.iter().any(|defect| defect == wanted)
             })
             && has_text
@@ -177,7 +181,8 @@ pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &F
 /// Renders the filter form, with the values that occur in `runs` as choices.
 fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
     let verdicts = || runs.iter().filter_map(|run| run.verdict.as_ref());
-    let of = |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
+    let values_of =
+        |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
     let defects = verdicts().flat_map(|verdict| verdict.defects.iter().map(String::as_str));
     let choices = [
         (
@@ -185,13 +190,21 @@ fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
             &filter.verdict,
             runs.iter().map(ListedRun::word).collect(),
         ),
-        ("target", &filter.target, of(|verdict| &verdict.target)),
+        (
+            "target",
+            &filter.target,
+            values_of(|verdict| &verdict.target),
+        ),
         (
             "workload",
             &filter.workload,
-            of(|verdict| &verdict.workload),
+            values_of(|verdict| &verdict.workload),
         ),
-        ("nemesis", &filter.nemesis, of(|verdict| &verdict.nemesis)),
+        (
+            "nemesis",
+            &filter.nemesis,
+            values_of(|verdict| &verdict.nemesis),
+        ),
         ("defect", &filter.defect, defects.collect()),
     ];
     html! {

@@ -128,7 +128,7 @@ impl Sample {
     /// Returns a 30-second run with five nodes, ten workers and `operations` operations.
     pub(super) fn large(operations: u64) -> Self {
         let mut sample = Sample::of(operations, 30_000, 10);
-        let kinds = |kind| {
+        let count_of = |kind| {
             sample
                 .history
                 .iter()
@@ -136,14 +136,15 @@ impl Sample {
                 .count() as u64
         };
         sample.verdict.operations = OperationCounts {
-            ok: kinds(EventKind::Ok),
-            fail: kinds(EventKind::Fail),
-            info: kinds(EventKind::Info),
-            ok_during_faults: kinds(EventKind::Ok) / 2,
+            ok: count_of(EventKind::Ok),
+            fail: count_of(EventKind::Fail),
+            info: count_of(EventKind::Info),
+            ok_during_faults: count_of(EventKind::Ok) / 2,
         };
         sample
     }
 
+    /// Returns a valid run of `ms` milliseconds, in which `workers` share the `operations`.
     fn of(operations: u64, ms: u64, workers: u64) -> Self {
         let axis = |finding| AxisVerdict::of(vec![finding]);
         let mut durability = valid("lost_writes", "no writes were lost");
@@ -229,12 +230,12 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
         let at = operation * turn + rng.random_range(0..turn / 4 + 1);
         let latency_max = (turn * workers * 3 / 4).max(2);
         let troubled = (operations / 3..operations / 2).contains(&operation);
-        let slow = if troubled || rng.random_range(0..100) == 0 {
+        let latency_limit = if troubled || rng.random_range(0..100) == 0 {
             latency_max
         } else {
             latency_max / 16 + 1
         };
-        let took = rng.random_range(slow / 2..=slow);
+        let took = rng.random_range(latency_limit / 2..=latency_limit);
         let kind = match rng.random_range(0..10) {
             0 if troubled => EventKind::Info,
             1 | 2 if troubled => EventKind::Fail,

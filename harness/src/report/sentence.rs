@@ -177,10 +177,11 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
     format!("{ok} ok ({under_faults} under faults), {fail} failed, {info} indeterminate")
 }
 
-/// Returns the labeled notes on the limits of a run's coverage. Of the tested and the untested
-/// fault classes, they list the fewer.
+/// Returns the labeled notes on the limits of a run's coverage. They list either the tested or the
+/// untested fault classes, whichever are fewer.
 pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String)> {
-    // Few targets declare the added classes, so these are named only if they are missing.
+    // Few targets declare the kinds of fault that are not a `FaultClass`, so those are named only
+    // if they are missing.
     let is_named =
         |class: &&FaultKind| class.released().is_some() || missing.fault_classes.contains(class);
     let classes = FaultKind::ALL.iter().filter(is_named);
@@ -191,7 +192,9 @@ pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String
     let (tested, faults) = match (absent.len(), present.len()) {
         (0, _) => (None, None),
         (_, 0) => (Some("without faults".to_owned()), None),
-        (more, fewer) if more > fewer => (Some(format!("faults: only {}", names(&present))), None),
+        _ if absent.len() > present.len() => {
+            (Some(format!("faults: only {}", names(&present))), None)
+        }
         _ => (None, Some(format!("faults: {}", names(&absent)))),
     };
     let workloads = &missing.workloads;

@@ -155,11 +155,12 @@ fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = E
 /// Returns the moments at which a node was first seen as the leader of a term. One that only missed
 /// some polls was not elected again.
 fn elections(run: &RunView<'_>) -> Vec<Entry> {
-    let mut last = BTreeMap::new();
+    let mut last_status = BTreeMap::new();
     let answers = run.observations.iter().filter(|seen| seen.role != "silent");
     let changes = answers.filter(|seen| {
         let status = (&seen.role, seen.term);
-        last.insert(&seen.node, status) != Some(status) && seen.role == "leader"
+        let has_changed = last_status.insert(&seen.node, status) != Some(status);
+        has_changed && seen.role == "leader"
     });
     let entries = changes.map(|seen| {
         let term = known_term(seen.term);
@@ -217,24 +218,31 @@ pub(super) fn sequence(
         .filter_map(|fault| fault_entries(run, fault).next());
     moments.extend(faults.chain(starts).filter(|entry| entry.time <= last));
     let from = cause.and_then(|fault| fault.installed).unwrap_or(first);
-    // A write's fate is decided long before the final reads show it.
+    // The final reads may show a write's fate long after it was decided. Elections therefore count
+    // only until shortly after both the write and the cause have ended.
     let decided =
         write.map(|write| end(write).max(cause.and_then(|fault| fault.healed).unwrap_or(from)));
     let until = decided.map_or(last.0, |decided| {
         last.0.min(decided.0.saturating_add(REACTION_NS))
     });
-    let mut between = elections(run);
-    between.retain(|entry| (from.0..=until.saturating_add(POLL_LAG_NS)).contains(&entry.time.0));
-    let more = between.len().saturating_sub(ELECTIONS_MAX);
-    between.truncate(ELECTIONS_MAX);
+    moments.extend(first_elections(run, from, Time(until)));
+    moments.sort();
+    moments
+}
+
+/// Returns the first elections between `from` and `until`. The last one counts those left out.
+fn first_elections(run: &RunView<'_>, from: Time, until: Time) -> Vec<Entry> {
+    let seen_within = from.0..=until.0.saturating_add(POLL_LAG_NS);
+    let mut entries = elections(run);
+    entries.retain(|entry| seen_within.contains(&entry.time.0));
+    let more = entries.len().saturating_sub(ELECTIONS_MAX);
+    entries.truncate(ELECTIONS_MAX);
     if more > 0
-        && let Some(entry) = between.last_mut()
+        && let Some(entry) = entries.last_mut()
     {
         entry.text += &format!(", before {}", counted(more, "more election"));
     }
-    moments.extend(between);
-    moments.sort();
-    moments
+    entries
 }
 
 /// States the `cause` of a group of anomalies, or that no fault stands out.

@@ -196,13 +196,13 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let has_failed = consistency.validity.max(verdict.durability.validity) == Validity::Invalid;
     let documented = verdict.guarantees.documented_loss.clone();
     let mut causes = verdict.groups.iter().filter_map(|group| group.cause);
-    let has_lost = |cause: Cause| {
+    let destroyed_data = |cause: Cause| {
         verdict
             .lost_files
             .iter()
             .any(|lost| lost.fault == cause.fault)
     };
-    let is_doubtful = verdict.sync_ignored && causes.any(has_lost);
+    let may_be_false_alarm = verdict.sync_ignored && causes.any(destroyed_data);
     let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
                    this with `ordeal replay --disk ext4`";
     let notes = [
@@ -216,7 +216,7 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
             "converged",
             verdict.convergence.map(|outcome| outcome.to_string()),
         ),
-        ("disks", is_doubtful.then(|| warning.to_owned())),
+        ("disks", may_be_false_alarm.then(|| warning.to_owned())),
     ];
     let present = |(label, text): (_, Option<String>)| Some((label, text?));
     notes.into_iter().filter_map(present).collect()
@@ -253,14 +253,14 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
         let needs_summary = finding.validity != Validity::Valid
             || finding.workload.is_none()
             || details::has_too_few_requests(finding);
-        let stored = || finding.statistics.get("operations")?.as_u64();
+        let stored_operations = || finding.statistics.get("operations")?.as_u64();
         Row {
             name: finding.workload.as_deref().unwrap_or(name).to_owned(),
             property: finding
                 .property
                 .clone()
                 .unwrap_or_else(|| finding.check.replace('_', " ")),
-            operations: finding.counts.operations.or_else(stored),
+            operations: finding.counts.operations.or_else(stored_operations),
             is_plain: !needs_summary && !has_losses(finding) && level_detail(finding).is_none(),
             validity: if has_losses(finding) {
                 Validity::Invalid
@@ -281,14 +281,14 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
     checks.map(row).collect()
 }
 
-/// Describes how far a valid `finding` is from the strictest level, unless it satisfies that:
-/// `strongest level that holds: snapshot-isolation; permitted: 3 G2-item`.
+/// Describes the result of a check for a level below the strictest: `strongest level that holds:
+/// snapshot-isolation; permitted: 3 G2-item`.
 fn level_detail(finding: &Finding) -> Option<String> {
     let statistic = |name: &str| finding.statistics.get(name);
     let level = |name: &str| statistic(name)?.as_str();
     let is_strictest = |level: &&str| matches!(*level, "linearizable" | "strict-serializable");
-    let strongest = level("level").filter(|name| !is_strictest(name));
-    let strongest = strongest.and(level("strongest_level"));
+    let checked_level = level("level").filter(|name| !is_strictest(name));
+    let strongest = checked_level.and(level("strongest_level"));
     let strongest = strongest.map(|level| format!("strongest level that holds: {level}"));
     let kinds = statistic("permitted").and_then(|counts| counts.as_object());
     let kinds = kinds.into_iter().flatten();
@@ -342,13 +342,13 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
         parts.push("these cannot show a write that was lost and then overwritten".to_owned());
     }
     for finding in &axis.findings {
-        let is_explained = match (finding.validity, counts(finding)) {
+        let is_covered_by_sum = match (finding.validity, counts(finding)) {
             _ if details::is_permitted(finding) => false,
             (Validity::Valid, counts) => counts.is_some() || finding.workload.is_some(),
             (Validity::Invalid, Some((lost, _))) => lost > 0,
             _ => false,
         };
-        if !is_explained {
+        if !is_covered_by_sum {
             let workload = finding.workload.as_ref();
             let prefix = workload.map_or(String::new(), |name| format!("{name}: "));
             parts.push(format!("{prefix}{}", finding.details));

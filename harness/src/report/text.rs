@@ -1,4 +1,7 @@
 //! Renders a verdict for the terminal.
+//!
+//! A verdict must fit on one screen, so it is rendered with less and less detail until it does.
+//! A [`Layout`] says which details remain.
 
 use super::Report;
 use super::figure::at;
@@ -21,7 +24,7 @@ const LINES_MAX: usize = 30;
 struct Layout {
     /// The number of anomalies.
     anomalies: usize,
-    /// Whether the anomalies after the first have one sentence, and the first no repetition.
+    /// Whether the first anomaly omits redundant details, and each other one is a single sentence.
     is_brief: bool,
     /// Whether workloads that passed share one line.
     merges_rows: bool,
@@ -31,7 +34,8 @@ struct Layout {
     hides_limits: bool,
     /// Whether each workload has a status line, which is wider than a cell of the table.
     flattens_table: bool,
-    /// The number of lines of each paragraph about an anomaly, and of its paragraphs of details.
+    /// The number of lines of each paragraph about an anomaly. In a brief layout, it also limits
+    /// the number of paragraphs of details.
     anomaly_lines: usize,
     /// The number of lines of each check that failed.
     failed_lines: usize,
@@ -125,13 +129,20 @@ pub(crate) fn text(report: &Report<'_>) -> String {
     clip(&text, room) + "\n" + &footer
 }
 
-/// Renders `summary` with at most `max` anomalies, and refers to `source` for the others.
+/// Renders `summary` with at most `max_anomalies` anomalies, and refers to `source` for the others.
 pub(crate) fn summary_text(
     summary: &Summary,
-    (anomalies, source): (usize, &str),
+    (max_anomalies, source): (usize, &str),
     footer: &[(&str, String)],
 ) -> String {
-    let body = body(summary, Layout { anomalies, ..FULL }, source);
+    let body = body(
+        summary,
+        Layout {
+            anomalies: max_anomalies,
+            ..FULL
+        },
+        source,
+    );
     joined(vec![body, footer_lines(footer)])
 }
 
@@ -170,6 +181,15 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
     let notes = summary.notes.iter().filter(|&&(label, _)| !is_limit(label));
     let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines.max(2)));
     blocks.push(notes.collect());
+    blocks.extend(check_blocks(summary, layout, hides_limits));
+    blocks.extend(anomalies);
+    joined(blocks)
+}
+
+/// Renders the table of workloads and the status lines. With `merges_undecided`, the undecided
+/// checks share one line, except for that of the faults.
+fn check_blocks(summary: &Summary, layout: Layout, merges_undecided: bool) -> Vec<String> {
+    let mut blocks = Vec::new();
     let is_merged = |row: &&Row| layout.merges_rows && row.is_plain && summary.rows.len() > 1;
     let (merged, rows): (Vec<_>, Vec<_>) = summary.rows.iter().partition(is_merged);
     let mut checks = Vec::new();
@@ -187,14 +207,13 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
         line.validity != Validity::Valid || !layout.hides_passed || is_essential(line)
     });
     let (undecided, lines): (Vec<_>, Vec<_>) = lines.partition(|line| {
-        hides_limits && line.validity == Validity::Unknown && !is_essential(line)
+        merges_undecided && line.validity == Validity::Unknown && !is_essential(line)
     });
     let undecided = merged_lines(&undecided);
     let lines = lines.into_iter().chain(&undecided);
     checks.extend(lines.map(|line| (line.label, line.validity, line.text.as_str())));
     blocks.push(status_lines(&checks, layout));
-    blocks.extend(anomalies);
-    joined(blocks)
+    blocks
 }
 
 /// Renders the first anomalies, and refers to `source` for the others.
@@ -307,12 +326,14 @@ fn table(summary: &Summary, rows: &[&Row], layout: Layout) -> String {
         let widths = rows.iter().map(|row| row[column].chars().count());
         widths.max().unwrap_or(0)
     };
-    let first = INDENT.max(width(0) + 2);
-    let second = width(1);
-    let third = width(2);
+    let name_width = INDENT.max(width(0) + 2);
+    let property_width = width(1);
+    let count_width = width(2);
     let lines = rows.iter().zip(limits).map(|(row, lines_max)| {
         let [name, property, operations, result] = row;
-        let cells = format!("{name:<first$}{property:<second$}   {operations:>third$}   ");
+        let cells = format!(
+            "{name:<name_width$}{property:<property_width$}   {operations:>count_width$}   "
+        );
         clip(&wrap(&cells, result), lines_max)
     });
     lines.collect()

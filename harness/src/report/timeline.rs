@@ -30,6 +30,10 @@ use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::OperationStatus;
 use std::collections::BTreeSet;
 
+/// The heights of rows, in pixels.
+const AXIS_HEIGHT: usize = 20;
+const NODE_HEIGHT: usize = 26;
+
 /// Renders the timeline with its legend and search form, and a mark for each of `anomalies`.
 pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
     let clients = run.clients;
@@ -116,11 +120,11 @@ fn search(run: &RunView<'_>) -> Markup {
             }
         }
     };
-    let same = |name: &str| (name.to_owned(), name.to_owned());
+    let plain_option = |name: &str| (name.to_owned(), name.to_owned());
     let lanes = lanes.map(|(index, lane)| (index.to_string(), lane.label()));
-    let types = run.clients.latencies.keys().map(|f| same(f));
-    let nodes = run.nodes.iter().map(|node| same(&node.name));
-    let statuses = OperationStatus::ALL.map(|status| same(status.as_str()));
+    let types = run.clients.latencies.keys().map(|f| plain_option(f));
+    let nodes = run.nodes.iter().map(|node| plain_option(&node.name));
+    let statuses = OperationStatus::ALL.map(|status| plain_option(status.as_str()));
     html! {
         form #search hidden {
             label { "find " input type="search" name="text" placeholder="write 17003" size="14"; }
@@ -166,7 +170,7 @@ fn axis_row(span: f64) -> Markup {
             }
         }
     };
-    row("axis", "", 20, &ticks)
+    row("axis", "", AXIS_HEIGHT, &ticks)
 }
 
 /// Renders the phases. Each lasts from its first operation to the first one of the next phase.
@@ -211,7 +215,7 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
             @let seen = Vec::from_iter(all.filter(|observed| observed.node == node.name));
             // Each role lasts until the node reports the next one.
             @let ends = seen.iter().skip(1).map(|next| next.time).chain([end]);
-            (row("node", &node.label(), 26, &html! {
+            (row("node", &node.label(), NODE_HEIGHT, &html! {
                 @for (observed, until) in seen.iter().zip(ends) {
                     @let label = with_term(&observed.role, observed.term);
                     @let window = (observed.time, until);

@@ -24,6 +24,7 @@ pub(super) fn steps(operation: &Operation) -> Option<Vec<Step<'_>>> {
         .as_array()
         .filter(|steps| !steps.is_empty())?;
     let results = operation.success().map(|completion| &completion.value);
+    // Each step is `[name, key, value]`, such as `["append", 3, 17]` or `["r", 4, null]`.
     let steps = requested.iter().enumerate().map(|(index, step)| {
         let name = step.get(0)?.as_str()?;
         let key = step.get(1)?;

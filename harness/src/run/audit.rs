@@ -33,19 +33,22 @@ impl Audit {
     /// Starts the task. It does nothing if the target has no auditor.
     pub(super) fn start(setting: &RunSetting, plan: &Plan, stream: EventStream) -> Self {
         let auditor = setting.parts.target.auditor(setting.directory.path());
-        // An auditor describes its first violation only in words, so any invariant may be known.
+        // A known finding must not stop the run. The auditor describes a violation only in words,
+        // which cannot be matched, so it never stops a run in which any invariant is a known
+        // finding.
         let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
         let may_be_known = setting.known.iter().any(is_invariant);
-        let mut stops = plan.phases.stop_on_violation && is_auditable(plan) && !may_be_known;
+        let mut should_stop_run =
+            plan.phases.stop_on_violation && is_auditable(plan) && !may_be_known;
         let (stop, stopped) = mpsc::channel();
         let task = spawn_blocking(move || {
             let mut auditor = auditor?;
             while stopped.recv_timeout(READ_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 auditor.read_on();
-                if stops && let Some(description) = auditor.first_violation() {
+                if should_stop_run && let Some(description) = auditor.first_violation() {
                     // An auditor does not say which node it was.
                     stream.publish(Node(1), NodeEventKind::TraceViolation { description });
-                    stops = false;
+                    should_stop_run = false;
                 }
             }
             auditor.into_finding()

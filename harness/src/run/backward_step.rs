@@ -13,8 +13,8 @@ use std::collections::BTreeSet;
 pub(super) struct SteppedBack(Mutex<BTreeSet<Node>>);
 
 impl SteppedBack {
-    /// Returns the nodes that tolerate a kill, and whose current process may have had a deadline
-    /// at `time_ns` that the heal of one of `faults` delayed.
+    /// Returns the nodes that may still be stalled at `time_ns`, because the heal of one of
+    /// `faults` stepped back the clock of their current process. Omits those that tolerate no kill.
     pub(super) fn select(
         &self,
         faults: &[FaultReport],

@@ -26,7 +26,7 @@ const SUBSTITUTE_PERIOD: Duration = Duration::from_secs(5);
 /// The longest wait for the next poll of a node.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time after a change, or after a question about the nodes, for which they are polled quickly.
+/// The time for which the nodes are polled quickly after a change, or after a read of their status.
 const ATTENTION: Duration = Duration::from_millis(200);
 
 /// The latest status of every node.
@@ -43,11 +43,11 @@ pub(crate) struct ClusterView {
     /// One for each group that does not report its leader.
     substitutes: Vec<SubstituteLeader>,
     reports_leader: bool,
-    /// The nodes outside the group that `leader` means if no group is named.
+    /// The nodes outside the default group. [`ClusterView::leader`] ignores them.
     other_groups: Vec<Node>,
     /// The faults that wait for a status change or a log line.
     pub(super) traps: EventTraps,
-    /// The time of the last change or question.
+    /// The time of the last call of [`ClusterView::attend`].
     attended_at: Mutex<Option<Instant>>,
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
@@ -189,8 +189,8 @@ impl ClusterView {
         let nodes = views.iter().enumerate();
         let orphans = nodes.filter_map(|(node, view)| {
             let silent_ms = view.as_ref()?.report.silent_ms?;
-            let last = view.as_ref()?.report.last;
-            (u128::from(silent_ms) >= after.as_millis()).then_some((last, Reverse(node)))
+            let last_index = view.as_ref()?.report.last;
+            (u128::from(silent_ms) >= after.as_millis()).then_some((last_index, Reverse(node)))
         });
         let orphans: Vec<_> = orphans.collect();
         let successor = orphans.iter().max().map(|(_, Reverse(node))| *node);
@@ -205,11 +205,7 @@ impl ClusterView {
     /// Returns the latest status of `node` with all its fields.
     pub(super) fn status(&self, node: Node) -> Option<Status> {
         self.attend();
-        self.views
-            .lock()
-            .get(usize::from(node.0) - 1)
-            .cloned()
-            .flatten()
+        self.views.lock().get(index_of(node)).cloned().flatten()
     }
 
     /// Returns true if every node's status comes from a poll that started after `moment`.
@@ -222,15 +218,14 @@ impl ClusterView {
 
     /// Returns true if `node` has responded to a poll that started after `moment`.
     pub(super) fn has_responded_since(&self, node: Node, moment: Instant) -> bool {
-        self.responded_at.lock()[usize::from(node.0) - 1].is_some_and(|time| time > moment)
+        self.responded_at.lock()[index_of(node)].is_some_and(|time| time > moment)
     }
 
     /// Blocks until a poll of `node` that started after `moment` has ended. Returns false if that
     /// takes too long.
     pub(super) fn await_poll(&self, node: Node, moment: Instant) -> bool {
         self.attend();
-        let is_done =
-            || self.polled_at.lock()[usize::from(node.0) - 1].is_some_and(|time| time > moment);
+        let is_done = || self.polled_at.lock()[index_of(node)].is_some_and(|time| time > moment);
         while !is_done() && moment.elapsed() < POLL_TIMEOUT {
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -291,7 +286,7 @@ impl Observer for ClusterView {
         self.attend();
         self.clock_reports
             .lock()
-            .get(usize::from(node.0) - 1)
+            .get(index_of(node))
             .copied()
             .flatten()
     }
@@ -300,12 +295,12 @@ impl Observer for ClusterView {
         let views = self.views.lock();
         // If the target does not report its pid, trust the response: the previous process was seen
         // to exit.
-        let view = views[usize::from(node.0) - 1].as_ref();
-        view.is_some_and(|view| view.report.pid.is_none_or(|serves| serves == pid))
+        let view = views[index_of(node)].as_ref();
+        view.is_some_and(|view| view.report.pid.is_none_or(|reported| reported == pid))
     }
 
     fn serves_since(&self, node: Node, _pid: u32, since: Instant) -> bool {
-        let index = usize::from(node.0) - 1;
+        let index = index_of(node);
         // Read the time first. It is stored after the view, so the view is at least as recent.
         let is_fresh = self.polled_at.lock()[index].is_some_and(|polled_at| polled_at > since);
         is_fresh && self.views.lock()[index].is_some()
@@ -323,6 +318,10 @@ impl Observer for ClusterView {
     fn is_dead(&self) -> bool {
         self.dead.is_cancelled()
     }
+}
+
+fn index_of(node: Node) -> usize {
+    usize::from(node.0) - 1
 }
 
 fn node_at(index: usize) -> Node {

@@ -1,4 +1,8 @@
 //! Runs the test commands of an Antithesis set-up in their containers, and publishes how each ends.
+//!
+//! A template is a directory of executables. The prefix of a file's name says when it runs:
+//! `first_` at the start, drivers and `anytime_` under faults, and `eventually_` or `finally_` at
+//! the end.
 
 mod template;
 
@@ -63,13 +67,14 @@ impl Execution {
             .code()
             .or(status.signal().map(|signal| 128 + signal))
             .unwrap_or(1);
-        let since = self.exited.get_or_insert_with(Instant::now).elapsed();
+        let since_exit = self.exited.get_or_insert_with(Instant::now).elapsed();
         Ok(match code {
             0 => Some(CommandOutcome::Succeeded),
             _ if Running::of(&self.command.home) != Some(self.container) => {
                 Some(CommandOutcome::Interrupted)
             }
-            _ if [KILLED, NOT_RUNNING.into()].contains(&code) && since < EXIT_TIMEOUT => None,
+            // The container may be going down. Wait for that before blaming the command.
+            _ if [KILLED, NOT_RUNNING.into()].contains(&code) && since_exit < EXIT_TIMEOUT => None,
             code => Some(CommandOutcome::Failed { code }),
         })
     }
@@ -154,7 +159,8 @@ impl Composer {
         Ok(())
     }
 
-    /// Returns the kinds of command that may end the run.
+    /// Returns the kinds of command that may end the run. `finally_` requires that every command
+    /// ended by itself.
     pub(super) fn closing_kinds(&self) -> &'static [Kind] {
         if self.has_killed {
             &[Kind::Eventually]
@@ -186,6 +192,7 @@ impl Composer {
         Ok(())
     }
 
+    /// Concludes the commands that have ended.
     fn reap(&mut self) -> io::Result<()> {
         for mut execution in std::mem::take(&mut self.running) {
             match execution.outcome()? {
@@ -196,6 +203,7 @@ impl Composer {
         Ok(())
     }
 
+    /// Publishes the `outcome` of a command, and appends its output to the log.
     fn conclude(&mut self, mut execution: Execution, outcome: CommandOutcome) -> io::Result<()> {
         self.has_killed |= matches!(
             outcome,

@@ -33,8 +33,9 @@ impl LoadAwareClock {
         Deadline::new(start_ns, limit).has_passed(self)
     }
 
-    /// Lets the clock run for `length`. If the whole harness is suspended, a waiting thread may wake
-    /// before the monitor has recorded that, and must not count the suspension.
+    /// Lets the clock advance by at most `length` until the next call. After the whole harness was
+    /// suspended, a thread may check its deadline before the load monitor has recorded the gap.
+    /// This cap keeps it from counting the gap as working time.
     pub(super) fn run_for(&self, length: Duration) {
         *self.timer_due.lock() = Some(Time(self.now_ns() + nanos(length)));
     }

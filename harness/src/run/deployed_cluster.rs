@@ -199,8 +199,8 @@ impl DeployedCluster {
     }
 }
 
-/// Starts the spares, except for those that start when they are added to the cluster. All spares of
-/// episodes do, because they would idle for most of the run.
+/// Starts the spares that run from the beginning. A spare instead starts when it is added to the
+/// cluster if it joins without data, or if the plan has episodes, where it would mostly idle.
 fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunError> {
     for spare in Node::first(plan.processes()).skip(plan.cluster.nodes.into()) {
         if nodes.lifecycle(spare).joins_empty {
@@ -229,7 +229,9 @@ fn exit_handler(
     let cluster = cluster.clone();
     let topology = plan.topology();
     Box::new(move |death| {
-        if roster.get(death.node).is_none() {
+        // A node that is leaving or joining the cluster may exit.
+        let is_member = roster.get(death.node).is_none();
+        if is_member {
             let time = clock.now();
             let node = death.node;
             let death = NodeDeath { time, death };

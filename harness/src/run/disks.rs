@@ -77,17 +77,17 @@ impl DiskKind {
         let paths = data_directories(plan, directory)?;
         Ok(match self {
             DiskKind::Fuse => {
-                let points = plan.possible_faults().holds_disks().then(Arc::default);
+                let hold_points = plan.possible_faults().holds_disks().then(Arc::default);
                 let disks =
-                    FuseDisks::mount_with(sandbox, paths, plan.backends.directories, points)?;
+                    FuseDisks::mount_with(sandbox, paths, plan.backends.directories, hold_points)?;
                 let disks = disks.with_capacity(plan.disk_bytes());
                 let disks = Arc::new(match &clocks {
                     Some(clocks) => disks.with_clocks(clocks),
                     None => disks,
                 });
-                let shared = disks.clone();
+                let hook_disks = disks.clone();
                 let prepare = move |node, command: &mut Command| {
-                    shared.intercept_syncs(node, command, clocks.as_deref())
+                    hook_disks.intercept_syncs(node, command, clocks.as_deref())
                 };
                 (disks, Some(Arc::new(prepare)))
             }
@@ -97,8 +97,8 @@ impl DiskKind {
                     Some(clocks) => disks.with_clocks(clocks),
                     None => disks,
                 });
-                let shared = disks.clone();
-                let prepare = move |node, command: &mut Command| shared.filter(node, command);
+                let hook_disks = disks.clone();
+                let prepare = move |node, command: &mut Command| hook_disks.filter(node, command);
                 (disks, Some(Arc::new(prepare)))
             }
             DiskKind::Real(file_system) => {

@@ -54,8 +54,9 @@ impl InjectionContext {
         let plan = &self.plan;
         let fault_states = &FaultStates::of(self.plan.faults.scheduled());
         let sink = |event: FaultUpdate| {
-            // The verdict counts the faults for which no time was left.
-            if event.what != FaultPhase::Skipped || !stop.is_requested() {
+            // Faults for which no time was left are not announced. The verdict counts them.
+            let is_out_of_time = event.what == FaultPhase::Skipped && stop.is_requested();
+            if !is_out_of_time {
                 let notation = fault_states.notation(event.fault);
                 self.live.announce(&event, &notation);
             }
@@ -106,6 +107,7 @@ impl InjectionContext {
             return injector.run(schedule, &pacing);
         }
         if let Some(disks) = &self.backends.disks {
+            // Take the checkpoint to which a step may restore a disk.
             disks.remember();
         }
         let runner = StepRunner {
@@ -133,20 +135,21 @@ impl Injection {
             records,
             ended: ended.clone(),
         };
-        // The receiver is dropped only if the run has already failed.
-        let inject = move || {
+        let work = move || {
             let announce = |node| context.live.announce_revival(node);
             let inject = || {
                 let run = context.inject(&stop, &ended);
-                // A schedule's last fault may end long before its phase does.
+                // Keep restarting crashed nodes until the phase ends, which may be long after the
+                // last fault.
                 let _ = awaited.recv();
                 run
             };
             let run = (context.cluster.revival).during(&*context.nodes, &announce, inject);
+            // The receiver is dropped only if the run has already failed.
             drop(sender.send(run));
         };
         let name = "nemesis".to_owned();
-        let thread = std::thread::Builder::new().name(name.clone()).spawn(inject);
+        let thread = std::thread::Builder::new().name(name.clone()).spawn(work);
         thread.map_err(|source| RunError::Thread { name, source })?;
         Ok(injection)
     }

@@ -52,8 +52,8 @@ pub(crate) async fn inspect(
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let start = setting.clock.now();
     let has_cas = plan.capabilities().has_cas;
-    let requests = plan.request_settings();
-    let has_declared = !plan.faults.scheduled().is_empty();
+    let request_settings = plan.request_settings();
+    let has_declared_faults = !plan.faults.scheduled().is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);
@@ -65,12 +65,19 @@ pub(crate) async fn inspect(
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
-    run_examples(&*setting.parts.target, node, has_cas, requests, report).await?;
+    run_examples(
+        &*setting.parts.target,
+        node,
+        has_cas,
+        request_settings,
+        report,
+    )
+    .await?;
     let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
     report(status_result(&*setting.parts.target, status.as_ref()));
     if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
-        broken::inspect(target, node, has_cas, requests, &*network, report).await?;
+        broken::inspect(target, node, has_cas, request_settings, &*network, report).await?;
     } else {
         let (name, reason) = if setting.site.has_local_nodes() {
             ("broken connections", "that needs namespaces")
@@ -82,7 +89,7 @@ pub(crate) async fn inspect(
             result: Ok(format!("not tested, because {reason}")),
         });
     }
-    if has_declared {
+    if has_declared_faults {
         runner.await_members().await?;
         let run = runner.inject(Arc::default())?.finish().await?;
         setting.declaration_error.check()?;
@@ -148,14 +155,16 @@ fn examples(
 }
 
 fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
+    let is_mix = false;
     RequestContext {
         is_custom: false,
         process: 0,
-        is_on_lists: is_on_lists(workload, false, request),
+        is_on_lists: is_on_lists(workload, is_mix, request),
     }
 }
 
-/// Runs `request` and compares its result with `expected`.
+/// Runs `request` and compares its result with `expected`. The inner result is that of the test.
+/// The outer error means that a client could not be created.
 async fn run_example(
     target: &dyn Target,
     node: SocketAddr,

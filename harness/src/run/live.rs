@@ -51,6 +51,7 @@ struct LiveState {
     planned: Duration,
     phase: &'static str,
     ended: bool,
+    /// The time of the previous status line, and the `ok`, `fail` and `info` counts at that time.
     last: (Instant, [u64; 3]),
 }
 
@@ -85,8 +86,10 @@ impl Live {
     /// Starts showing the status line. The workers will run for the `planned` time or, if that is
     /// zero, for a number of `episodes`.
     pub(super) fn begin(self: &Arc<Self>, planned: Duration, episodes: usize) {
-        let length = Some(millis(planned)).filter(|ms| *ms > 0);
-        self.bar.set_length(length.unwrap_or(episodes as u64));
+        self.bar.set_length(match millis(planned) {
+            0 => episodes as u64,
+            planned_ms => planned_ms,
+        });
         {
             let mut state = self.state.lock();
             state.start = Instant::now();
@@ -148,7 +151,7 @@ impl Live {
         }
     }
 
-    /// Logs the end of an episode of a plan that has `count`.
+    /// Logs the end of one of the plan's `count` episodes.
     pub(super) fn announce_episode(&self, record: &EpisodeRecord, count: usize) {
         let number = record.number;
         let theme = &record.theme;

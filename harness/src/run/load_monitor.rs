@@ -25,10 +25,10 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// A function that returns the CPU times that were accumulated since its previous call.
 pub(crate) type CpuMeter = Box<dyn FnMut() -> CpuTime + Send>;
 
-/// Returns a meter of the processes whose id `counts` accepts.
-pub(super) fn meter_of(counts: impl Fn(i32) -> bool + Send + 'static) -> CpuMeter {
+/// Returns a meter of the processes whose id `is_measured` accepts.
+pub(super) fn meter_of(is_measured: impl Fn(i32) -> bool + Send + 'static) -> CpuMeter {
     let mut times = ThreadCpuTimes::default();
-    Box::new(move || times.sample(Path::new("/proc"), &counts))
+    Box::new(move || times.sample(Path::new("/proc"), &is_measured))
 }
 
 /// Returns a meter of this process alone.
@@ -109,10 +109,10 @@ struct ThreadCpuTimes {
 impl ThreadCpuTimes {
     /// Returns the CPU times that the processes under `proc` accumulated since the previous call.
     /// Returns zero if the kernel keeps no scheduler statistics.
-    fn sample(&mut self, proc: &Path, counts: &dyn Fn(i32) -> bool) -> CpuTime {
+    fn sample(&mut self, proc: &Path, is_measured: &dyn Fn(i32) -> bool) -> CpuTime {
         let mut all = CpuTime::default();
         let mut known = BTreeMap::new();
-        for process in entries(proc).filter(|path| pid_of(path).is_some_and(counts)) {
+        for process in entries(proc).filter(|path| pid_of(path).is_some_and(is_measured)) {
             for thread in entries(&process.join("task")) {
                 let text = fs::read_to_string(thread.join("schedstat"));
                 let Some(now) = text.ok().as_deref().and_then(parse) else {

@@ -22,6 +22,8 @@ pub(super) struct Mortality {
 }
 
 impl Mortality {
+    /// Updates the provisional report of `fault`, so that an exit can be judged by the rules of the
+    /// verdict while the fault is still active. Fields that `update` lacks get placeholders.
     pub(super) fn observe(&mut self, update: &FaultUpdate, fault: FaultSpec) {
         use FaultPhase::{Healed, NoEffect, Skipped};
         if !fault.may_stop_nodes() {
@@ -53,12 +55,13 @@ impl Mortality {
     /// Returns true unless the verdict is certain to count `symptom`. Which processes hit a fault
     /// is known only once it has ended, so this assumes that the one in question did.
     pub(super) fn may_excuse(&mut self, symptom: Symptom<'_>, time: Time) -> bool {
-        let process = match symptom {
+        let (node, pid) = match symptom {
             Symptom::Exit(exit) => (exit.node, exit.pid),
+            // An error names no process, so the pid is a placeholder.
             Symptom::Error(node) => (node, 0),
         };
         self.faults.values_mut().any(|fault| {
-            fault.met_by = Vec::from_iter(fault.nodes.contains(&process.0).then_some(process));
+            fault.met_by = Vec::from_iter(fault.nodes.contains(&node).then_some((node, pid)));
             symptom.is_excused_by(fault, time)
         })
     }
@@ -82,6 +85,7 @@ impl Mortality {
 
     /// Returns true if the remaining nodes of `topology` cannot serve, even with `spares` more.
     pub(super) fn is_fatal(&self, topology: &Topology, spares: usize) -> bool {
+        // Each spare makes up for one dead node.
         let down = BTreeSet::from_iter(self.dead.iter().copied().skip(spares));
         !down.is_empty() && !topology.is_available(&down, &BTreeSet::new())
     }

@@ -114,6 +114,14 @@ impl ClusterObservers {
     }
 }
 
+/// The part of a node's status whose changes are published.
+#[derive(Clone, PartialEq)]
+struct RoleState {
+    role: String,
+    term: u64,
+    leads: bool,
+}
+
 /// Polls one node from a thread inside its namespace.
 struct NodeObserver {
     node: Node,
@@ -142,14 +150,14 @@ struct NodeObserver {
 impl NodeObserver {
     async fn run(mut self, stop: &CancellationToken) {
         let index = usize::from(self.node.0) - 1;
-        let mut last = None;
-        let mut entered = self.namespace.renewals();
+        let mut last_published = None;
+        let mut renewals_at_entry = self.namespace.renewals();
         let cluster = self.cluster.clone();
         while !stop.is_cancelled() {
             // A power loss replaces the namespace. If entering it fails, the next poll retries.
             let renewals = self.namespace.renewals();
-            if renewals != entered && self.namespace.enter().is_ok() {
-                entered = renewals;
+            if renewals != renewals_at_entry && self.namespace.enter().is_ok() {
+                renewals_at_entry = renewals;
             }
             let polled_at = Instant::now();
             let requested_at = self.clock.now();
@@ -168,11 +176,16 @@ impl NodeObserver {
             };
             let view = status.as_ref().map(|status| &status.report);
             self.record_clock(index, requested_at, view.and_then(|view| view.ahead));
-            let observed = view.map(|view| (view.role.clone(), view.term, view.leads));
+            let observed = view.map(|view| RoleState {
+                role: view.role.clone(),
+                term: view.term,
+                leads: view.leads,
+            });
+            let has_responded = observed.is_some();
             cluster.update(index, polled_at, status);
-            if last.as_ref() != Some(&observed) {
-                self.publish_change(last.flatten(), observed.clone());
-                last = Some(observed);
+            if last_published.as_ref() != Some(&observed) {
+                self.publish_change(last_published.flatten(), observed.clone());
+                last_published = Some(observed);
             }
             if let Some(after) = self.promote_after
                 && self.cluster.is_successor(index, after)
@@ -185,7 +198,7 @@ impl NodeObserver {
                 self.record(role, None);
             }
             tokio::select! {
-                () = tokio::time::sleep(self.next_interval(matches!(last, Some(Some(_))))) => {}
+                () = tokio::time::sleep(self.next_interval(has_responded)) => {}
                 () = cluster.wake.notified() => {}
                 () = stop.cancelled() => {}
             }
@@ -197,12 +210,11 @@ impl NodeObserver {
         let cluster = &self.cluster;
         let has_leader = !cluster.reports_leader() || cluster.leader().is_some();
         // Digests are compared only if two nodes are seen at the same index.
-        let is_needed = self.promote_after.is_some() || self.last_digest.is_some();
+        let needs_quick_polls = self.promote_after.is_some() || self.last_digest.is_some();
+        let is_steady = has_responded && has_leader && !needs_quick_polls;
         if cluster.traps.awaits_status() {
             self.interval.min(TRIGGER_INTERVAL)
-        } else if self.nodes.is_unused_spare(self.node) && cluster.is_at_rest()
-            || has_responded && has_leader && !is_needed && cluster.is_at_rest()
-        {
+        } else if (self.nodes.is_unused_spare(self.node) || is_steady) && cluster.is_at_rest() {
             self.interval.max(REST_INTERVAL)
         } else {
             self.interval
@@ -210,20 +222,25 @@ impl NodeObserver {
     }
 
     /// Reports a change of the node's role, term and leadership. `None` means no response.
-    fn publish_change(&self, old: Option<(String, u64, bool)>, new: Option<(String, u64, bool)>) {
-        let silent = || ("silent".to_owned(), 0, false);
-        let term = new.as_ref().map(|(_, term, _)| *term);
-        let ((old_role, old_term, led), (role, _, leads)) =
-            (old.unwrap_or_else(silent), new.unwrap_or_else(silent));
+    fn publish_change(&self, old: Option<RoleState>, new: Option<RoleState>) {
+        let silent = || RoleState {
+            role: "silent".to_owned(),
+            term: 0,
+            leads: false,
+        };
+        let term = new.as_ref().map(|state| state.term);
+        let old = old.unwrap_or_else(silent);
+        let new = new.unwrap_or_else(silent);
         let traps = &self.cluster.traps;
-        if leads && (!led || term != Some(old_term)) {
+        let already_led = old.leads && old.term == new.term;
+        if new.leads && !already_led {
             traps.publish(self.node, &Occurrence::NewLeader);
         }
-        if role != old_role {
-            traps.publish(self.node, &Occurrence::Role(role.clone()));
+        if new.role != old.role {
+            traps.publish(self.node, &Occurrence::Role(new.role.clone()));
         }
         self.cluster.attend();
-        self.record(role, term);
+        self.record(new.role, term);
     }
 
     /// Returns the node's status, if it is ready and responds. Compares its digest with others.
@@ -236,12 +253,12 @@ impl NodeObserver {
             State::Ended { .. } | State::Died(_) => None,
         };
         if pid != self.ready_pid && tasks.has(node, &Task::Ready) {
-            pid?;
+            let new_pid = pid?;
             if tasks.run(node, &Task::Ready)?.is_err() {
                 tokio::time::sleep(READY_INTERVAL).await;
                 return None;
             }
-            self.ready_pid = pid;
+            self.ready_pid = Some(new_pid);
         }
         let invalid = |problem| {
             tasks
@@ -281,13 +298,13 @@ impl NodeObserver {
             return;
         };
         // The injector reports read errors. Here they only leave a gap in the readings.
-        let set = clocks.read(self.node).ok().flatten();
-        if set.is_some() || ahead.is_some() {
+        let injected = clocks.read(self.node).ok().flatten();
+        if injected.is_some() || ahead.is_some() {
             lines.record(ClockReading {
                 time: requested_at,
                 node: self.node.to_string(),
-                pid: set.map(|reading| reading.pid),
-                set_ns: set.map(|reading| reading.ahead_ns),
+                pid: injected.map(|reading| reading.pid),
+                set_ns: injected.map(|reading| reading.ahead_ns),
                 reported_ns: ahead.map(|ahead| ahead.ns),
             });
         }

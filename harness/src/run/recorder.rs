@@ -63,23 +63,25 @@ pub(crate) fn record<T: Serialize + Send + 'static>(
 pub(crate) fn record_history(
     directory: &RunDirectory,
 ) -> Result<Recording<Event, u64>, StoreError> {
-    let number = |event: &mut Event, index| event.index = index;
-    start(directory, "history.jsonl", number, |count, _| *count += 1)
+    let set_index = |event: &mut Event, index| event.index = index;
+    start(directory, "history.jsonl", set_index, |count, _| {
+        *count += 1
+    })
 }
 
-/// Starts recording to the file `name`. `number` assigns each line its index before it is written,
+/// Starts recording to the file `name`. `set_index` numbers each line before it is written,
 /// and `keep` adds it to the accumulator afterward.
 fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
     directory: &RunDirectory,
     name: &'static str,
-    number: fn(&mut T, u64),
+    set_index: fn(&mut T, u64),
     keep: fn(&mut K, T),
 ) -> Result<Recording<T, K>, StoreError> {
     let path = directory.file(name);
     let file = File::create(&path).map_err(directory.error_context("create", &path))?;
     let (lines, received) = channel();
     let directory_handle = directory.clone();
-    let writer = move || match write_lines(file, &received, number, keep) {
+    let writer = move || match write_lines(file, &received, set_index, keep) {
         Ok(kept) => Some(kept),
         Err(error) => {
             let error =
@@ -102,7 +104,7 @@ fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
 fn write_lines<T: Serialize, K: Default>(
     file: File,
     lines: &Receiver<T>,
-    number: fn(&mut T, u64),
+    set_index: fn(&mut T, u64),
     keep: fn(&mut K, T),
 ) -> io::Result<K> {
     let mut out = BufWriter::new(file);
@@ -116,7 +118,7 @@ fn write_lines<T: Serialize, K: Default>(
         }
         match lines.recv_timeout(FLUSH_INTERVAL) {
             Ok(mut line) => {
-                number(&mut line, written);
+                set_index(&mut line, written);
                 written += 1;
                 serde_json::to_writer(&mut out, &line)?;
                 out.write_all(b"\n")?;

@@ -26,7 +26,7 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
     }
     if let Some(result) = missing {
         let case = format!("classname=\"ordeal.{name}\" name=\"missing runs\"");
-        let reason = view.left.as_deref().unwrap_or_default();
+        let reason = view.incomplete_reason.as_deref().unwrap_or_default();
         out += &testcase(&case, result, ["missing", reason, ""]);
     }
     document(&totals, &format!("name=\"ordeal {name}\" {totals}"), &out)

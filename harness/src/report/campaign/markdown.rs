@@ -18,8 +18,8 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     for (label, text) in view.subjects() {
         let _ = writeln!(out, "\n> {label} {}", escaped(&text));
     }
-    if let Some(left) = &view.left {
-        let _ = writeln!(out, "\nIncomplete: {}.", escaped(left));
+    if let Some(reason) = &view.incomplete_reason {
+        let _ = writeln!(out, "\nIncomplete: {}.", escaped(reason));
     }
     for group in &view.summary.groups {
         let runs = counted(group.runs.len(), "run");

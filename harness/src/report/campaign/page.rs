@@ -25,8 +25,8 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }
             h1 { span.word { (word) } " " span.sentence { (sentence) } }
             @for (label, text) in view.subjects() { p.run { (label) " " (text) } }
-            @if let Some(left) = &view.left {
-                p.defects { "Incomplete: " (left) "." }
+            @if let Some(reason) = &view.incomplete_reason {
+                p.defects { "Incomplete: " (reason) "." }
             }
         }
         main {

@@ -30,8 +30,8 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     for (label, text) in view.subjects() {
         let _ = writeln!(out, "{label} {}", printable::line(&text));
     }
-    if let Some(left) = &view.left {
-        let _ = writeln!(out, "incomplete: {}", printable::line(left));
+    if let Some(reason) = &view.incomplete_reason {
+        let _ = writeln!(out, "incomplete: {}", printable::line(reason));
     }
     for (name, share) in view.events() {
         let _ = writeln!(out, "reached in {share}: {}", printable::line(name));
@@ -40,15 +40,15 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
         let _ = writeln!(out, "{pairs}; the report lists them");
     }
     for group in &view.summary.groups {
-        let first = &group.runs[0];
+        let shortest = &group.runs[0];
         let _ = writeln!(out, "\n{}", printable::line(&view.heading(group)));
         for line in view.details(group) {
             let _ = writeln!(out, "  {}", printable::line(&line));
         }
         let runs = counted(group.runs.len(), "run");
-        let took = length_ms(first.took_ms);
-        let _ = writeln!(out, "  {runs}; the shortest is {} ({took})", first.case);
-        if let Some(report) = report_of(first) {
+        let took = length_ms(shortest.took_ms);
+        let _ = writeln!(out, "  {runs}; the shortest is {} ({took})", shortest.case);
+        if let Some(report) = report_of(shortest) {
             let _ = writeln!(out, "  {}", printable::line(&report));
         }
     }

@@ -19,14 +19,14 @@ pub(crate) fn comparison(one: &ListedRun, other: &ListedRun) -> String {
             h1 { span.sentence { "Comparison of two runs" } }
         }
         main {
-            section { (rows(both, &entries, false)) }
+            section { (rows(both, &entries, Shown::All)) }
             section {
                 h2 { "Differences between the plans" }
-                (rows(both, &plans, true))
+                (rows(both, &plans, Shown::Differing))
             }
             section {
                 h2 { "Differences between the environments" }
-                (rows(both, &facts, true))
+                (rows(both, &facts, Shown::Differing))
             }
             section.reports {
                 @for run in both {
@@ -43,9 +43,15 @@ pub(crate) fn comparison(one: &ListedRun, other: &ListedRun) -> String {
 
 type ComparedValues = BTreeMap<String, String>;
 
-/// Renders one row per name and highlights rows whose values differ. If `only_differing` is set,
-/// the other rows are omitted.
-fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], only_differing: bool) -> Markup {
+/// The rows that a table includes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shown {
+    All,
+    Differing,
+}
+
+/// Renders one row per name, and highlights the rows whose values differ.
+fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], shown: Shown) -> Markup {
     let names: BTreeSet<&String> = entries.iter().flat_map(BTreeMap::keys).collect();
     let lines = names.into_iter().filter_map(|name| {
         let [one, other] = entries
@@ -53,11 +59,11 @@ fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], only_differing: bo
             .map(|values| values.get(name).map(String::as_str));
         let class = if one == other { "" } else { "differs" };
         let row = cells![name, one.unwrap_or("–"), other.unwrap_or("–")];
-        (!only_differing || one != other).then_some(TableRow { class, ..row })
+        (shown == Shown::All || one != other).then_some(TableRow { class, ..row })
     });
     let lines = Vec::from_iter(lines);
     html! {
-        @if !only_differing { p { (title(runs[0])) " and " (title(runs[1])) } }
+        @if shown == Shown::All { p { (title(runs[0])) " and " (title(runs[1])) } }
         @if lines.is_empty() { p { "None." } }
         @else { (table(&["", runs[0].name(), runs[1].name()], lines)) }
     }

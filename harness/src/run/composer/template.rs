@@ -101,7 +101,7 @@ impl Template {
     }
 
     fn new(commands: Vec<TestCommand>, mut rng: ChaCha8Rng) -> Self {
-        let of = |kinds: &[Kind]| {
+        let of_kinds = |kinds: &[Kind]| {
             Vec::from_iter(
                 commands
                     .iter()
@@ -110,11 +110,11 @@ impl Template {
             )
         };
         // The drivers are either one singleton, or all parallel and serial commands.
-        let singletons = of(&[Kind::Singleton])
+        let singletons = of_kinds(&[Kind::Singleton])
             .into_iter()
             .map(|command| vec![command]);
         let mut alternatives = Vec::from_iter(singletons);
-        let others = of(&[Kind::Parallel, Kind::Serial]);
+        let others = of_kinds(&[Kind::Parallel, Kind::Serial]);
         if !others.is_empty() {
             alternatives.push(others);
         }
@@ -150,13 +150,15 @@ impl Template {
         parallel: usize,
         is_up: &dyn Fn(&TestCommand) -> bool,
     ) -> Option<TestCommand> {
-        let drivers = Vec::from_iter(running.iter().filter(|kind| **kind != Kind::Anytime));
+        let running_drivers = Vec::from_iter(running.iter().filter(|kind| **kind != Kind::Anytime));
         let waiting = self.waiting.take().filter(is_up);
         self.waiting = waiting.or_else(|| self.drivers.choose(&mut self.rng).cloned());
         let can_start = |driver: &TestCommand| {
             let is_parallel = |kind: &Kind| *kind == Kind::Parallel;
-            let can_join = is_parallel(&driver.kind) && drivers.iter().copied().all(is_parallel);
-            is_up(driver) && (drivers.is_empty() || can_join && drivers.len() < parallel)
+            let can_join =
+                is_parallel(&driver.kind) && running_drivers.iter().copied().all(is_parallel);
+            let has_room = running_drivers.len() < parallel;
+            is_up(driver) && (running_drivers.is_empty() || (can_join && has_room))
         };
         let driver = self.waiting.clone().filter(can_start);
         let anytime = self.choose(&[Kind::Anytime]).filter(is_up);

@@ -46,13 +46,14 @@ impl Administration {
             return Err(message);
         }
         let mut leaders = self.leaders.lock();
-        if report.leads && leaders.0.replace(node) != Some(node) {
-            leaders.1 += 1;
+        let (last_leader, leader_count) = &mut *leaders;
+        if report.leads && last_leader.replace(node) != Some(node) {
+            *leader_count += 1;
         }
         Ok(NodeStatus {
             leads: report.leads,
             term: if report.term == 0 {
-                leaders.1
+                *leader_count
             } else {
                 report.term
             },
@@ -87,8 +88,9 @@ impl Administration {
                 Some(Standing::Starting(since)) => since,
             };
             self.roster.set(node, Some(Standing::Starting(since)));
-            status.is_settled &=
-                !status.voters.contains(&node) || since.elapsed() >= self.start_timeout;
+            if status.voters.contains(&node) && since.elapsed() < self.start_timeout {
+                status.is_settled = false;
+            }
         }
         Ok(())
     }
@@ -121,7 +123,7 @@ impl Administration {
     }
 
     /// Starts the spares that `command` adds, if they wait to be added and have not run yet.
-    fn start_spares(&self, at: Node, command: &AdminCommand) -> Result<(), AdminError> {
+    fn start_spares(&self, recipient: Node, command: &AdminCommand) -> Result<(), AdminError> {
         let added = match command {
             AdminCommand::AddLearner(node) => &BTreeSet::from([*node]),
             AdminCommand::Change(voters) => voters,
@@ -135,15 +137,15 @@ impl Administration {
             .filter(is_waiting)
             .try_for_each(|spare| self.nodes.start(*spare).map(drop));
         started.map_err(|error| AdminError::Refused {
-            node: at,
+            node: recipient,
             order: command.to_string(),
             why: error.to_string(),
         })
     }
 
     /// Returns the situation in which `command` puts each node that joins without data.
-    fn transitions(&self, at: Node, command: &AdminCommand) -> Vec<(Node, Standing)> {
-        let status = self.nodes.tasks.cluster.status(at);
+    fn transitions(&self, recipient: Node, command: &AdminCommand) -> Vec<(Node, Standing)> {
+        let status = self.nodes.tasks.cluster.status(recipient);
         let members = status.and_then(|status| status.members).unwrap_or_default();
         let mut changed = transitions(command, &members, |node| self.roster.get(node));
         changed.retain(|(node, _)| self.nodes.lifecycle(*node).joins_empty);
@@ -154,9 +156,9 @@ impl Administration {
 impl Admin for Administration {
     fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
         self.start_spares(node, command)?;
-        let mut before = Vec::new();
+        let mut old_standings = Vec::new();
         for (subject, next) in self.transitions(node, command) {
-            before.push((subject, self.roster.get(subject)));
+            old_standings.push((subject, self.roster.get(subject)));
             self.roster.set(subject, Some(next));
         }
         let tasks = &self.nodes.tasks;
@@ -168,6 +170,7 @@ impl Admin for Administration {
             tasks.cluster.await_poll(node, Instant::now());
         }
         let order = command.to_string();
+        // If the target declares no command that adds a node, the node adds itself when it starts.
         if let (None, AdminCommand::AddLearner(member)) = (&result, command)
             && self.nodes.lifecycle(*member).joins_empty
         {
@@ -183,9 +186,9 @@ impl Admin for Administration {
             None => "the target does not declare this operation".to_owned(),
         };
         // An earlier attempt may have added the node, so only a removal is taken back.
-        for (subject, before) in before {
+        for (subject, standing) in old_standings {
             if self.roster.get(subject) == Some(Standing::Outside) {
-                self.roster.set(subject, before);
+                self.roster.set(subject, standing);
             }
         }
         Err(AdminError::Refused { node, order, why })

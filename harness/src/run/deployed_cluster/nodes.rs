@@ -1,5 +1,7 @@
 //! Starts nodes with the command that their situation requires: as founders after an outage, as new
 //! members, or in another version.
+//!
+//! The founder of a group is the node that starts it anew, and that the other members join.
 
 use crate::external::concurrently;
 use crate::run::deployment::{Deployment, StepResult, UndoRecorder};
@@ -92,7 +94,8 @@ impl Nodes {
         matches!(self.state(node), State::Died(_))
     }
 
-    /// Runs the recovery step for all `members`, which are down. Returns the next founder.
+    /// Runs the recovery step for all `members`, which are down. It prints a position for each, and
+    /// the first node with the highest one is returned as the next founder.
     fn recover(&self, members: &[Node]) -> Result<Node, String> {
         let position = |node: Node| {
             let Some(output) = self.tasks.run(node, &Task::Recover) else {
@@ -126,7 +129,8 @@ impl Nodes {
     }
 }
 
-/// Implements methods of [`Lifecycle`] by calling those of `self.processes`.
+/// Implements methods of [`Lifecycle`] by calling those of `self.processes`. For example, `kill()
+/// -> R;` becomes `fn kill(&self, node: Node) -> R { self.processes.kill(node) }`.
 macro_rules! delegate {
     ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
         fn $name(&self, node: Node, $($argument: $type),*) -> $result {
@@ -153,6 +157,7 @@ impl Lifecycle for Nodes {
                 .iter()
                 .any(|member| self.tasks.cluster.has_responded_since(*member, since))
         };
+        // Once the group has responded, it needs no founder until all of it is down again.
         founder.take_if(|(_, since)| has_responded(*since));
         let is_down =
             |node: &Node| matches!(self.state(*node), State::Ended { .. } | State::Died(_));

@@ -62,11 +62,13 @@ impl AssertionReader {
         let records = &mut self.records;
         if let Some(output) = &self.output {
             for (writer, bytes) in output.writes.try_iter() {
-                let source = format!("the output of thread {}", writer.1);
+                let (_, thread) = writer;
+                let source = format!("the output of thread {thread}");
                 let lines = self.unfinished.entry(writer).or_default();
                 lines.push(&bytes, |line| records.add(&source, line));
             }
         }
+        // A complete record counts even if no newline has followed it.
         self.unfinished.retain(|(_, thread), lines| {
             if let Some(last) = lines.take_json() {
                 records.add(&format!("the output of thread {thread}"), &last);
@@ -137,19 +139,21 @@ impl Records {
         if record.antithesis_setup["status"] == "complete" {
             self.new.push(Ok(NodeEventKind::SetupComplete));
         }
-        if let Some(one) = record.antithesis_assert {
-            // Every start of a process repeats the declarations.
-            let source = if one.hit { source } else { "" }.to_owned();
+        if let Some(assertion) = record.antithesis_assert {
+            // A record without `hit` only declares an assertion. Every process repeats those, so
+            // their source is left out of the key.
+            let source = if assertion.hit { source } else { "" }.to_owned();
             let key = (
                 source,
-                one.assert_type,
-                one.message.clone(),
-                one.hit,
-                one.condition,
+                assertion.assert_type,
+                assertion.message.clone(),
+                assertion.hit,
+                assertion.condition,
             );
             let is_new = self.seen.insert(key);
-            self.new
-                .extend(is_new.then_some(Ok(NodeEventKind::Assertion(one))));
+            if is_new {
+                self.new.push(Ok(NodeEventKind::Assertion(assertion)));
+            }
         }
     }
 }

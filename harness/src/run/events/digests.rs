@@ -28,17 +28,18 @@ impl Digests {
         index: u64,
         digest: &str,
     ) -> Option<NodeEventKind> {
-        let first = self.first.entry(group.to_owned()).or_default();
-        if first.len() > INDEXES_MAX {
-            first.pop_first();
+        let by_index = self.first.entry(group.to_owned()).or_default();
+        if by_index.len() > INDEXES_MAX {
+            by_index.pop_first();
         }
-        let (other, other_digest) = first
+        let (other, other_digest) = by_index
             .entry(index)
             .or_insert_with(|| (node, digest.to_owned()));
         if *other != node {
             self.compared += 1;
         }
-        (other_digest != digest && self.diverged.insert(node)).then(|| NodeEventKind::Divergence {
+        let is_new_divergence = other_digest != digest && self.diverged.insert(node);
+        is_new_divergence.then(|| NodeEventKind::Divergence {
             index,
             digest: digest.to_owned(),
             other: *other,

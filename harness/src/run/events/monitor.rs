@@ -133,6 +133,16 @@ fn has_log_trigger(plan: &Plan) -> bool {
     })
 }
 
+/// The pattern that a line matched. Each has its own limit of [`MATCHES_MAX`] events.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum PatternId {
+    Failure {
+        is_sanitizer: bool,
+    },
+    /// An index into [`Patterns::events`].
+    Event(usize),
+}
+
 /// The compiled form of [`Logs`].
 struct Patterns {
     sanitizer: Regex,
@@ -156,29 +166,29 @@ impl Patterns {
         }
     }
 
-    /// Returns the events for `line`, each with the number of its pattern.
-    fn matches(&self, line: &str) -> Vec<(usize, NodeEventKind)> {
+    /// Returns the events for `line`, each with its pattern.
+    fn matches(&self, line: &str) -> Vec<(PatternId, NodeEventKind)> {
         let any = |patterns: &[Regex]| patterns.iter().any(|pattern| pattern.is_match(line));
-        let kept = || line.trim().chars().take(LINE_CHARS_MAX).collect();
+        let excerpt = || line.trim().chars().take(LINE_CHARS_MAX).collect();
         let is_sanitizer =
             SANITIZER_PARTS.iter().any(|part| line.contains(part)) && self.sanitizer.is_match(line);
         let mut found = Vec::new();
         if (is_sanitizer || any(&self.fail)) && !any(&self.ignore) {
             found.push((
-                is_sanitizer.into(),
+                PatternId::Failure { is_sanitizer },
                 NodeEventKind::LogFailure {
-                    line: kept(),
+                    line: excerpt(),
                     is_sanitizer,
                 },
             ));
         }
-        for (number, (name, pattern)) in (2..).zip(&self.events) {
+        for (index, (name, pattern)) in self.events.iter().enumerate() {
             if pattern.is_match(line) {
                 found.push((
-                    number,
+                    PatternId::Event(index),
                     NodeEventKind::LogEvent {
                         name: name.clone(),
-                        line: kept(),
+                        line: excerpt(),
                     },
                 ));
             }
@@ -195,7 +205,7 @@ struct NodeReader {
     /// The live log, if it shows the node's output.
     echo: Option<Arc<Live>>,
     /// The number of matches of each pattern.
-    matches: BTreeMap<usize, u32>,
+    matches: BTreeMap<PatternId, u32>,
     assertions: AssertionReader,
 }
 
@@ -221,7 +231,8 @@ impl NodeReader {
                 }
                 let count = self.matches.entry(pattern).or_default();
                 // A fault may excuse all earlier failures, so each read still reports one.
-                if *count < MATCHES_MAX || event.is_violation() && !has_failed {
+                let is_first_failure = event.is_violation() && !has_failed;
+                if *count < MATCHES_MAX || is_first_failure {
                     has_failed |= event.is_violation();
                     *count = count.saturating_add(1);
                     stream.publish(self.node, event);

@@ -51,7 +51,7 @@ impl Lines {
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     offset: u64,
-    /// The bytes before `offset`.
+    /// Up to [`COMPARED_BYTES`] bytes before `offset`, as they were read.
     last: Vec<u8>,
     modified: Option<SystemTime>,
     pub(super) lines: Lines,
@@ -72,7 +72,8 @@ impl Tail {
         let mut buffer = vec![0; 64 << 10];
         let before = &mut buffer[..self.last.len()];
         let read = file.read_exact_at(before, self.offset - self.last.len() as u64);
-        if read.is_err() || *before != self.last {
+        let was_rewritten = read.is_err() || *before != self.last;
+        if was_rewritten {
             *self = Tail::default();
         }
         while self.offset < metadata.len()

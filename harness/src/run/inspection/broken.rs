@@ -67,7 +67,11 @@ pub(super) async fn inspect(
         context: RequestContext::default(),
     };
     let namespace = client_namespace.clone();
-    let work = async move || clients.all(&operations, &namespace, nodes, &sender).await;
+    let work = async move || {
+        clients
+            .test_all(&operations, &namespace, nodes, &sender)
+            .await
+    };
     let clients = spawn_inside(&client_namespace, "clients", work)?;
     while let Some(result) = results.recv().await {
         report(result);
@@ -137,7 +141,7 @@ struct DisruptedWrite {
 }
 
 impl DisruptedClients {
-    async fn all(
+    async fn test_all(
         mut self,
         operations: &[DisruptedOperation],
         namespace: &Namespace,
@@ -153,7 +157,7 @@ impl DisruptedClients {
             self.test_refused(operations).await?,
         );
         let listeners = listeners(namespace, nodes)?;
-        let relay = self.outside.spawn(async { Relay::before(listeners) });
+        let relay = self.outside.spawn(async { Relay::start(listeners) });
         let relay = relay.await.expect("adopting sockets does not panic")?;
         for operation in operations {
             for (name, direction) in [
@@ -176,7 +180,7 @@ impl DisruptedClients {
         for operation in operations {
             let mut client = self.target.connect(self.node, REQUEST_TIMEOUT).await?;
             client.set_context(operation.context);
-            let write = self.next(operation);
+            let write = self.next_write(operation);
             let before = self.undisturbed(&write.before).await?;
             let reply = invoke_within(&mut *client, &write.request, REQUEST_TIMEOUT).await;
             let disrupted = DisruptedWrite {
@@ -223,10 +227,10 @@ impl DisruptedClients {
         direction: Direction,
     ) -> Result<Result<String, String>, ClientError> {
         let mut points = 0;
-        for after in 0..PARTS_MAX {
-            let cut = Disruption::Cut(direction, after);
+        for forwarded_parts in 0..PARTS_MAX {
+            let cut = Disruption::Cut(direction, forwarded_parts);
             let Some(disrupted) = self
-                .disrupted(relay, operation, REQUEST_TIMEOUT, cut)
+                .send_disrupted(relay, operation, REQUEST_TIMEOUT, cut)
                 .await?
             else {
                 break;
@@ -250,7 +254,7 @@ impl DisruptedClients {
         // Withhold the last part but keep the connection open, so that the client must time out.
         let hold = Disruption::Hold(points - 1);
         for timeout in HOLD_TIMEOUTS {
-            let held = self.disrupted(relay, operation, timeout, hold);
+            let held = self.send_disrupted(relay, operation, timeout, hold);
             let Some(disrupted) = held.await? else {
                 continue;
             };
@@ -267,7 +271,7 @@ impl DisruptedClients {
 
     /// Sends one write while the relay applies `disruption`. Returns `None` if the disruption was
     /// not triggered.
-    async fn disrupted(
+    async fn send_disrupted(
         &mut self,
         relay: &Relay,
         operation: &DisruptedOperation,
@@ -277,30 +281,30 @@ impl DisruptedClients {
         let mut client = self.target.connect(self.node, within).await?;
         client.set_context(operation.context);
         // If the client keeps its connection, a first request completes any handshake.
-        invoke_within(&mut *client, &self.next(operation).request, within).await;
-        let write = self.next(operation);
+        invoke_within(&mut *client, &self.next_write(operation).request, within).await;
+        let write = self.next_write(operation);
         let request = write.request.clone();
         let before = self.undisturbed(&write.before).await?;
         relay.disrupt(disruption);
         let mut reply = pin!(invoke_within(&mut *client, &request, within));
-        let early = tokio::select! {
+        let early_reply = tokio::select! {
             reply = &mut reply => Some(reply),
             () = relay.triggered() => None,
         };
         let mut has_happened = self.has_happened(&write, before.clone()).await?;
-        let is_pending = early.is_none();
+        let is_pending = early_reply.is_none();
         relay.resume();
-        let reply = match early {
+        let reply = match early_reply {
             Some(reply) => reply,
             None => reply.await,
         };
-        let connection = relay.broken();
-        // If the relay broke a driver's background connection, the write was still under way.
+        let connection = relay.reset();
+        let looks_like_false_ok =
+            matches!(reply.outcome, Outcome::Ok(_)) && has_happened == Some(false);
+        // The relay may have broken only a background connection of the client while the write was
+        // under way. So look again, and draw no conclusion unless the write is still absent.
         if is_pending
-            && matches!(
-                (&reply.outcome, has_happened),
-                (Outcome::Ok(_), Some(false))
-            )
+            && looks_like_false_ok
             && connection.is_some_and(|connection| !connection.is_retried)
             && self.has_happened(&write, before).await? != Some(false)
         {
@@ -315,7 +319,7 @@ impl DisruptedClients {
     }
 
     /// Returns a new write of this kind, with unique keys and values.
-    fn next(&mut self, operation: &DisruptedOperation) -> ObservableWrite {
+    fn next_write(&mut self, operation: &DisruptedOperation) -> ObservableWrite {
         self.writes += 1;
         self.context = operation.context;
         let mut writes = operation.load.observable_writes(self.writes);

@@ -8,6 +8,11 @@ use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
 /// The longest time that the faults may take, in milliseconds.
 const TIME_MS: u64 = 3_600_000;
+/// A seed that selects the removal of a member, which also adds the node again.
+const REMOVAL_SEED: u64 = 1;
+/// The duration of the crash of a group, and of the rest after it.
+const CRASH_MS: u64 = 100;
+const REST_MS: u64 = 500;
 
 /// Makes the schedule of `plan` one fault for each admin operation, custom fault and upgrade step,
 /// and a crash of each group that has a recovery step.
@@ -16,9 +21,8 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
     if !plan.capabilities().needs_sandbox {
         return;
     }
-    // This seed selects a removal, which also adds the node again.
     let model = plan.model();
-    let mut bursts = declared_bursts(&model, 1);
+    let mut bursts = declared_bursts(&model, REMOVAL_SEED);
     let roles = plan.declared_roles().into_iter();
     for role in roles.filter(|role| role.recover.is_some()) {
         let text = match model.topology.roles.len() {
@@ -26,7 +30,7 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
             _ => format!("kill {}", role.group.as_ref().unwrap_or(&role.name)),
         };
         let crash = model.parse(&text).expect("the group exists");
-        bursts.push(Burst::single(crash, 100, 500));
+        bursts.push(Burst::single(crash, CRASH_MS, REST_MS));
     }
     plan.faults = Faults::Schedule(sequence(bursts, TIME_MS));
     plan.phases.time = crate::config::span::Span::from_millis(TIME_MS);

@@ -70,6 +70,7 @@ enum RelayAction {
 }
 
 impl RelayState {
+    /// Decides what happens to the next part in `direction`, and counts it toward the disruption.
     fn action_for(&mut self, direction: Direction) -> RelayAction {
         let action = match self.disruption {
             Disruption::Cut(which, 0) if which == direction => RelayAction::Cut,
@@ -111,7 +112,7 @@ pub(super) struct Relay {
 impl Relay {
     /// Accepts connections on `listeners`, and forwards each to the same address in the current
     /// namespace.
-    pub(super) fn before(listeners: Vec<net::TcpListener>) -> io::Result<Self> {
+    pub(super) fn start(listeners: Vec<net::TcpListener>) -> io::Result<Self> {
         let state = Arc::new(watch::Sender::new(RelayState::default()));
         let mut tasks = JoinSet::new();
         for listener in listeners {
@@ -154,7 +155,7 @@ impl Relay {
 
     /// Resets the relay to forward everything. Returns the traffic around the disruption, if it was
     /// applied.
-    pub(super) fn broken(&self) -> Option<BrokenConnection> {
+    pub(super) fn reset(&self) -> Option<BrokenConnection> {
         let state = self.state.send_replace(RelayState::default());
         (state.disruption == Disruption::Triggered).then_some(state.connection)
     }
@@ -171,28 +172,26 @@ async fn forward(
     server.set_nodelay(true)?;
     let mut request = [0; 16 << 10];
     let mut response = [0; 16 << 10];
-    // Whether each side has closed its half of the connection, and whether responses are being
-    // dropped.
-    let mut has_requested = false;
-    let mut has_responded = false;
-    let mut is_held = false;
-    while !(has_requested && has_responded) {
+    let mut client_closed = false;
+    let mut server_closed = false;
+    let mut drops_responses = false;
+    while !(client_closed && server_closed) {
         let (direction, count) = tokio::select! {
-            count = client.read(&mut request), if !has_requested => (Direction::Request, count?),
-            count = server.read(&mut response), if !has_responded => (Direction::Response, count?),
+            count = client.read(&mut request), if !client_closed => (Direction::Request, count?),
+            count = server.read(&mut response), if !server_closed => (Direction::Response, count?),
         };
         match (direction, count) {
             (Direction::Request, 0) => {
-                has_requested = true;
+                client_closed = true;
                 server.shutdown().await?;
                 continue;
             }
             (Direction::Response, 0) => {
-                has_responded = true;
+                server_closed = true;
                 client.shutdown().await?;
                 continue;
             }
-            (Direction::Response, _) if is_held => continue,
+            (Direction::Response, _) if drops_responses => continue,
             _ => {}
         }
         if direction == Direction::Request {
@@ -204,7 +203,7 @@ async fn forward(
         state.send_modify(|state| action = state.action_for(direction));
         match (action, direction) {
             (RelayAction::Cut, _) => return Ok(()),
-            (RelayAction::Hold, _) => is_held = true,
+            (RelayAction::Hold, _) => drops_responses = true,
             (RelayAction::Forward, Direction::Request) => {
                 server.write_all(&request[..count]).await?;
             }
