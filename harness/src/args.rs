@@ -364,8 +364,8 @@ impl RunArgs {
         }
         draft.complete_nemesis(self.plan.as_deref())?;
         // Without `--target`, the plan file may name any target, and it has not been read yet.
-        let selected = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
-        let selected = targets.iter().filter(|target| selected(target.name()));
+        let is_selected = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
+        let selected = targets.iter().filter(|target| is_selected(target.name()));
         let defects: Vec<&str> = selected
             .flat_map(|target| target.defects())
             .map(|(name, _)| name)

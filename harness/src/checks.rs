@@ -154,7 +154,7 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     workload: Option<&dyn Workload>,
 ) -> Result<Vec<Group>, E> {
     let kinds = evidence.plan.kinds();
-    let class = |invocation: &Event| {
+    let write_class = |invocation: &Event| {
         let part = workload.and_then(|workload| workload.part_of(invocation));
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         is_write.then_some(part.unwrap_or_default())
@@ -166,7 +166,7 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     };
     let has_built_in_operations = evidence.plan.capabilities().has_built_in_operations;
     let diagnoses = diagnose(verdict, has_built_in_operations, &history)?;
-    let witnesses = Witnesses::of(&diagnoses, &history, &class)?;
+    let witnesses = Witnesses::of(&diagnoses, &history, &write_class)?;
     Ok(cause::groups(verdict, &diagnoses, &witnesses, &course))
 }
 

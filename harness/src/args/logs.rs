@@ -31,8 +31,11 @@ pub(crate) struct LogsArgs {
 fn time(text: &str) -> Result<Duration, String> {
     let seconds = text.trim_end_matches('s').trim().parse().ok();
     let seconds = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    let span = || text.parse::<Span>().map(|span| span.0);
-    seconds
-        .map_or_else(span, Ok)
-        .map_err(|error| error.to_string())
+    match seconds {
+        Some(duration) => Ok(duration),
+        None => text
+            .parse::<Span>()
+            .map(|span| span.0)
+            .map_err(|error| error.to_string()),
+    }
 }

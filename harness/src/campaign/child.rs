@@ -80,7 +80,7 @@ pub(crate) fn run(
             printable::path(&earlier)
         )));
     }
-    let write = || {
+    let prepare_directory = || {
         if runs.symlink_metadata().is_ok() {
             fs::remove_dir_all(&runs)?;
         }
@@ -88,14 +88,14 @@ pub(crate) fn run(
         confined::create(&path)?.write_all(plan.as_bytes())?;
         confined::create(&log)
     };
-    let out = write().map_err(Failure::writing(directory))?;
-    let again = out.try_clone().map_err(not_started)?;
+    let stdout = prepare_directory().map_err(Failure::writing(directory))?;
+    let stderr = stdout.try_clone().map_err(not_started)?;
     let mut command = command(&path, options, directory);
-    command.stdin(Stdio::null()).stdout(out).stderr(again);
+    command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
     // In its own process group, the child gets Ctrl-C only when this process forwards it.
-    let ended = pool.run(command.process_group(0));
-    let ended = ended.map_err(not_started)?;
-    Ok(match ended {
+    let status = pool.run(command.process_group(0));
+    let status = status.map_err(not_started)?;
+    Ok(match status {
         Some(status) => read_result(status, pool.has_ended(), &runs, &log),
         None => ChildRun::Interrupted,
     })
@@ -106,8 +106,8 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     let mut command = Command::new("/proc/self/exe");
     // The child prints its name in the command that reproduces its run.
     command.arg0(std::env::args_os().next().unwrap_or_default());
-    let own = std::process::id().to_string();
-    command.args(["run", "--with-parent", &own]).arg(plan);
+    let own_pid = std::process::id().to_string();
+    command.args(["run", "--with-parent", &own_pid]).arg(plan);
     command.args(options.is_generated.then_some("--drawn"));
     if let Some(file) = &options.target_file {
         command.arg("--target-file").arg(file);
@@ -122,8 +122,10 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     command
 }
 
-fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildRun {
+/// Interprets the exit `status` of a child. `was_stopped` is true if the pool signaled it to stop.
+fn read_result(status: ExitStatus, was_stopped: bool, runs: &Path, log: &Path) -> ChildRun {
     match status.code() {
+        // These are the exit codes of a run that has a verdict.
         Some(0..=3) => match open_with_findings(runs) {
             Ok(found) => ChildRun::Checked(Box::new(found)),
             // On a full disk, the exit code may be the only record of a violation.
@@ -137,7 +139,7 @@ fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> C
             ),
         },
         // Killed by a signal, or exited with 128 plus a signal number.
-        None | Some(128..) if is_ended => ChildRun::Interrupted,
+        None | Some(128..) if was_stopped => ChildRun::Interrupted,
         code => {
             let code = code.unwrap_or_else(|| i32::from(Exit::Harness.code()));
             let output = format!("{}\n{status}", log_excerpt(log, 3));

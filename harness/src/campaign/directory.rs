@@ -129,6 +129,8 @@ impl StoredCampaign {
     /// Returns the previous campaign in `directory`, with which the current one is compared.
     pub(crate) fn previous(directory: &Path) -> Option<Self> {
         let mut candidates = Vec::new();
+        // Read from the newest backward, only as far as the first usable one that finished.
+        // `candidates` stays oldest first.
         for path in earlier(directory).into_iter().rev() {
             candidates.splice(..0, StoredCampaign::read(&path).ok());
             let best = StoredCampaign::latest_usable(candidates.iter());
@@ -162,6 +164,7 @@ pub(crate) fn earlier(directory: &Path) -> Vec<PathBuf> {
     numbered(directory).into_values().collect()
 }
 
+/// Returns the subdirectories of [`EARLIER`] by their numbers.
 fn numbered(directory: &Path) -> BTreeMap<u64, PathBuf> {
     let parent = confined::inside(directory, EARLIER);
     let entries = parent

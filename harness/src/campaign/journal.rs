@@ -38,6 +38,8 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
             .append(true)
             .create(true)
             .open(confined::entry(&path)?)?;
+        // End a line that a killed writer left incomplete, so that it does not corrupt the next
+        // entry.
         let before = fs::read(&path)?;
         if before.last().is_some_and(|byte| *byte != b'\n') {
             file.write_all(b"\n")?;

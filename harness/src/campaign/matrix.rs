@@ -174,7 +174,7 @@ impl Campaign {
     }
 
     /// Returns the runs of all seeds, in their order, so that a partial campaign covers every
-    /// combination. A search has only those of its first seed.
+    /// combination. Without `seeds`, returns only those of the first seed.
     ///
     /// # Errors
     /// If the campaign or one of its plans is invalid.
@@ -203,9 +203,9 @@ impl Campaign {
             for choice in self.choices() {
                 let name = name_of(&choice, seed);
                 let flags = self.flags(&choice, seed);
-                let made =
+                let planned =
                     flags.and_then(|flags| plan::over(flags, file.clone(), targets, || seed));
-                let (plan, is_generated) = made.map_err(|error| invalid_run(&name, error))?;
+                let (plan, is_generated) = planned.map_err(|error| invalid_run(&name, error))?;
                 cases.push(Case::new(plan, is_generated, &choice, targets));
             }
         }
@@ -214,10 +214,10 @@ impl Campaign {
 
     fn check(&self) -> Result<(), Failure> {
         let run = &self.run;
-        let rows = self.rows();
-        let conflict = |key: &str, other: &str| {
+        let dimensions = self.dimensions();
+        let conflict = |key: &str, list_key: &str| {
             Failure::usage(format!(
-                "`run.{key}` conflicts with `{other}`; remove one of them"
+                "`run.{key}` conflicts with `{list_key}`; remove one of them"
             ))
         };
         if self.jobs == Some(0) {
@@ -237,12 +237,12 @@ impl Campaign {
             (run.nemesis.is_some(), "nemesis", "nemeses"),
             (run.defects.is_some(), "defects", "defects"),
         ];
-        for ((is_set, key, other), row) in keys.into_iter().zip(rows) {
-            if is_set && !row.is_empty() {
-                return Err(conflict(key, other));
+        for ((is_set, key, list_key), values) in keys.into_iter().zip(dimensions) {
+            if is_set && !values.is_empty() {
+                return Err(conflict(key, list_key));
             }
         }
-        let sizes = rows.map(|row| row.len().max(1) as u64);
+        let sizes = dimensions.map(|values| values.len().max(1) as u64);
         let count = sizes
             .into_iter()
             .fold(self.seeds.unwrap_or(1), u64::saturating_mul);
@@ -255,23 +255,25 @@ impl Campaign {
         }
     }
 
-    fn rows(&self) -> [&Vec<String>; 4] {
+    /// Returns the lists whose values are combined, in the order of a [`CaseChoice`].
+    fn dimensions(&self) -> [&Vec<String>; 4] {
         [&self.targets, &self.workloads, &self.nemeses, &self.defects]
     }
 
+    /// Returns the Cartesian product of the dimensions.
     fn choices(&self) -> Vec<CaseChoice<'_>> {
         let mut choices: Vec<CaseChoice<'_>> = vec![[None; 4]];
-        let rows = self.rows().into_iter().enumerate();
-        for (place, row) in rows.filter(|(_, row)| !row.is_empty()) {
-            let mut with = Vec::new();
+        let dimensions = self.dimensions().into_iter().enumerate();
+        for (position, values) in dimensions.filter(|(_, values)| !values.is_empty()) {
+            let mut extended = Vec::new();
             for choice in choices {
-                with.extend(row.iter().map(|name| {
+                extended.extend(values.iter().map(|name| {
                     let mut choice = choice;
-                    choice[place] = Some(name);
+                    choice[position] = Some(name);
                     choice
                 }));
             }
-            choices = with;
+            choices = extended;
         }
         choices
     }
@@ -295,13 +297,13 @@ impl Campaign {
 /// Removes duplicate runs. Fails if two different runs have the same name.
 fn deduplicate(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
     let mut plans = BTreeMap::new();
-    let mut different = Vec::new();
+    let mut distinct = Vec::new();
     for case in cases {
         let name = &case.entry.case;
         let plan = &case.entry.plan;
         let target = &case.entry.target;
         match plans.insert(name.clone(), plan.clone()) {
-            None => different.push(case),
+            None => distinct.push(case),
             Some(known) if known == *plan => {}
             Some(_) => {
                 return Err(Failure::usage(format!(
@@ -311,7 +313,7 @@ fn deduplicate(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
             }
         }
     }
-    Ok(different)
+    Ok(distinct)
 }
 
 fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
@@ -322,7 +324,8 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 impl Case {
     /// Returns attempt `number` of the regression test `name`.
     pub(super) fn regression(name: &str, number: u32, plan: Plan, targets: &Targets) -> Self {
-        let mut case = Case::new(plan, false, &[None; 4], targets);
+        let is_generated = false;
+        let mut case = Case::new(plan, is_generated, &[None; 4], targets);
         case.is_regression = true;
         case.entry.case = format!("regression-{name}-{number}");
         case.entry.nemesis = format!("regression {name}");
@@ -331,19 +334,18 @@ impl Case {
     }
 
     fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>, targets: &Targets) -> Self {
+        let [_, chosen_workload, _, chosen_defect] = *choice;
         // A mix is named after its file.
         let is_built_in = plan.capabilities().has_built_in_operations;
-        let mix = choice[1].filter(|name| names::is_path(name) && is_built_in);
+        let mix = chosen_workload.filter(|name| names::is_path(name) && is_built_in);
         let mix = mix.and_then(|path| Path::new(path).file_stem());
         let mix = mix.map(|stem| stem.to_string_lossy().into_owned());
-        let [target, workload, nemesis] = [
-            plan.cluster.target.clone(),
-            mix.unwrap_or_else(|| plan.workload_name().to_owned()),
-            plan.nemesis_name(),
-        ];
+        let target = plan.cluster.target.clone();
+        let workload = mix.unwrap_or_else(|| plan.workload_name().to_owned());
+        let nemesis = plan.nemesis_name();
         let mut parts = vec![target.clone(), workload.clone(), nemesis.clone()];
         // Include `none` too, to distinguish the runs with and without a defect.
-        parts.extend(choice[3].cloned());
+        parts.extend(chosen_defect.cloned());
         parts.push(plan.seed.to_string());
         let text = plan.identity();
         let episodes = plan.faults.episodes();

@@ -115,6 +115,8 @@ impl Ground {
         Some((ground, result))
     }
 
+    /// Returns the ground from the first axis with an inconclusive check. Invalid coverage is
+    /// inconclusive too: it shows that the run tested too little, and no bug.
     fn of_undecided(verdict: &Verdict) -> Option<(Self, &AxisVerdict)> {
         verdict.axes().into_iter().find_map(|(axis, result)| {
             let is_inconclusive = |check: &&Finding| match check.validity {
@@ -161,7 +163,7 @@ impl CaseOutcome {
         named.with_verdict(opened, verdict)
     }
 
-    /// Returns the outcome of the same run, which is `opened`, if it has `verdict`.
+    /// Returns this outcome, updated from the stored run `opened` and its `verdict`.
     pub(crate) fn with_verdict(&self, opened: &StoredRun, verdict: &Verdict) -> Self {
         let shown = verdict.with_names(&mut opened.evidence.plan.node_names());
         let (ground, axis) = Ground::of(&shown).unzip();
@@ -221,15 +223,15 @@ impl CaseOutcome {
     /// Chooses between two outcomes of the same run. It prefers one with a verdict, then the more
     /// severe, then the shorter, so the order in which journals are merged does not matter.
     pub(crate) fn or<'a>(&'a self, other: &'a CaseOutcome) -> &'a CaseOutcome {
-        let one = self.ended();
-        let two = other.ended();
-        let is_other = match (self.has_verdict(), other.has_verdict()) {
+        let own_exit = self.ended();
+        let other_exit = other.ended();
+        let prefers_other = match (self.has_verdict(), other.has_verdict()) {
             (false, _) => true,
             (true, false) => false,
-            (true, true) if one == two => other.length() < self.length(),
-            (true, true) => one.worse(two) == two,
+            (true, true) if own_exit == other_exit => other.length() < self.length(),
+            (true, true) => own_exit.worse(other_exit) == other_exit,
         };
-        if is_other { other } else { self }
+        if prefers_other { other } else { self }
     }
 
     /// Returns the key by which runs are sorted from shortest to longest.

@@ -18,7 +18,7 @@ pub(crate) struct SettingCoverage {
 
 /// Returns the coverage of each setting that the targets of `cases` vary.
 pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<SettingCoverage> {
-    let counted = BTreeMap::from_iter(runs.iter().map(|run| (run.run(), &run.themes)));
+    let counted_themes = BTreeMap::from_iter(runs.iter().map(|run| (run.run(), &run.themes)));
     let mut all_themes = BTreeMap::<&str, BTreeSet<&String>>::new();
     // For each setting, the themes that were planned with it and those that counted.
     let mut settings = BTreeMap::<(&str, &str), [BTreeSet<&String>; 2]>::new();
@@ -32,7 +32,7 @@ pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<Setting
             if *is_chosen {
                 planned.extend(&case.themes);
                 covered.extend(
-                    counted
+                    counted_themes
                         .get(&case.run())
                         .into_iter()
                         .flat_map(|themes| *themes),
@@ -40,9 +40,10 @@ pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<Setting
             }
         }
     }
-    let each = settings
+    let coverages = settings
         .into_iter()
         .map(|((target, setting), [planned, covered])| {
+            // If no run had the setting, every theme of the target is missing.
             let possible = if planned.is_empty() {
                 &all_themes[target]
             } else {
@@ -58,7 +59,7 @@ pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<Setting
                 covered: covered.into_iter().cloned().collect(),
             }
         });
-    each.collect()
+    coverages.collect()
 }
 
 #[cfg(test)]

@@ -1,14 +1,13 @@
 //! Adapts the number of concurrent runs to the machine's load.
 //!
-//! Each run reports its *strain*: the time that it and its nodes waited for a CPU, as a fraction of
-//! the amount at which a verdict becomes unreliable. Concurrency rises by one while the strain is
-//! low, falls by one as it approaches 1, and is halved if it reaches 1.
+//! Each run reports its *load ratio*: the time that it and its nodes waited for a CPU, as a
+//! fraction of the amount at which a verdict becomes unreliable. Concurrency rises by one while the
+//! ratio is low, falls by one as it approaches 1, and is halved if it reaches 1.
 
-/// If a run reports a strain (CPU contention; 1 is overload) below this value, the number of
-/// concurrent runs rises by one.
+/// The load ratio below which the number of concurrent runs rises by one.
 const SCALE_UP_BELOW: f64 = 0.35;
-/// If a run reports a strain above this value, the number of concurrent runs falls by one.
-const FULL_ABOVE: f64 = 0.7;
+/// The load ratio from which the number of concurrent runs falls.
+const SCALE_DOWN_FROM: f64 = 0.7;
 
 /// The number of concurrent runs, and its bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +41,7 @@ impl Parallelism {
         let jobs = self.jobs;
         let jobs = match load_ratio {
             load_ratio if load_ratio < SCALE_UP_BELOW => jobs.saturating_add(1),
-            load_ratio if load_ratio < FULL_ABOVE => jobs,
+            load_ratio if load_ratio < SCALE_DOWN_FROM => jobs,
             load_ratio if load_ratio < 1.0 => jobs - 1,
             _ => jobs / 2,
         };

@@ -48,7 +48,7 @@ pub(crate) struct RunPool {
 }
 
 struct Queue<T, E> {
-    open: VecDeque<T>,
+    pending: VecDeque<T>,
     running: u16,
     parallelism: Parallelism,
     failure: Option<E>,
@@ -66,7 +66,8 @@ impl RunPool {
         }
     }
 
-    /// Creates a pool that also stops its running children at `until`, while it is listening.
+    /// Creates a pool that also stops its running children at `until`. That happens only inside
+    /// [`RunPool::listening`].
     pub(crate) fn strict(until: Option<Instant>) -> Self {
         RunPool {
             is_strict: true,
@@ -95,69 +96,69 @@ impl RunPool {
         self.interrupt.is_requested() || is_late
     }
 
-    /// Calls `work` for each job in the queue `open`, with as many concurrent calls as
+    /// Calls `work` for each job in the queue `pending`, with as many concurrent calls as
     /// `parallelism` allows.
     ///
     /// # Errors
     /// The first error of `work`, after which no more jobs start.
     pub(crate) fn work<T: Send, E: Send>(
         &self,
-        open: Vec<T>,
+        pending: Vec<T>,
         parallelism: Parallelism,
         work: impl Fn(T) -> Result<JobResult<T>, E> + Sync,
     ) -> Result<(), E> {
         // Reset the flag, which a canceled earlier batch may have left set. This does not forget an
         // interrupt, which is recorded separately.
         self.is_ended.store(false, Relaxed);
-        let most = usize::from(parallelism.most).min(open.len());
+        let thread_count = usize::from(parallelism.most).min(pending.len());
         let queue = Mutex::new(Queue {
-            open: open.into(),
+            pending: pending.into(),
             running: 0,
             parallelism,
             failure: None,
         });
-        let turn = Condvar::new();
-        let next = || -> Option<T> {
-            let waits = |queue: &mut Queue<T, E>| {
-                // A running job may still add another one to the queue.
+        let queue_changed = Condvar::new();
+        let take_job = || -> Option<T> {
+            let must_wait = |queue: &mut Queue<T, E>| {
                 let is_full = queue.running >= queue.parallelism.jobs;
-                let is_idle = queue.open.is_empty() && queue.running > 0;
-                !self.is_over() && queue.failure.is_none() && (is_full || is_idle)
+                // A running job may still add another one to the queue.
+                let may_refill = queue.pending.is_empty() && queue.running > 0;
+                !self.is_over() && queue.failure.is_none() && (is_full || may_refill)
             };
             let mut queue = queue.lock();
-            turn.wait_while(&mut queue, waits);
+            queue_changed.wait_while(&mut queue, must_wait);
             if self.is_over() || queue.failure.is_some() {
                 return None;
             }
-            let next = queue.open.pop_front()?;
+            let job = queue.pending.pop_front()?;
             queue.running += 1;
-            Some(next)
+            Some(job)
         };
-        let member = || {
-            while let Some(one) = next() {
-                let done = work(one);
+        let worker = || {
+            while let Some(job) = take_job() {
+                let result = work(job);
                 let mut queue = queue.lock();
                 queue.running -= 1;
-                match done {
+                match result {
                     Err(failure) => queue.failure = queue.failure.take().or(Some(failure)),
-                    Ok(done) => {
-                        if let Some(load_ratio) = done.load_ratio {
+                    Ok(result) => {
+                        if let Some(load_ratio) = result.load_ratio {
                             queue.parallelism = queue.parallelism.after(load_ratio);
                         }
-                        if done.again.is_some() && !self.has_ended() {
-                            queue.open.extend(done.again);
+                        if result.again.is_some() && !self.has_ended() {
+                            queue.pending.extend(result.again);
                         }
-                        if done.is_last {
-                            queue.open.clear();
+                        if result.is_last {
+                            queue.pending.clear();
                             self.end(Signal::SIGINT);
                         }
                     }
                 }
-                turn.notify_all();
+                queue_changed.notify_all();
             }
-            turn.notify_all();
+            queue_changed.notify_all();
         };
-        thread::scope(|scope| (0..most).for_each(|_| drop(scope.spawn(member))));
+        thread::scope(|scope| (0..thread_count).for_each(|_| drop(scope.spawn(worker))));
         queue.into_inner().failure.map_or(Ok(()), Err)
     }
 

@@ -22,8 +22,8 @@ const SIGNIFICANCE: f64 = 0.01;
 const ABSENCES_MAX: u32 = 1_000_000;
 
 impl Rate {
-    /// The number of hits from which more of them would cost more runs than they save in
-    /// [`Rate::absences_needed`].
+    /// The number of hits at which a rate is precise enough. Measuring more would cost more runs
+    /// than it saves in [`Rate::absences_needed`].
     pub(crate) const PRECISE_HITS: u32 = 5;
 
     /// Returns the number of runs in a row without the violation that show, with 99% confidence,
@@ -34,11 +34,12 @@ impl Rate {
     pub(crate) fn absences_needed(self) -> Option<u32> {
         let hits = f64::from(self.hits);
         let runs = f64::from(self.runs);
-        let mut all_hits_are_old = 1.0;
+        // The probability that all hits fall on the old runs by chance.
+        let mut p_value = 1.0;
         (1..=ABSENCES_MAX).find(|absences| {
             let total = runs + f64::from(*absences);
-            all_hits_are_old *= (total - hits) / total;
-            all_hits_are_old <= SIGNIFICANCE
+            p_value *= (total - hits) / total;
+            p_value <= SIGNIFICANCE
         })
     }
 
@@ -59,11 +60,11 @@ impl Rate {
         let runs = f64::from(self.runs);
         let hits = f64::from(self.hits);
         let share = hits / runs;
-        let square = Z * Z;
-        let middle = share + square / (2.0 * runs);
-        let spread = (share * (1.0 - share) / runs + square / (4.0 * runs * runs)).sqrt() * Z;
-        let whole = 1.0 + square / runs;
-        let bound = |value: f64| (value / whole * 100.0).clamp(0.0, 100.0);
+        let z_squared = Z * Z;
+        let middle = share + z_squared / (2.0 * runs);
+        let spread = (share * (1.0 - share) / runs + z_squared / (4.0 * runs * runs)).sqrt() * Z;
+        let denominator = 1.0 + z_squared / runs;
+        let bound = |value: f64| (value / denominator * 100.0).clamp(0.0, 100.0);
         (bound(middle - spread), bound(middle + spread))
     }
 

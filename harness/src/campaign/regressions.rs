@@ -62,7 +62,8 @@ fn plan_files(directory: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
     Ok(files)
 }
 
-/// Replaces the copy of the target in the `stored` plan, which has the old bug for good.
+/// Returns the `stored` plan with the target of the `seeded` runs. The plan's own copy of the
+/// target would have the bug even after it is fixed.
 fn on_current_target(
     mut stored: Draft,
     seeded: &[Case],

@@ -128,16 +128,17 @@ impl Replays<'_> {
     ) -> (Tally, Result<(), Failure>) {
         let state = Mutex::new((Tally::default(), false));
         let work = |()| -> Result<JobResult<()>, Failure> {
-            let (one, load_ratio) = once()?;
+            let (run_tally, load_ratio) = once()?;
             let (tally, is_decided) = &mut *state.lock();
-            if *is_decided || one.runs() == 0 {
+            if *is_decided || run_tally.runs() == 0 {
                 // This run was canceled, so its result is meaningless.
-                one.kept
+                run_tally
+                    .kept
                     .iter()
                     .for_each(|run| drop(fs::remove_dir_all(run)));
                 return Ok(JobResult::default());
             }
-            tally.extend(one);
+            tally.extend(run_tally);
             *is_decided = is_enough(tally);
             if let Some(load_ratio) = load_ratio {
                 let mut parallelism = self.parallelism.lock();
@@ -150,8 +151,8 @@ impl Replays<'_> {
             })
         };
         let parallelism = *self.parallelism.lock();
-        let worked = self.pool.work(vec![(); times as usize], parallelism, work);
-        (state.into_inner().0, worked)
+        let result = self.pool.work(vec![(); times as usize], parallelism, work);
+        (state.into_inner().0, result)
     }
 
     /// Runs `plan` once. Also returns the CPU contention during the run.

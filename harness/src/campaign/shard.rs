@@ -39,7 +39,7 @@ pub(crate) enum ShardError {
 
 /// For each CI system: the variable with the job's index, the variable with the number of jobs, and
 /// the first index.
-const ENGINES: [(&str, &str, u32); 3] = [
+const CI_VARIABLES: [(&str, &str, u32); 3] = [
     // GitHub Actions sets no variables; the workflow passes `strategy.job-index` and `job-total`.
     ("ORDEAL_JOB_INDEX", "ORDEAL_JOB_TOTAL", 0),
     // GitLab's `parallel: 8`, and other systems that use the same names.
@@ -63,22 +63,23 @@ impl Shard {
     pub(crate) fn from_environment(
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, ShardError> {
-        for (number, count, first) in ENGINES {
-            let Some(index) = variable(number) else {
+        for (index_variable, total_variable, first_index) in CI_VARIABLES {
+            let Some(index) = variable(index_variable) else {
                 continue;
             };
-            let of = variable(count).unwrap_or_else(|| format!("an unset {count}"));
-            let wrong = || ShardError::Environment(number, format!("{index} of {of}"));
+            let total =
+                variable(total_variable).unwrap_or_else(|| format!("an unset {total_variable}"));
+            let invalid = || ShardError::Environment(index_variable, format!("{index} of {total}"));
             // GitLab names the jobs of a matrix `NAME: [VALUES]`, and others `NAME N/M`.
             let is_matrix =
-                |job: &String| job.contains(": [") && !job.ends_with(&format!(" {index}/{of}"));
-            if number == "CI_NODE_INDEX"
+                |job: &String| job.contains(": [") && !job.ends_with(&format!(" {index}/{total}"));
+            if index_variable == "CI_NODE_INDEX"
                 && let Some(job) = variable("CI_JOB_NAME").filter(is_matrix)
             {
                 return Err(ShardError::Matrix(job));
             }
-            let shard = || Self::at(parse(&index)?.checked_sub(first)?, parse(&of)?);
-            return shard().map(Some).ok_or_else(wrong);
+            let shard = || Self::at(parse(&index)?.checked_sub(first_index)?, parse(&total)?);
+            return shard().map(Some).ok_or_else(invalid);
         }
         let task = variable("SLURM_ARRAY_TASK_ID");
         let shard =

@@ -78,8 +78,10 @@ impl fmt::Display for Reduction {
 /// The state of the search for a minimal plan.
 pub(crate) struct Shrink {
     /// Each plan that reproduced the violation, with its runs. The last is the smallest.
-    held: Vec<(Plan, Tally)>,
-    open: VecDeque<Reduction>,
+    reproducing: Vec<(Plan, Tally)>,
+    /// The reductions that are left, in order.
+    untried: VecDeque<Reduction>,
+    /// The candidate that awaits [`Shrink::record_result`].
     tried: Option<(Reduction, Plan)>,
 }
 
@@ -88,8 +90,8 @@ impl Shrink {
     /// order.
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
-        let count = parts(&plan);
-        let open = VecDeque::from([
+        let count = removable_count(&plan);
+        let untried = VecDeque::from([
             Reduction::Only(last(1)),
             Reduction::Only(last(2)),
             Reduction::NoClosing,
@@ -104,20 +106,21 @@ impl Shrink {
             Reduction::Stop,
         ]);
         Shrink {
-            held: vec![(plan, Tally::default())],
-            open,
+            reproducing: vec![(plan, Tally::default())],
+            untried,
             tried: None,
         }
     }
 
     /// Tries `fault`, the likely cause in a schedule, alone before anything else is removed.
     pub(crate) fn suspect(&mut self, fault: u32) {
-        self.open.push_front(Reduction::Only(vec![fault]));
+        self.untried.push_front(Reduction::Only(vec![fault]));
     }
 
     /// Disables [`Reduction::Stop`].
     pub(crate) fn without_stop(&mut self) {
-        self.open.retain(|reduction| *reduction != Reduction::Stop);
+        self.untried
+            .retain(|reduction| *reduction != Reduction::Stop);
     }
 
     /// Returns the smallest plan so far.
@@ -131,20 +134,22 @@ impl Shrink {
     }
 
     fn last(&self) -> &(Plan, Tally) {
-        self.held.last().expect("the original plan is always kept")
+        self.reproducing
+            .last()
+            .expect("the original plan is always kept")
     }
 
     /// Replaces the runs of the smallest plan.
     pub(crate) fn seen(&mut self, tally: Tally) {
-        let last = self.held.last_mut();
+        let last = self.reproducing.last_mut();
         last.expect("the original plan is always kept").1 = tally;
     }
 
     /// Returns the number of candidates that are left, if none of them reproduces the violation.
     pub(crate) fn remaining(&self, targets: &Targets) -> usize {
         let mut rest = Shrink {
-            held: vec![(self.best().clone(), Tally::default())],
-            open: self.open.clone(),
+            reproducing: vec![(self.best().clone(), Tally::default())],
+            untried: self.untried.clone(),
             tried: None,
         };
         if let Some((tried, _)) = &self.tried {
@@ -160,58 +165,60 @@ impl Shrink {
 
     /// Returns the next valid candidate, or `None` if no reduction is left.
     pub(crate) fn next(&mut self, targets: &Targets) -> Option<(Reduction, Plan)> {
-        while let Some(one) = self.open.pop_front() {
-            let smaller = smaller(self.best(), &one);
-            let smaller = smaller.filter(|plan| plan != self.best() && plan.can_be_run(targets));
-            if let Some(plan) = smaller {
-                self.tried = Some((one.clone(), plan.clone()));
-                return Some((one, plan));
+        while let Some(reduction) = self.untried.pop_front() {
+            let candidate = smaller(self.best(), &reduction);
+            let candidate =
+                candidate.filter(|plan| plan != self.best() && plan.can_be_run(targets));
+            if let Some(plan) = candidate {
+                self.tried = Some((reduction.clone(), plan.clone()));
+                return Some((reduction, plan));
             }
-            self.enqueue_next(&one, false);
+            self.enqueue_next(&reduction, false);
         }
         None
     }
 
     /// Records the result of the last candidate: its runs, if it reproduced the violation often
     /// enough.
-    pub(crate) fn record_result(&mut self, held: Option<Tally>) {
-        let Some((one, plan)) = self.tried.take() else {
+    pub(crate) fn record_result(&mut self, runs: Option<Tally>) {
+        let Some((reduction, plan)) = self.tried.take() else {
             return;
         };
-        let is_held = held.is_some();
-        self.held.extend(held.map(|tally| (plan, tally)));
-        self.enqueue_next(&one, is_held);
+        let has_reproduced = runs.is_some();
+        self.reproducing.extend(runs.map(|tally| (plan, tally)));
+        self.enqueue_next(&reduction, has_reproduced);
     }
 
     /// Discards the smallest plan, which failed verification. Returns false if it is the original.
     pub(crate) fn give_up(&mut self) -> bool {
-        let is_other = self.held.len() > 1;
-        if is_other {
-            self.held.pop();
+        let is_reduced = self.reproducing.len() > 1;
+        if is_reduced {
+            self.reproducing.pop();
         }
-        is_other
+        is_reduced
     }
 
-    /// Enqueues the reduction to try after `one`. `is_held` is true if the plan that `one` produced
-    /// still reproduced the violation.
-    fn enqueue_next(&mut self, one: &Reduction, is_held: bool) {
-        let count = parts(self.best());
-        let next = match (one, is_held) {
+    /// Enqueues the reduction to try after `previous`, given whether its plan has reproduced the
+    /// violation.
+    fn enqueue_next(&mut self, previous: &Reduction, has_reproduced: bool) {
+        let count = removable_count(self.best());
+        let next = match (previous, has_reproduced) {
             (Reduction::Only(_), true) => {
-                self.open
+                self.untried
                     .retain(|reduction| !matches!(reduction, Reduction::Only(_)));
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
             (Reduction::WithoutStep(index), _) => {
                 // If the step was removed, the next one has moved into its position.
-                let next = if is_held { *index } else { index + 1 };
+                let next = if has_reproduced { *index } else { index + 1 };
                 (next < steps::count(self.best())).then_some(Reduction::WithoutStep(next))
             }
-            (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(one.clone()),
+            (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(previous.clone()),
             (Reduction::Without(size, at), _) => {
                 // If the range was removed, the next faults have moved into its position.
-                let at = if is_held { *at } else { at + size };
+                let at = if has_reproduced { *at } else { at + size };
+                // After a pass over the whole plan, start again with ranges of half the size.
                 match (at < count, *size > 1) {
                     (true, _) => Some(Reduction::Without(*size, at)),
                     (false, true) => Some(Reduction::Without(size.div_ceil(2), 0)),
@@ -220,12 +227,13 @@ impl Shrink {
             }
             _ => None,
         };
-        next.into_iter().for_each(|next| self.open.push_front(next));
+        next.into_iter()
+            .for_each(|next| self.untried.push_front(next));
     }
 }
 
 /// Returns the number of faults or rounds that can be removed from `plan`.
-fn parts(plan: &Plan) -> usize {
+fn removable_count(plan: &Plan) -> usize {
     plan.faults.scheduled().len() + plan.faults.rounds()
 }
 
@@ -235,6 +243,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
     let rounds = plan.faults.rounds();
     let scheduled = plan.faults.scheduled().len();
     match reduction {
+        // At least one round must remain.
         Reduction::Without(size, _) if (1..=*size).contains(&rounds) => return None,
         Reduction::Without(size, at) if rounds > 0 => {
             plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
@@ -260,7 +269,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
         }
         Reduction::Earlier if !plan.faults.policy().has_fixed_times => return None,
         Reduction::Earlier => {
-            let end = closer(plan.faults.scheduled_mut());
+            let end = close_gaps(plan.faults.scheduled_mut());
             let time = Span::from_millis(end.max(BEFORE_MS) + AFTER_MS);
             plan.phases.time = time.min(plan.phases.time);
         }
@@ -274,6 +283,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
         Reduction::NoExtraWorkers => {
             let workers = plan.workers().max(1);
             let clients = &mut plan.clients;
+            // Each remaining client keeps its share of the rate.
             clients.rate = (clients.rate * clients.concurrency)
                 .div_ceil(workers)
                 .max(1);
@@ -295,18 +305,18 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
 
 /// Shortens the gaps between faults, keeping overlapping faults aligned. Returns the time of the
 /// last heal.
-fn closer(faults: &mut [ScheduledFault]) -> u64 {
+fn close_gaps(faults: &mut [ScheduledFault]) -> u64 {
     // The end of the faults so far, before and after moving them.
     let mut end = 0;
     let mut moved_end = BEFORE_MS.saturating_sub(BETWEEN_MS);
-    let mut earlier = 0;
+    let mut shift_ms = 0;
     for fault in faults {
         if fault.at_ms >= end {
             let at = moved_end + BETWEEN_MS;
-            earlier = fault.at_ms.saturating_sub(at);
+            shift_ms = fault.at_ms.saturating_sub(at);
         }
         end = end.max(fault.heal_ms());
-        fault.at_ms -= earlier.min(fault.at_ms);
+        fault.at_ms -= shift_ms.min(fault.at_ms);
         moved_end = moved_end.max(fault.heal_ms());
     }
     moved_end

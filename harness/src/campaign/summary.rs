@@ -130,12 +130,13 @@ impl Summary {
     /// Returns the most severe exit status of all runs.
     pub(crate) fn exit(&self) -> Exit {
         // A campaign without finished runs, or with missing ones, must not pass.
-        let none = if self.missing > 0 || self.runs.is_empty() && self.planned > 0 {
+        let has_no_results = self.runs.is_empty() && self.planned > 0;
+        let at_best = if self.missing > 0 || has_no_results {
             Exit::Undecided
         } else {
             Exit::Valid
         };
-        self.exits().into_iter().fold(none, Exit::worse)
+        self.exits().into_iter().fold(at_best, Exit::worse)
     }
 }
 

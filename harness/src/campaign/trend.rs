@@ -27,13 +27,16 @@ impl Group {
         self.target == target && self.symptom == *symptom
     }
 
-    /// Returns whether `baseline` had this finding. A symptom that has left the bounds of its known
-    /// entry is new, because those bounds tell two bugs apart.
+    /// Returns whether `baseline` had this finding.
+    ///
+    /// If a known entry covered the symptom then and none does now, it may be another bug. It then
+    /// counts as recurring only if a whole signature is the same.
     pub(crate) fn trend(&self, baseline: &Summary) -> Trend {
         let is_same_bug = |old: &Group| {
             let mut signatures = self.signatures.keys();
-            let has_escaped = self.known.is_none() && old.known.is_some();
-            !has_escaped || signatures.any(|signature| old.signatures.contains_key(signature))
+            let is_no_longer_known = self.known.is_none() && old.known.is_some();
+            !is_no_longer_known
+                || signatures.any(|signature| old.signatures.contains_key(signature))
         };
         let mut alike = baseline
             .findings()

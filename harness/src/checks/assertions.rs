@@ -48,11 +48,12 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         digests: evidence.record.digests_compared,
         commands: Some(succeeded.count() as u64).filter(|count| *count > 0),
     };
+    let has_checked =
+        facts.commands.is_some() || facts.properties + facts.patterns > 0 || facts.digests > 0;
     let validity = match facts.first {
         Some(_) => Validity::Invalid,
-        None if facts.commands.is_some() => Validity::Valid,
-        None if facts.properties + facts.patterns == 0 && facts.digests == 0 => return None,
-        None => Validity::Valid,
+        None if has_checked => Validity::Valid,
+        None => return None,
     };
     let mut finding = Check::Assertions.finding(validity, &facts);
     let anomalies = violations

@@ -84,6 +84,7 @@ pub(crate) fn groups(
         let order = (rank, time.unwrap_or(Time(u64::MAX)), position);
         let fault = group.cause.map(|cause| cause.fault);
         let key = (rank, axis, diagnosis.position.0, &root.kind, fault);
+        // The earliest anomaly of a group is its example. The others only add to the count.
         let (first_order, first) = groups.entry(key).or_insert_with(|| (order, group.clone()));
         if order < *first_order {
             let count = first.count;
@@ -94,9 +95,9 @@ pub(crate) fn groups(
     }
     let mut groups = Vec::from_iter(groups.into_values());
     groups.sort_by_key(|(order, _)| *order);
-    let mut kinds = BTreeSet::new();
+    let mut seen_kinds = BTreeSet::new();
     let ranked = groups.into_iter().map(|((rank, ..), group)| {
-        let is_repeated = !kinds.insert((rank, group.anomaly_kind()));
+        let is_repeated = !seen_kinds.insert((rank, group.anomaly_kind()));
         ((rank, is_repeated), group)
     });
     let mut ranked = Vec::from_iter(ranked);

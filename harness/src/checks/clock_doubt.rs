@@ -1,8 +1,11 @@
 //! The failures that a clock fault may have caused in a correct system. They leave a run undecided.
 //!
-//! That is the case if a node used an interface which the skew does not reach, because no real
-//! machine has two wall clocks. It is also the case if a node aborts soon after the heal stepped
-//! its clock back while it had wall-clock waits, before it could get the restart of a stalled node.
+//! There are two cases:
+//!
+//! - A node read the time through an interface that the skew does not reach. It then saw two wall
+//!   clocks, which no real machine has.
+//! - The heal stepped a node's clock back, which prolonged its wall-clock waits. The harness
+//!   restarts a node that stalls for that reason, but this one aborted first.
 
 use super::assertions::unexcused;
 use super::excuse::EXCUSED_WITHIN;
@@ -124,9 +127,10 @@ fn about_progress(survey: &Survey<'_>) -> Vec<ClockDoubt> {
             crash.time,
         ));
     }
-    // After a crash, a failed recovery is its consequence.
-    let has_recovered = survey.recovery.finding(None).validity != Validity::Invalid;
-    if failures.is_empty() && !(has_recovered && record.stalled_groups.is_empty()) {
+    let has_stalled = survey.recovery.finding(None).validity == Validity::Invalid
+        || !record.stalled_groups.is_empty();
+    // After a crash, a stall is only its consequence.
+    if failures.is_empty() && has_stalled {
         failures.push((Failure::Stall, record.phases.last_heal));
     }
     if evidence.plan.faults.availability().is_some() {

@@ -80,6 +80,7 @@ pub(crate) fn diagnose<'a, E, I: Iterator<Item = Result<Event, E>>>(
     Ok(diagnoses)
 }
 
+/// Returns a diagnosis for each anomaly, with only the kind that its check gave it.
 fn as_stored(verdict: &Verdict) -> Vec<Diagnosis<'_>> {
     let mut diagnoses = Vec::new();
     for (axis, result) in verdict.all_axes() {
@@ -126,6 +127,7 @@ pub(crate) fn prove<'a>(
     })
 }
 
+/// Infers the data type from the operations on the key of `operation`, and tries that type's proof.
 fn prove_one<'a>(
     operation: &Operation,
     witnesses: &[&Operation],

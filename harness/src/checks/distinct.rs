@@ -71,7 +71,7 @@ pub(crate) fn identify_findings(
     }
     let are_all_known = known_count > 0 && known_count == findings.len();
     verdict.findings = findings;
-    verdict.with_known = are_all_known.then(|| remainder(verdict, evidence));
+    verdict.with_known = are_all_known.then(|| status_with_known(verdict, evidence));
 }
 
 /// Returns the entry of `known` that covers each of `occurrences`, if there is one.
@@ -84,23 +84,26 @@ fn covering_entries<'a>(
         let mut entries = known.iter();
         entries.find(|entry| entry.covers(&occurrence.signature, occurrence.time, search))
     }));
-    let met = BTreeSet::from_iter(direct.iter().flatten().copied());
+    // An entry covers side effects only in a run that also has the entry's own finding.
+    let matched = BTreeSet::from_iter(direct.iter().flatten().copied());
     let with_side_effects = occurrences.iter().zip(direct).map(|(occurrence, entry)| {
-        let mut met = met.iter().copied();
+        let mut candidates = matched.iter().copied();
         entry.or_else(|| {
-            met.find(|met| {
-                met.covers_as_side_effect(&occurrence.signature, occurrence.time, search)
+            candidates.find(|candidate| {
+                candidate.covers_as_side_effect(&occurrence.signature, occurrence.time, search)
             })
         })
     });
     with_side_effects.collect()
 }
 
-/// Returns the status of a run whose findings are all known. A known bug must not turn a run that
-/// tested too little into a pass. It does explain undecided checks of its own workload. A crash or
-/// an outage explains any, since it stops clients and ends episodes, but only if the run got as far
-/// as its faults.
-fn remainder(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
+/// Returns the status of a run whose findings are all known.
+///
+/// A known bug must not turn a run that tested too little into a pass, so each undecided check
+/// needs an explanation. A finding explains the undecided checks of its own workload. A crash or an
+/// outage explains all of them, since it stops clients and ends episodes, but only if the run got
+/// as far as its faults.
+fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let axes = [&verdict.consistency, &verdict.durability, &verdict.progress];
     let mut checks = axes.into_iter().flat_map(|axis| &axis.findings);
     let has_finding = |check: &Finding| {
@@ -245,11 +248,11 @@ fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
             };
             let crashed = crashes.iter().map(|crash| crash.death.node);
             let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));
-            let is_fatal = !evidence
+            let is_cluster_down = !evidence
                 .plan
                 .topology()
                 .is_available(&down, &BTreeSet::new());
-            (down.iter()).any(|node| is_fatal || anomaly.nodes.contains(&node.to_string()))
+            (down.iter()).any(|node| is_cluster_down || anomaly.nodes.contains(&node.to_string()))
         }
         AnomalyKind::Outage => record.episodes.iter().any(|episode| {
             let is_own = |outage: &&Outage| {

@@ -77,7 +77,7 @@ pub(crate) fn check_history(
     if !plan.capabilities().has_history {
         return Ok(WorkloadResults::default());
     }
-    let run = |checks: &[HistoryCheck], at_risk: &Intervals, kept: &BTreeSet<u64>| {
+    let run_checks = |checks: &[HistoryCheck], at_risk: &Intervals, kept: &BTreeSet<u64>| {
         check_all(checks, budget, evidence.history.len(), || {
             let mut view = HistoryView {
                 at_risk,
@@ -90,24 +90,25 @@ pub(crate) fn check_history(
         })
     };
     let checks = evidence.plan.checks(workload);
-    let first = run(&checks, &Intervals::default(), &BTreeSet::new())?;
-    let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(first));
+    let strict_results = run_checks(&checks, &Intervals::default(), &BTreeSet::new())?;
+    let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(strict_results));
     let has_failed =
         |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
     let Some(window) = evidence.plan.checks.guarantees.loss_window else {
         return Ok(WorkloadResults::new(results));
     };
-    let failed = checks.into_iter().zip(&results);
-    let failed =
-        Vec::from_iter(failed.filter_map(|(check, result)| has_failed(result).then_some(check)));
+    let failed_checks = checks.into_iter().zip(&results);
+    let failed_checks = Vec::from_iter(
+        failed_checks.filter_map(|(check, result)| has_failed(result).then_some(check)),
+    );
     let at_risk = around_failures(evidence, crate::time::clock::nanos(window.0));
-    if failed.is_empty() || at_risk.0.is_empty() {
+    if failed_checks.is_empty() || at_risk.0.is_empty() {
         return Ok(WorkloadResults::new(results));
     }
     let (mut permitted, corrupt) =
         survey(plan.clients.workload.as_str(), history, workload, &at_risk)?;
     permitted.window_ms = window.as_millis();
-    let repeated = run(&failed, &at_risk, &corrupt)?;
+    let repeated = run_checks(&failed_checks, &at_risk, &corrupt)?;
     let failures = results.iter_mut().filter(|result| has_failed(result));
     for ((axis, old), new) in failures.zip(repeated) {
         let lost = |result: &CheckResult| result.finding.counts.lost.unwrap_or(0);
@@ -202,6 +203,8 @@ impl HistoryView<'_> {
         let mut ends_process = self.splits_sessions && event.kind == EventKind::Fail;
         let is_at_risk = is_revocable(&event) && self.at_risk.contains(event.time.0);
         if is_at_risk && !self.kept.contains(&event.index) {
+            // A write becomes indeterminate, so its process must continue under a new id. A read
+            // has no effect, so it can simply count as failed.
             ends_process = kind_of(&event.f, &event.value) == Kind::Write;
             event.kind = if ends_process {
                 EventKind::Info

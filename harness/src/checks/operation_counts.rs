@@ -38,6 +38,7 @@ impl Tally {
         let is_definite = event.kind == EventKind::Fail;
         let mut key = (event.f.clone(), is_definite, error.code.clone(), pattern);
         if self.known.len() >= MESSAGES_MAX && !self.known.contains_key(&key) {
+            // Drop the pattern, so that the error is counted under its code alone.
             key.3.clear();
         }
         let errors = &mut self.outcomes.errors;

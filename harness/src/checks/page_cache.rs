@@ -71,9 +71,9 @@ pub(super) fn crash_finding(
 ) -> Option<Finding> {
     let is_involved = |loss: &CacheLoss| {
         let mut lost = lost_files.iter();
-        let has_lost =
+        let has_lost_files =
             lost.any(|lost| (lost.fault, lost.node) == (loss.power_loss_fault, loss.node));
-        let outage = faults
+        let power_loss = faults
             .iter()
             .find(|report| report.planned.id == loss.power_loss_fault);
         let has_crashed = |(from, to): (u64, u64)| {
@@ -81,8 +81,8 @@ pub(super) fn crash_finding(
             let mut crashes = crashes.iter();
             crashes.any(|crash| crash.death.node == loss.node && period.contains(&crash.time.0))
         };
-        has_lost
-            && outage
+        has_lost_files
+            && power_loss
                 .and_then(|report| report.window_ns)
                 .is_some_and(has_crashed)
     };

@@ -26,25 +26,27 @@ fn overload(evidence: &Evidence) -> Option<Overload> {
     excusing_overload(&evidence.record, evidence.plan.phases.recovery_bound.0)
 }
 
-/// Returns the overload that can explain a missed recovery `bound`. A wait that has followed the
-/// clock for deadlines needs no excuse, so this applies only to the runs of earlier releases.
+/// Returns the overload that can explain a missed recovery `bound`.
+///
+/// A run extends its wait for recovery when the machine is busy, and then needs no excuse. This
+/// function serves the stored runs of earlier releases, which did not record such a wait.
 fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
     let last_halt = record.episodes.last().and_then(|episode| episode.halt);
     if record.real_bound_ms.is_some() || last_halt == Some(Halt::Unrecovered) {
         return None;
     }
     let load = &record.machine_load;
-    let at = &record.phases;
+    let phases = &record.phases;
     let Some(start) = record.extended_probe_start else {
-        return load.overload(at.last_heal, at.recovered);
+        return load.overload(phases.last_heal, phases.recovered);
     };
-    let is_outlasted =
-        record.served.iter().all(Option::is_none) && load.worked(start, at.recovered) >= bound;
-    let first_end = Time(start.0.saturating_add(nanos(bound)));
-    if is_outlasted {
+    let had_enough_time =
+        record.served.iter().all(Option::is_none) && load.worked(start, phases.recovered) >= bound;
+    let bound_end = Time(start.0.saturating_add(nanos(bound)));
+    if had_enough_time {
         None
     } else {
-        load.overload(at.last_heal, first_end)
+        load.overload(phases.last_heal, bound_end)
     }
 }
 

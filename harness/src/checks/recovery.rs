@@ -104,8 +104,9 @@ impl<'a> RecoveryObserver<'a> {
 
     pub(super) fn finish(self) -> Recovery {
         let record = &self.evidence.record;
-        let at = &record.phases;
-        let probed_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
+        let phases = &record.phases;
+        let probed_for =
+            Duration::from_nanos(phases.recovered.0.saturating_sub(phases.last_heal.0));
         let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
         let mut recovery = Recovery {
             diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
@@ -141,7 +142,9 @@ impl Recovery {
             }
         };
         let mut nodes = self.nodes.iter();
-        nodes.try_fold(Duration::ZERO, |all, node| Some(all.max(served(node)?)))
+        nodes.try_fold(Duration::ZERO, |slowest, node| {
+            Some(slowest.max(served(node)?))
+        })
     }
 
     /// Returns true if a node is unavailable and an overloaded machine cannot explain it.

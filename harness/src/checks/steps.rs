@@ -85,6 +85,7 @@ pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Find
             overload_around(failed, evidence)
         }
     };
+    // The result is inconclusive only if an overload excuses every failure.
     let excuses: Option<Vec<Overload>> = failed.iter().map(excuse).collect();
     let overload = excuses.and_then(|all| all.first().copied());
     let (validity, overload) = match overload {

@@ -20,8 +20,10 @@ pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 /// Counts the commands. The result is unknown if no driver succeeded after the first fault began,
-/// or if a command did not end by itself although no fault killed it. `anytime_` commands replace
-/// the drivers of a template that has none.
+/// or if a command did not end by itself although no fault killed it.
+///
+/// Drivers are the commands that generate load. If there are none, `anytime_` commands count as
+/// drivers.
 pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
     let faults = evidence.record.faults.iter();
     let faults = faults.filter(|report| {

@@ -58,6 +58,7 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
             .map_err(|why| Failure::usage(format!("cannot accept into {shown}: {why}")))?;
         text += &describe(&entry, &signatures);
     }
+    // The new entries still miss a finding if the pattern of `--log` does not match near it.
     if let Some(missed) = uncovered(&mut runs, &file, args).first() {
         let pattern = args.log.as_deref().unwrap_or_default();
         let finding = &missed.signature;
@@ -179,6 +180,7 @@ fn template(args: &AcceptArgs) -> KnownEntry {
         link: args.link.clone(),
         expires: args.expires.clone(),
         log: args.log.clone(),
+        // The kind is a placeholder, which `propose` replaces.
         ..KnownEntry::new(AnomalyKind::Crash, &args.reason)
     }
 }

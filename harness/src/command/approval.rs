@@ -91,19 +91,21 @@ impl Commands {
     /// and one per binary file. A file is identified by its inode and change time, which an archive
     /// cannot set.
     fn entries(&self) -> Vec<String> {
-        let mut text = self.clone();
+        let mut without_paths = self.clone();
         let mut entries = Vec::new();
-        let programs = text
+        let target_programs = without_paths
             .system
             .iter_mut()
             .flat_map(|system| &mut system.programs);
-        let mut linked = self
+        let mut workload_programs = self
             .custom
             .iter()
-            .flat_map(|system| system.programs.clone())
+            .flat_map(|custom| custom.programs.clone())
             .collect::<Vec<_>>();
-        let linked = linked.iter_mut().map(|(name, path)| (&*name, path));
-        for (name, path) in programs.chain(linked) {
+        let workload_programs = workload_programs
+            .iter_mut()
+            .map(|(name, path)| (&*name, path));
+        for (name, path) in target_programs.chain(workload_programs) {
             // Each run has its own copy, so the path is not part of the text.
             let file = std::mem::take(path).metadata().ok();
             let identity =
@@ -111,8 +113,8 @@ impl Commands {
             entries.push(format!("file {name:?} {identity:?}\n"));
         }
         // A check executes only the workload, which is therefore approved by itself.
-        let workload = Commands::of_workload(text.custom.take());
-        let parts = [text, workload].into_iter();
+        let workload = Commands::of_workload(without_paths.custom.take());
+        let parts = [without_paths, workload].into_iter();
         entries.extend(
             parts
                 .filter(|part| *part != Commands::default())
@@ -131,7 +133,8 @@ impl Commands {
             .try_for_each(|entry| record.add(entry))
     }
 
-    /// Lists the embedded files and then the settings, which so stay on the screen.
+    /// Lists the embedded files and the settings. The settings come last, so that they stay on the
+    /// screen.
     fn listing(&self) -> String {
         let indented = |text: &str| -> String {
             let lines = text.lines().map(|line| format!("  | {line}"));
@@ -157,8 +160,9 @@ fn record() -> Approvals {
     Approvals::locate(|name| std::env::var_os(name))
 }
 
-/// Prints the commands of `plan` and asks for approval if that is possible, if they come from a
-/// plan file and are new. Returns true if the commands are the user's own or approved.
+/// Returns true if the commands of `plan` are the user's own or approved. New commands from a plan
+/// file are printed first, and the user is asked if there is a terminal. `yes` approves them
+/// without asking.
 ///
 /// # Errors
 /// If the user declines, or cannot be asked about the commands of an external cluster.
@@ -172,8 +176,8 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
         return Ok(true);
     }
     // Commands that can reach an external cluster never run unapproved.
-    let unattended = (!plan.capabilities().needs_sandbox).then_some(false);
-    let answer = || yes.then_some(true).or_else(ask).or(unattended);
+    let unattended_answer = (!plan.capabilities().needs_sandbox).then_some(false);
+    let answer = || yes.then_some(true).or_else(ask).or(unattended_answer);
     confirm(&commands, &record(), answer)
 }
 

@@ -116,7 +116,8 @@ fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
     let file = args.plan.as_deref().map(plan::read).transpose();
     let planned = file?.and_then(|file| file.seed);
     let mut run = args.draft()?;
-    // The directory must lead to the target as it is then, and not to a copy of today's.
+    // Store the target's path instead of a copy, so that repeating the campaign tests the target as
+    // it is at that time.
     if let Some(path) = args
         .settings
         .target
@@ -158,7 +159,7 @@ impl Request<'_> {
         let baseline = baseline.transpose()?;
         let (current, known) =
             start::current_state(&cases, self.campaign.known.as_deref(), targets)?;
-        let _held = campaign::claim(self.directory)?;
+        let _lock = campaign::claim(self.directory)?;
         let directory = &(self.directory.canonicalize()).map_err(writing(self.directory))?;
         let resume = self.resume_command(directory, &cases);
         let schedule = Schedule::new(&self.campaign, cases, self.shard, targets);
@@ -166,27 +167,30 @@ impl Request<'_> {
             start::resume_or_archive(directory, current, known, &schedule, &self.campaign)?;
         let runner = CampaignRunner::new(directory, &self.campaign, options, &state, started)?;
         runner.announce(&schedule, &resume);
-        let worked = runner.work(&schedule)?;
+        let result = runner.work(&schedule)?;
 
         let done = runner.outcomes();
-        let (all, own) = schedule.entries(&done);
-        let summary = Summary::of(&own, &done);
-        let stop = runner.stop_reason(worked.is_err());
-        let skipped = summary.unfinished(&own);
-        let left = stop.describe(!skipped.is_empty(), &resume);
+        let (all_entries, shard_entries) = schedule.entries(&done);
+        let summary = Summary::of(&shard_entries, &done);
+        let stop = runner.stop_reason(result.is_err());
+        let skipped = summary.unfinished(&shard_entries);
+        let why_incomplete = stop.describe(!skipped.is_empty(), &resume);
         state.is_unfinished = stop.is_early() || summary.exits().contains(&Exit::Harness);
         if !state.is_unfinished {
             state.finished.insert(self.shard.to_string());
         }
-        let mut files = vec![(CASES, campaign::to_lines(all)), (STATE, state.to_json())];
+        let mut files = vec![
+            (CASES, campaign::to_lines(all_entries)),
+            (STATE, state.to_json()),
+        ];
         if stop.is_by_time() && !skipped.is_empty() {
             files.push((SKIPPED, campaign::to_lines(skipped)));
         }
         let baseline = baseline.or_else(|| StoredCampaign::previous(directory));
         let name = name_of(directory);
         let view = CampaignView::new(&name, &summary, &state, baseline.as_ref());
-        let mut exit = publish(directory, &view.incomplete(left), files);
-        if let Err(failure) = worked {
+        let mut exit = publish(directory, &view.incomplete(why_incomplete), files);
+        if let Err(failure) = result {
             exit = exit.worse(failure.report());
         }
         Ok(exit.or_interrupted(runner.pool.signal()))
@@ -231,7 +235,8 @@ impl Request<'_> {
     fn resume_command(&self, directory: &Path, cases: &[Case]) -> String {
         let options = self.options;
         let shown = |path: &Path| campaign::absolute(path).to_string_lossy().into_owned();
-        // In a CI job with an index, a search would be taken for a shard.
+        // In a CI job with an index, a command without `--shard` would take its shard from the
+        // environment, which a campaign without `seeds` rejects.
         let has_index = Shard::from_environment(|name| std::env::var(name).ok()) != Ok(None);
         let is_sharded = has_index || options.shard.is_some();
         let values = [

@@ -203,7 +203,11 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         validity: result.finding.validity,
         format: result.format.to_string(),
         checked_as: result.model.to_string(),
-        guessed: guesses.iter().filter(|(is, _)| *is).map(|g| g.1).collect(),
+        guessed: guesses
+            .iter()
+            .filter(|(is_guessed, _)| *is_guessed)
+            .map(|(_, option)| *option)
+            .collect(),
         events: result.events,
         torn_line: result.torn,
         findings: vec![result.finding],

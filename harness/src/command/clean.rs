@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 
 /// Removes the leftovers of the runs in the results directory, and prints each one.
 pub(crate) fn clean(args: &CleanArgs) -> Exit {
-    let (runs, checks) = match confined::inside(&args.results, "runs") {
+    let (runs, temporary_directories) = match confined::inside(&args.results, "runs") {
         Ok(runs) => (runs, abandoned()),
         Err(error) => return Failure::from(error).report(),
     };
@@ -33,7 +33,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             print_error_line(format_args!("no runs in {shown}"));
-            if checks.is_empty() && !args.images {
+            if temporary_directories.is_empty() && !args.images {
                 return Exit::Valid;
             }
             Vec::new()
@@ -50,12 +50,14 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     };
     for directory in &directories {
         match orphaned_resources(directory) {
-            Ok(left) => left.iter().for_each(|orphan| remover.remove_orphan(orphan)),
+            Ok(orphans) => orphans
+                .iter()
+                .for_each(|orphan| remover.remove_orphan(orphan)),
             Err(why) => remover.report_failure(&why),
         }
     }
-    for check in checks {
-        remover.remove_orphan(&OrphanedResource::Directory(check));
+    for directory in temporary_directories {
+        remover.remove_orphan(&OrphanedResource::Directory(directory));
     }
     let removed = remover.removed;
     let failed = remover.failed;
@@ -157,8 +159,8 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
     }
     if name.starts_with(retention::REMOVED) {
         let is_free = lock_directory(directory).is_ok_and(|held| held.is_some());
-        let rest = is_free.then(|| OrphanedResource::Directory(directory.to_owned()));
-        return Ok(rest.into_iter().collect());
+        let half_removed = is_free.then(|| OrphanedResource::Directory(directory.to_owned()));
+        return Ok(half_removed.into_iter().collect());
     }
     let unread = |error| {
         format!(
@@ -173,30 +175,31 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
     if is_running(&processes) {
         return Ok(Vec::new());
     }
-    let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
+    let mut orphans = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
     let mark = processes.mark.and_then(Mark::from_number);
     let mark = mark.filter(|mark| mark.is_in_use());
-    left.extend(mark.map(OrphanedResource::Marked));
-    let is_elsewhere =
-        left.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
+    orphans.extend(mark.map(OrphanedResource::Marked));
+    // No process of the run is visible from here, but one still holds the directory's lock.
+    let is_running_elsewhere =
+        orphans.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
     // A finished run cleans up its node data itself. For a killed run, remove the data but keep the
     // evidence.
-    if !is_elsewhere && !is_finished(directory) {
-        left.extend(
+    if !is_running_elsewhere && !is_finished(directory) {
+        orphans.extend(
             node_data(directory)
                 .into_iter()
                 .map(OrphanedResource::Directory),
         );
     }
-    Ok(left)
+    Ok(orphans)
 }
 
 /// Returns true if the run's outer process is alive. If the run is in a container, the process has
 /// a different pid here, and is found as the parent of the init process.
 fn is_running(processes: &RunProcesses) -> bool {
     let is_outer = |pid: u32| {
-        let own = status(pid, "NSpid:").and_then(|pids| pids.last().copied());
-        own == Some(processes.outer.pid)
+        let pid_in_namespace = status(pid, "NSpid:").and_then(|pids| pids.last().copied());
+        pid_in_namespace == Some(processes.outer.pid)
             && ProcessIdentity::of(pid).is_some_and(|process| process.at == processes.outer.at)
     };
     let parent = || status(init_of(processes)?, "PPid:")?.first().copied();

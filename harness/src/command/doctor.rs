@@ -76,7 +76,8 @@ fn default_run(rows: &[Row], sandbox: SandboxSetting) -> Result<Vec<FaultClass>,
         sandbox: Some(sandbox),
         ..Draft::default()
     };
-    let plan = draft.validate(&Targets::default(), || 2);
+    let fixed_seed = || 2;
+    let plan = draft.validate(&Targets::default(), fixed_seed);
     let mut plan = plan.map_err(|error| error.to_string())?;
     let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
@@ -157,7 +158,7 @@ pub(super) fn row_text(row: &Row) -> String {
         Err(_) => ("NO", row.reason().unwrap_or_default()),
     };
     // The switch supports every packet fault, whereas iptables has a row per effect.
-    let (subject, of) = match row.backend {
+    let (subject, effect_prefix) = match row.backend {
         Some(Backend::Iptables) => ("iptables".to_owned(), row.subject() + ": "),
         _ => (row.subject(), String::new()),
     };
@@ -168,7 +169,8 @@ pub(super) fn row_text(row: &Row) -> String {
         .remedy()
         .map(|remedy| format!("\n{margin}fix: {remedy}"));
     format!(
-        "{subject:<10} {availability:<3}  {of}{mechanism}\n{margin}test: {probe}\n{margin}{seen}{}",
+        "{subject:<10} {availability:<3}  {effect_prefix}{mechanism}\n{margin}test: {probe}\n\
+         {margin}{seen}{}",
         fix.unwrap_or_default()
     )
 }

@@ -60,9 +60,10 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
     let scratch = TemporaryDirectory::create()?;
     let runtime = Runtime::new().map_err(runtime_failure)?;
     let addresses = addresses(&plan);
-    // A command that got a substitute may have missed its fault, and one that still runs may inject
-    // it later. The entry must stay in both cases.
-    let is_certain = await_commands(&run, &plan) && addresses.iter().all(|ip| ip.octets()[0] != 0);
+    let are_all_resolved = addresses.iter().all(|ip| ip.octets()[0] != 0);
+    // A heal with a substitute address may miss its fault, and a command that still runs may inject
+    // the fault later. In both cases, the entry must stay in the undo log.
+    let is_certain = await_commands(&run, &plan) && are_all_resolved;
     let commands = commands(plan, addresses, targets, scratch.path(), &runtime)?;
     let log = UndoLog::open(&run).and_then(|log| log.end_line().map(|()| log));
     let mut exit = Exit::Valid;
@@ -107,7 +108,8 @@ fn await_commands(run: &Path, plan: &Plan) -> bool {
     true
 }
 
-/// Returns the address of each node. A node that is down may have no name, and gets a substitute.
+/// Returns the address of each node. The name of a node that is down may not resolve, so node N
+/// then gets the substitute `0.0.0.N`.
 fn addresses(plan: &Plan) -> Vec<Ipv4Addr> {
     let nodes = plan
         .external()

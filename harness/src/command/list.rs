@@ -18,7 +18,12 @@ pub(crate) fn list(theme: Option<&str>, targets: &Targets) -> Exit {
 }
 
 fn all(targets: &Targets) -> String {
-    let mut out = section("targets", targets.iter().map(|t| (t.name(), t.summary())));
+    let mut out = section(
+        "targets",
+        targets
+            .iter()
+            .map(|target| (target.name(), target.summary())),
+    );
     let systems: Vec<Description> = built_in_systems(targets).collect();
     let needs = systems
         .iter()
@@ -30,14 +35,19 @@ fn all(targets: &Targets) -> String {
         out += &section(&format!("options of {}", system.name), options);
     }
     let workloads = WorkloadName::all();
-    let workloads = workloads.map(|w| (w.as_str(), format!("{} ({})", w.summary(), w.functions())));
+    let workloads = workloads.map(|workload| {
+        (
+            workload.as_str(),
+            format!("{} ({})", workload.summary(), workload.functions()),
+        )
+    });
     out += &section("workloads and their operations", workloads);
     let served = served_by_each(targets).into_iter().map(|(name, served)| {
         let names: Vec<&str> = served.into_iter().map(WorkloadName::as_str).collect();
         (name, names.join(", "))
     });
     out += &section("workloads supported by each target", served);
-    let nemeses = Nemesis::ALL.map(|n| (n.name(), n.description()));
+    let nemeses = Nemesis::ALL.map(|nemesis| (nemesis.name(), nemesis.description()));
     let sweep = "kill or cut power at each kind of disk operation, on one node and on all";
     out += &section(
         "nemeses",
@@ -51,19 +61,21 @@ fn all(targets: &Targets) -> String {
     for target in targets.iter() {
         let commands = target.orders(&[]).into_iter();
         let commands: Vec<String> = commands.map(|kind| kind.to_string()).collect();
-        let takes = if commands.is_empty() {
+        let supported = if commands.is_empty() {
             "none".to_owned()
         } else {
             commands.join(", ")
         };
         let title = format!("admin commands supported by {}", target.name());
-        out += &section(&title, [("", takes)]);
+        out += &section(&title, [("", supported)]);
         out += &section(
             &format!("seeded defects of {}", target.name()),
             target.defects(),
         );
     }
-    let models = ModelName::ALL.iter().map(|(name, m)| (name, m.summary()));
+    let models = ModelName::ALL
+        .iter()
+        .map(|(name, model)| (name, model.summary()));
     out += &section("models for `ordeal check`", models);
     let formats = Format::ALL.map(|(name, format)| (name, format.summary()));
     out + &section("history formats for `ordeal check`", formats)
@@ -71,8 +83,8 @@ fn all(targets: &Targets) -> String {
 
 /// Returns the built-in systems, except those shadowed by a Rust target of the same name.
 fn built_in_systems(targets: &Targets) -> impl Iterator<Item = Description> {
-    let free = built_in_names().filter(|name| targets.get(name).is_none());
-    free.filter_map(built_in)
+    let unshadowed = built_in_names().filter(|name| targets.get(name).is_none());
+    unshadowed.filter_map(built_in)
 }
 
 /// Returns each target with the workloads that it supports.

@@ -20,7 +20,7 @@ pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
         shell: args.shell,
         targets,
     };
-    let mut command = names.shown(&Cli::command()).version("");
+    let mut command = names.completed_command(&Cli::command()).version("");
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command, "ordeal", &mut script);
     exit_after_printing(print(&String::from_utf8_lossy(&script)), Exit::Valid)
@@ -44,21 +44,23 @@ struct NameCompletions<'a> {
 
 impl NameCompletions<'_> {
     /// Returns `command` with those completions, and without hidden flags and subcommands.
-    fn shown(&self, command: &Command) -> Command {
+    fn completed_command(&self, command: &Command) -> Command {
         let args = command.get_arguments().filter(|arg| !arg.is_hide_set());
-        let parts = command.get_subcommands().filter(|part| !part.is_hide_set());
+        let subcommands = command
+            .get_subcommands()
+            .filter(|subcommand| !subcommand.is_hide_set());
         // Visible flags require this group. The others may contain hidden flags.
         let groups = command
             .get_groups()
             .filter(|group| group.get_id() == "many");
         Command::new(command.get_name().to_owned())
             .about(command.get_about().cloned().unwrap_or_default())
-            .args(args.map(|arg| self.named(command, arg)))
+            .args(args.map(|arg| self.completed_arg(command, arg)))
             .groups(groups.cloned())
-            .subcommands(parts.map(|part| self.shown(part)))
+            .subcommands(subcommands.map(|subcommand| self.completed_command(subcommand)))
     }
 
-    fn named(&self, command: &Command, arg: &Arg) -> Arg {
+    fn completed_arg(&self, command: &Command, arg: &Arg) -> Arg {
         let is_scenario = command.get_name() == "scenario";
         let names: Vec<String> = match arg.get_id().as_str() {
             "workload" => owned(names::workloads()),

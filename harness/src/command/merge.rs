@@ -123,13 +123,13 @@ fn incomplete(missing: usize, skipped: usize) -> Option<String> {
 fn relative_path(from: &Path, to: &Path) -> PathBuf {
     let (from, to): (Vec<Component<'_>>, Vec<_>) =
         (from.components().collect(), to.components().collect());
-    let same = from
+    let common_length = from
         .iter()
         .zip(&to)
         .take_while(|(one, other)| one == other)
         .count();
-    let up = from[same..].iter().map(|_| Component::ParentDir);
-    up.chain(to[same..].iter().copied()).collect()
+    let up = from[common_length..].iter().map(|_| Component::ParentDir);
+    up.chain(to[common_length..].iter().copied()).collect()
 }
 
 #[cfg(test)]

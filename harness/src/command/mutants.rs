@@ -55,7 +55,7 @@ struct MutantOutcome {
 impl MutantOutcome {
     /// Returns true if the run reported a safety or progress violation.
     fn has_found(&self) -> bool {
-        matches!(self.exit, 1 | 3)
+        self.exit == Exit::Violated.code() || self.exit == Exit::NoProgress.code()
     }
 
     fn is_of(&self, run: &MutantRun, time_ms: u64) -> bool {
@@ -216,8 +216,8 @@ impl MutantRunner<'_> {
     /// Executes the runs that are not in the journal. Stops at the first error.
     fn work(&self, jobs: &[Vec<MutantRun>]) -> Result<(), Failure> {
         let done = self.journal.done();
-        let open = jobs.iter().map(|job| remaining(job, &done, self.time_ms));
-        let open: Vec<_> = open.filter(|job| !job.is_empty()).collect();
+        let pending = jobs.iter().map(|job| remaining(job, &done, self.time_ms));
+        let pending: Vec<_> = pending.filter(|job| !job.is_empty()).collect();
         let runs = jobs.concat();
         let is_done =
             |run: &&MutantRun| done.iter().any(|outcome| outcome.is_of(run, self.time_ms));
@@ -231,9 +231,12 @@ impl MutantRunner<'_> {
             ));
         }
         let parallelism = Parallelism::new(Some(self.args.jobs));
-        let work = || self.pool.work(open, parallelism, |job| self.advance(&job));
-        let worked = self.pool.listening(work);
-        worked.map_err(campaign::not_started)??;
+        let work = || {
+            self.pool
+                .work(pending, parallelism, |job| self.advance(&job))
+        };
+        let result = self.pool.listening(work);
+        result.map_err(campaign::not_started)??;
         match self.pool.signal() {
             Some(signal) => Err(Failure::new(
                 Exit::Interrupted(signal),

@@ -104,7 +104,7 @@ fn measure(replay: &Replay<'_>, args: &ReplayArgs) -> (String, Exit) {
         print_error_line(format_args!("{sought} recurred in {hits} of {runs} runs"));
         false
     };
-    let (tally, worked) = replay.measure_rate(args.times, report);
+    let (tally, result) = replay.measure_rate(args.times, report);
     let rate = tally.rate;
     let mut text = match args.disk {
         Some(DiskSetting::Real(real)) => format!("on {real}, {sought} recurred in {rate}\n"),
@@ -114,13 +114,13 @@ fn measure(replay: &Replay<'_>, args: &ReplayArgs) -> (String, Exit) {
         text += &replay.describe_absence(rate.runs);
     }
     text += &replay.describe_runs(&tally);
-    let failed = worked.err().map(Failure::report);
-    let exit = ended(rate);
+    let failed = result.err().map(Failure::report);
+    let exit = exit_for(rate);
     (text, failed.map_or(exit, |failed| exit.worse(failed)))
 }
 
 /// Returns the exit status. A single recurrence is a violation, regardless of the other runs.
-fn ended(rate: Rate) -> Exit {
+fn exit_for(rate: Rate) -> Exit {
     match rate {
         Rate { hits: 1.., .. } => Exit::Violated,
         // Undecided runs do not show that the bug is fixed.
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn only_undecided_runs_do_not_pass() {
-        assert_eq!(ended(Rate::default()), Exit::Undecided);
-        assert_eq!(ended(Rate { hits: 0, runs: 1 }), Exit::Valid);
+        assert_eq!(exit_for(Rate::default()), Exit::Undecided);
+        assert_eq!(exit_for(Rate { hits: 0, runs: 1 }), Exit::Valid);
     }
 }

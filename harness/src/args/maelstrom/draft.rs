@@ -31,17 +31,17 @@ impl MaelstromArgs {
             settings.node_ids = ids;
         }
         let workload = settings.workload;
-        let has_wait = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
-        let settle = has_wait.then_some(self.settle_time);
-        let (count, is_per_node) = self.concurrency;
+        let needs_settle_time = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
+        let settle = needs_settle_time.then_some(self.settle_time);
+        let (clients, is_per_node) = self.concurrency;
         let nemesis = nemesis(&self.nemesis, nodes);
         // A short run must still have time for a whole fault.
-        let mean = self.nemesis_interval.min(self.time_limit / 2).as_millis();
-        let range = format!("{}ms..{}ms", (mean / 2).max(1), (mean * 3 / 2).max(1));
-        let range = if nemesis == "none" {
+        let mean_ms = self.nemesis_interval.min(self.time_limit / 2).as_millis();
+        let fault_range = format!("{}ms..{}ms", (mean_ms / 2).max(1), (mean_ms * 3 / 2).max(1));
+        let fault_range = if nemesis == "none" {
             None
         } else {
-            range.parse().ok()
+            fault_range.parse().ok()
         };
         let op_timeout = op_timeout(&settings);
         // A log is read with many polls, which may lag for the settle time.
@@ -60,11 +60,15 @@ impl MaelstromArgs {
             time: Some(Span(self.time_limit)),
             warm_up: Some(Span(Duration::ZERO)),
             rate: Some(self.rate),
-            concurrency: Some(count.saturating_mul(if is_per_node { nodes } else { 1 })),
+            concurrency: Some(clients.saturating_mul(if is_per_node { nodes } else { 1 })),
             op_timeout: Some(Span(op_timeout)),
             full_read_timeout: Some(Span(full_read)),
-            fault_duration: range,
-            fault_interval: if nemesis == "flip-flop" { None } else { range },
+            fault_duration: fault_range,
+            fault_interval: if nemesis == "flip-flop" {
+                None
+            } else {
+                fault_range
+            },
             nemesis: Some(nemesis),
             final_restart: Some(false),
             seed: self.seed,
@@ -75,6 +79,8 @@ impl MaelstromArgs {
     }
 }
 
+/// Returns the time that a client waits for a reply. For `lin-kv`, it grows with the simulated
+/// latency.
 fn op_timeout(settings: &Settings) -> Duration {
     match settings.workload {
         MaelstromWorkload::LinKv => {

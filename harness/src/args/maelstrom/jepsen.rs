@@ -72,22 +72,27 @@ impl JepsenArgs {
 
     /// Returns a note for each flag that was passed but cannot apply.
     pub(crate) fn notes(&self, has_node_count: bool) -> Vec<String> {
-        let local = "the nodes run on this machine, without SSH";
-        let ends = "the nodes end with the run; their logs and files stay in its directory";
-        let json = "the run directory has the history, the faults and the verdict as JSON";
+        let ssh_reason = "the nodes run on this machine, without SSH";
+        let shutdown_reason =
+            "the nodes end with the run; their logs and files stay in its directory";
+        let json_reason = "the run directory has the history, the faults and the verdict as JSON";
         let is_overridden = has_node_count && self.names_nodes();
         let flags = [
-            (self.username.is_some(), "--username", local),
-            (self.password.is_some(), "--password", local),
-            (self.ssh_private_key.is_some(), "--ssh-private-key", local),
+            (self.username.is_some(), "--username", ssh_reason),
+            (self.password.is_some(), "--password", ssh_reason),
+            (
+                self.ssh_private_key.is_some(),
+                "--ssh-private-key",
+                ssh_reason,
+            ),
             (
                 self.strict_host_key_checking,
                 "--strict-host-key-checking",
-                local,
+                ssh_reason,
             ),
-            (self.no_ssh, "--no-ssh", local),
-            (self.leave_db_running, "--leave-db-running", ends),
-            (self.logging_json, "--logging-json", json),
+            (self.no_ssh, "--no-ssh", ssh_reason),
+            (self.leave_db_running, "--leave-db-running", shutdown_reason),
+            (self.logging_json, "--logging-json", json_reason),
             (
                 is_overridden,
                 "the list of nodes",

@@ -1,8 +1,8 @@
 //! Proposes short plans from which to shrink a run of episodes.
 //!
-//! A bug that a default run meets once needs luck in its round, so that round alone would seldom
-//! show it again, and the whole plan takes minutes. The first plans therefore repeat the round,
-//! with all clients on the workload that showed the bug.
+//! A bug usually depends on lucky timing, so running its round once would seldom show it again, and
+//! the whole plan takes minutes. The first plans therefore repeat that round, with all clients on
+//! the workload that showed the bug.
 
 use crate::plan::{ClosingSteps, Plan};
 use crate::target::Targets;

@@ -48,11 +48,15 @@ pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
     {
         return None;
     }
-    let Some(first) = place.round.map(|round| episode.rounds[round].clone()) else {
+    let Some(original_round) = place.round.map(|round| episode.rounds[round].clone()) else {
         episode.setup.remove(place.step);
         return plan.with_episodes(episodes);
     };
-    for round in episode.rounds.iter_mut().filter(|round| **round == first) {
+    for round in episode
+        .rounds
+        .iter_mut()
+        .filter(|round| **round == original_round)
+    {
         round.steps.remove(place.step);
         if round.fault_count() == 0 {
             return None;

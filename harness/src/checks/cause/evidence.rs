@@ -17,7 +17,8 @@ pub(super) fn cause(scene: &Scene<'_>, course: &Course<'_>) -> Option<(Cause, Ti
     let suspects = suspects(scene, course);
     let best_until = |until| best(&suspects, scene, until, course.nodes);
     let at_least = |link, until| best_until(until).filter(|(cause, _)| cause.link >= link);
-    // A transaction that only seems to have survived, because it was overwritten, is a false bound.
+    // `scene.until` is too early if a transaction only seems to have survived, because it was
+    // overwritten. So a later fault counts too, given stronger evidence.
     let later = || at_least(Link::Removed, scene.to);
     at_least(Link::Active, scene.until)
         .or_else(later)
@@ -92,6 +93,7 @@ fn best(
     });
     let linked = Vec::from_iter(linked);
     let &(link, _, _, start, fault) = linked.iter().max()?;
+    // A fault that hit none of the involved nodes is named only if it is the sole candidate.
     (link > Link::Elsewhere || linked.len() == 1).then_some((Cause { fault, link }, start))
 }
 
@@ -113,20 +115,24 @@ fn removes(fault: &FaultView) -> bool {
     cuts || !fault.restarted.is_empty()
 }
 
-fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes: usize) -> Link {
+/// Returns the strongest connection between `scene` and `fault`, which was active during `window`
+/// in a cluster of `nodes` nodes.
+fn link(fault: &FaultView, window: TimeInterval, scene: &Scene<'_>, nodes: usize) -> Link {
+    let (start, end) = window;
     let is_involved = |node: &String| scene.nodes.is_empty() || scene.nodes.contains(&**node);
     let is_majority = |some: &[String]| some.len() >= majority(nodes);
-    let is_hit = fault.nodes.iter().any(is_involved);
+    let hits_scene = fault.nodes.iter().any(is_involved);
     let is_answered = |&(node, invoked, completed): &(&str, Time, Time)| {
         start <= invoked && completed <= end && fault.nodes.iter().any(|affected| affected == node)
     };
-    let has_restarted = fault
+    let restarts_observer = fault
         .restarted
         .iter()
         .any(|restarted| scene.observer == Some(restarted));
     // A node finds damaged data at its start, and so fails only after the fault has ended.
-    if end < scene.from && !(has_restarted && scene.effect == Effect::NodeFailure) {
-        return if is_hit {
+    let has_failed_after_restart = restarts_observer && scene.effect == Effect::NodeFailure;
+    if end < scene.from && !has_failed_after_restart {
+        return if hits_scene {
             Link::Preceded
         } else {
             Link::Elsewhere
@@ -140,13 +146,13 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
         Link::Destroyed
     } else if is_majority(&fault.restarted) {
         Link::StoppedMajority
-    } else if has_restarted {
+    } else if restarts_observer {
         Link::Restarted
-    } else if is_hit && removes(fault) && interrupts_write {
+    } else if hits_scene && removes(fault) && interrupts_write {
         Link::Interrupted
-    } else if is_hit && removes(fault) {
+    } else if hits_scene && removes(fault) {
         Link::Removed
-    } else if is_hit {
+    } else if hits_scene {
         Link::Active
     } else {
         Link::Elsewhere

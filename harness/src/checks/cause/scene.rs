@@ -28,6 +28,9 @@ pub(super) enum Effect {
 }
 
 /// The circumstances of one anomaly.
+///
+/// For example, a write is invoked at 10 s and lost, the next write that survives completes at 12
+/// s, and a read notices the loss at 60 s. Then `from` is 10 s, `until` is 12 s and `to` is 60 s.
 pub(super) struct Scene<'a> {
     /// The start of the interval between the conflicting operations.
     pub(super) from: Time,
@@ -150,26 +153,25 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// Returns the scene of a node's own failure, such as a crash or a missed recovery.
     fn without_operations(anomaly: &'a Anomaly, course: &Course<'_>) -> Option<Self> {
         let nodes = anomaly.nodes.iter().map(String::as_str);
-        let stuck = details::last_failure_time(anomaly);
-        let time = details::time(anomaly).or(stuck)?;
+        let last_failure = details::last_failure_time(anomaly);
+        let time = details::time(anomaly).or(last_failure)?;
         // A node that does not recover has been stuck since the last fault.
-        let ends = course.faults.iter().filter_map(|fault| fault.window(time));
-        let ends = ends.filter(|(start, _)| *start <= time && stuck.is_some());
+        let windows = course.faults.iter().filter_map(|fault| fault.window(time));
+        let windows = windows.filter(|(start, _)| *start <= time && last_failure.is_some());
+        let stuck_since = windows.map(|(_, end)| end.min(time)).max();
         // One that exits without having answered again has been in trouble since it fell silent.
         let observer = anomaly.nodes.first().map(String::as_str);
         let mut observations = course.observations.iter();
-        let last = observations.rfind(|seen| seen.time <= time && Some(&*seen.node) == observer);
-        let silent = last
+        let last_status =
+            observations.rfind(|seen| seen.time <= time && Some(&*seen.node) == observer);
+        let silent_since = last_status
             .filter(|seen| seen.role == "silent")
             .map(|seen| seen.time);
         Some(Scene {
-            from: ends
-                .map(|(_, end)| end.min(time))
-                .max()
-                .or(silent)
-                .unwrap_or(time),
+            from: stuck_since.or(silent_since).unwrap_or(time),
             until: time,
             to: time,
             time,

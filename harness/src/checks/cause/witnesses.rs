@@ -47,10 +47,11 @@ impl Witnesses {
             .iter()
             .filter(|diagnosis| diagnosis.kind.is_loss());
         let lost = BTreeSet::from_iter(losses.flat_map(|loss| &loss.writes));
-        let mut all = Witnesses::default();
+        let mut witnesses = Witnesses::default();
         if wanted.is_empty() {
-            return Ok(all);
+            return Ok(witnesses);
         }
+        // For each class and function: whether one of its writes was lost, and the other writes.
         let mut writes: BTreeMap<_, (bool, Vec<_>)> = BTreeMap::new();
         let mut final_values = BTreeSet::new();
         let mut record = |operation: Operation| {
@@ -74,10 +75,10 @@ impl Witnesses {
             if witness.is_final
                 && let Some(read) = operation.success()
             {
-                final_values.insert(located(invocation, &read.value));
+                final_values.insert(keyed_value(invocation, &read.value));
             }
             if wanted.contains(&invocation.index) {
-                all.seen.insert(invocation.index, witness);
+                witnesses.seen.insert(invocation.index, witness);
             }
         };
         let mut pairing = Pairing::default();
@@ -92,9 +93,9 @@ impl Witnesses {
                 .as_ref()
                 .is_none_or(|value| final_values.contains(value))
         });
-        all.survivors = survivors.map(|(from, to, _)| (from, to)).collect();
-        all.survivors.sort_unstable();
-        Ok(all)
+        witnesses.survivors = survivors.map(|(from, to, _)| (from, to)).collect();
+        witnesses.survivors.sort_unstable();
+        Ok(witnesses)
     }
 }
 
@@ -106,11 +107,11 @@ fn replacement(invocation: &Event) -> Option<String> {
         "delete" => &Value::Null,
         _ => return None,
     };
-    Some(located(invocation, value))
+    Some(keyed_value(invocation, value))
 }
 
 /// Returns a text that identifies `value` at the key of `invocation`.
-fn located(invocation: &Event, value: &Value) -> String {
+fn keyed_value(invocation: &Event, value: &Value) -> String {
     json!([invocation.key, value]).to_string()
 }
 
@@ -130,11 +131,15 @@ impl Witness {
     /// Returns the nodes that may have decided the result: the one that answered, and the leaders
     /// to which it may have passed the request.
     pub(super) fn deciders<'a>(&'a self, course: &Course<'a>) -> impl Iterator<Item = &'a str> {
-        let all = course.observations;
+        let observations = course.observations;
         let statuses: Vec<_> = if self.term.is_some() {
-            all.iter().filter(|seen| seen.term == self.term).collect()
+            observations
+                .iter()
+                .filter(|seen| seen.term == self.term)
+                .collect()
         } else {
-            let known = &all[..all.partition_point(|seen| seen.time <= self.completed)];
+            let known =
+                &observations[..observations.partition_point(|seen| seen.time <= self.completed)];
             let (before, during) =
                 known.split_at(known.partition_point(|seen| seen.time <= self.invoked));
             let latest = BTreeMap::from_iter(before.iter().map(|seen| (&seen.node, seen)));

@@ -124,10 +124,10 @@ fn length_ns(time: &Range<Time>) -> u64 {
 /// Returns all leaderships, sorted by start time. Those that were never seen to end last until
 /// `end`.
 pub(super) fn leaderships(cluster: &[Observation], end: Time) -> Vec<Leadership<'_>> {
-    let mut next = BTreeMap::new();
+    let mut next_observed_at = BTreeMap::new();
     let mut all = Vec::new();
     for observation in cluster.iter().rev() {
-        let until = next
+        let until = next_observed_at
             .insert(&observation.node, observation.time)
             .unwrap_or(end);
         if observation.role == "leader" {

@@ -20,9 +20,11 @@ pub(super) type IntervalNs = (u64, u64);
 /// The shortest period of a schedule in which a cluster can have replaced its leader.
 const WINDOW_MIN_NS: u64 = 1_000_000_000;
 
-/// Returns the periods in which rounds need their answers. Episodes record them. A schedule has
-/// those in which its faults left the cluster available, or else one from its first heal onward,
-/// whose time is then returned too.
+/// Returns the periods in which clients must get answers for a round to count.
+///
+/// Episodes record these periods. In a schedule, they are those in which the faults left the
+/// cluster available. If there are none, the only period starts at the first heal, and the second
+/// result is the time of that heal.
 pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
     let plan = &evidence.plan;
     let record = &evidence.record;
@@ -95,7 +97,7 @@ pub(super) fn confirmed(
     confirmed.filter_map(|record| Some((record, record.window_ns?)))
 }
 
-/// Returns true if the cluster should serve clients while the faults `active` are.
+/// Returns true if the cluster should serve clients despite the `active` faults.
 fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
     // A chase leaves a majority connected, but deposes each leader before it can serve.
     let is_chase =

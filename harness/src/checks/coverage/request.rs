@@ -33,10 +33,11 @@ impl TimedRequest {
         } else {
             operation.success()
         };
+        // An operation that found nothing, such as a dequeue from an empty queue, has only read.
+        let has_found_nothing =
+            success.is_some_and(|completion| found_nothing(&completion.f, &completion.value));
         TimedRequest {
-            kind: if success
-                .is_some_and(|completion| found_nothing(&completion.f, &completion.value))
-            {
+            kind: if has_found_nothing {
                 Kind::Read
             } else {
                 kinds.kind(&invocation.f, &invocation.value)

@@ -33,9 +33,11 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    /// Returns a series for each episode. One that a time limit cut off is not required. Nor is one
-    /// that an outage ended, because it held its faults for as long as any run would. But if that
-    /// leaves at most half of the required ones, the run has tested too little.
+    /// Returns a series for each episode.
+    ///
+    /// An episode is not required if a time limit cut it off. Nor is it if an outage ended it,
+    /// because it held its faults for as long as any run would. Outages must excuse fewer than half
+    /// of the required episodes, or else they excuse none.
     fn episodes(&self) -> Vec<Series<'a, &'a str>> {
         let planned = &self.evidence.plan.faults;
         let record = &self.evidence.record;
@@ -164,9 +166,10 @@ impl<'a> ServiceCoverage<'a> {
     }
 }
 
-/// Returns true if the plan requires `fault`. Episodes record their requirements, but schedules
-/// never have: a fault is required if the user named its class, or else if it was bound to take
-/// effect and `--time` did not cut it off.
+/// Returns true if the plan requires `fault` to be confirmed.
+///
+/// Episodes require rounds instead of single faults. In a schedule, a fault is required if the user
+/// named its class, or else if it was bound to take effect and `--time` did not cut it off.
 fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     let plan = &evidence.plan;
     let record = &evidence.record;
@@ -176,18 +179,18 @@ fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     }
     let class = spec.class();
     if !plan.injection.nemesis.is_combined() {
-        let is_aid = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
-        return !is_aid;
+        let is_auxiliary = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
+        return !is_auxiliary;
     }
-    let end = record
+    let planned_end_ns = record
         .phases
         .main
         .0
         .saturating_add(nanos(plan.phases.time.0));
-    let is_cut_off =
-        fault.window_ns.is_some_and(|(_, to)| to >= end) || is_unstarted(evidence, fault);
+    let is_cut_off = fault.window_ns.is_some_and(|(_, to)| to >= planned_end_ns)
+        || is_unstarted(evidence, fault);
     // A role such as a proxy may never use its disk.
-    let is_idle = class == FaultKind::Disk && plan.topology().roles.len() > 1;
-    let is_bound = is_certain(class) && spec.trigger.is_none() && !is_idle;
-    is_bound && !is_cut_off
+    let may_have_idle_disk = class == FaultKind::Disk && plan.topology().roles.len() > 1;
+    let must_take_effect = is_certain(class) && spec.trigger.is_none() && !may_have_idle_disk;
+    must_take_effect && !is_cut_off
 }

@@ -1,6 +1,6 @@
-//! The coverage rule: a round counts if its own faults were confirmed, and operations of the
-//! relevant kinds were answered around them. A run needs a round that counts in each required
-//! series, and one in any case.
+//! The coverage rule: a round counts if its main faults were confirmed, and operations of the
+//! relevant kinds were answered around them. Each required series needs a round that counts. Even
+//! if no series is required, the run needs one such round.
 
 use crate::finding::facts::Shortfall;
 use ordeal_nemesis::internal::{FaultKind, FaultReport};
@@ -28,16 +28,18 @@ pub(super) fn is_certain(class: FaultKind) -> bool {
 }
 
 impl Round<'_> {
-    /// Returns true if all of its own faults were confirmed. These are the faults of its highest
-    /// rank, for which delays and uncertain faults only prepare.
+    /// Returns true if all of the round's main faults, those of its highest rank, were confirmed.
+    ///
+    /// Delays and uncertain faults rank lower, because they only prepare for the others. For
+    /// example, in a round with a delay and a kill, only the kill must be confirmed.
     pub(super) fn is_confirmed(&self) -> bool {
         let rank = |report: &&FaultReport| {
             let fault = &report.planned.fault;
             (!fault.only_delays(), is_certain(fault.class()))
         };
         self.faults.iter().map(rank).max().is_some_and(|highest| {
-            let mut own = self.faults.iter().filter(|report| rank(report) == highest);
-            own.all(|report| report.effect.is_installed())
+            let mut main_faults = self.faults.iter().filter(|report| rank(report) == highest);
+            main_faults.all(|report| report.effect.is_installed())
         })
     }
 

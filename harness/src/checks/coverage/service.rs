@@ -71,7 +71,7 @@ impl<'a> ServiceCoverage<'a> {
 
     /// Returns the `operations` finding.
     pub(in crate::checks) fn finding(&self) -> Finding {
-        let at = &self.evidence.record.phases;
+        let phases = &self.evidence.record.phases;
         let around = self.around();
         let counts = |tally: &Tally| [Kind::Read, Kind::Write].map(|kind| tally.of(kind));
         // A slow client cannot be asked for a whole sample.
@@ -80,7 +80,7 @@ impl<'a> ServiceCoverage<'a> {
         let outcome = match self.starvation() {
             _ if self.ok < required => ServiceOutcome::TooFewSuccesses {
                 required,
-                duration_s: at.healed.0.saturating_sub(at.main.0) / 1_000_000_000,
+                duration_s: phases.healed.0.saturating_sub(phases.main.0) / 1_000_000_000,
             },
             Some((shortfalls, period)) => ServiceOutcome::Starved { shortfalls, period },
             None => ServiceOutcome::Sufficient,
@@ -109,16 +109,19 @@ impl<'a> ServiceCoverage<'a> {
         finding
     }
 
-    /// Returns the operations that went unanswered where they had to be, and that period.
+    /// Returns the kinds of operation that needed an answer and got none, and the period in which
+    /// that happened.
     fn starvation(&self) -> Option<(Vec<Shortfall>, Period)> {
-        let all = Vec::from_iter(self.periods.0.iter().map(|(period, _)| *period));
-        let classes = starved(&self.classes())
+        let all_periods = Vec::from_iter(self.periods.0.iter().map(|(period, _)| *period));
+        let class_shortfalls = starved(&self.classes())
             .map(|(_, shortfalls)| shortfalls)
             .unwrap_or_default();
         let held = starved(&self.held()).map(|(period, shortfalls)| (vec![period], shortfalls));
+        // Pairs of periods and their shortfalls, in order of precedence. An empty list of periods
+        // stands for the whole main phase.
         let candidates = [
-            (all.clone(), classes),
-            (all, self.around().unanswered_workloads()),
+            (all_periods.clone(), class_shortfalls),
+            (all_periods, self.around().unanswered_workloads()),
             held.unwrap_or_default(),
             (Vec::new(), self.main.unanswered(&self.kinds)),
             (Vec::new(), self.main.unanswered_workloads()),

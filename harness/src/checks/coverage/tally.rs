@@ -6,7 +6,7 @@ use crate::finding::facts::Shortfall;
 use ordeal_workloads::Kind;
 use std::collections::BTreeMap;
 
-/// The number of operations from which it is no longer chance if none was answered.
+/// The smallest number of operations for which a total lack of answers is not put down to chance.
 pub(super) const SAMPLE: u64 = 20;
 
 /// The operations of one period, by kind and by the workload of a mix, as (sent, answered).
@@ -56,7 +56,8 @@ impl Tally {
         counts.filter(|count| count.ok == 0).collect()
     }
 
-    /// Returns the workloads of a mix that had no answer, although the others predict a sample.
+    /// Returns the workloads of a mix that had no answer, although the overall success rate
+    /// predicts at least [`SAMPLE`] answers for them.
     pub(super) fn unanswered_workloads(&self) -> Vec<Shortfall> {
         let each = self
             .0

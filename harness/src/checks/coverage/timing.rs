@@ -26,11 +26,17 @@ pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
     if record.limit.is_some() {
         return None;
     }
-    let first = record
+    let first_unstarted = record
         .faults
         .iter()
         .find(|report| is_unstarted(evidence, report))?;
-    let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
+    // The run took `time_ms` to get through `reached_ms` of its schedule. The suggestion assumes
+    // the same pace for all of it.
+    let reached_ms = first_unstarted
+        .planned
+        .at_ms
+        .max(time_ms / GROWTH_MAX)
+        .max(1);
     Some(ShortTime {
         unstarted: record.unstarted.len(),
         suggested_s: rounded_s(time_ms.saturating_mul(time_ms) / reached_ms),

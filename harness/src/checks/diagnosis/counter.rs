@@ -26,6 +26,8 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
         |operation: &&Operation| function(operation) == "add" && operation.invoked() <= returned;
     let additions = Vec::from_iter(on_key.iter().copied().filter(had_begun));
     let effective = additions.iter().copied().filter(|add| !add.has_failed());
+    // The read must include the additions that were acknowledged before it began, and may include
+    // any of the others.
     let (mut required, optional): (Vec<_>, Vec<_>) = effective.partition(precedes);
     if optional.len() > OPTIONAL_MAX {
         return None;
@@ -34,6 +36,7 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
     let possible = subset_sums(&optional);
     let excess = sum - required.iter().copied().map(addend).sum::<i128>();
     if possible.contains(&excess) {
+        // The sum is possible by itself, but it is stale if an earlier read saw a larger one.
         let only_grows = additions.iter().all(|add| addend(add) >= 0);
         let mut earlier = on_key.iter().rev().copied().filter(precedes);
         let larger = earlier.find(|other| only_grows && observed(other) > Some(sum));

@@ -6,29 +6,29 @@ use serde_json::Value;
 
 /// Finds the grant to another holder that still had the lock when `acquire` completed.
 pub(super) fn prove<'a>(acquire: &Operation, on_key: &[&'a Operation]) -> Option<Proof<'a>> {
-    let granted = |operation: &Operation| {
+    let granted_at = |operation: &Operation| {
         if function(operation) == "acquire" && !had_no_effect(operation) {
             acknowledged(operation)
         } else {
             None
         }
     };
-    let now = granted(acquire)?;
+    let acquired_at = granted_at(acquire)?;
     let may_have_released = |holder: &Value| {
         let mut releases = on_key
             .iter()
             .filter(|operation| function(operation) == "release");
         releases.any(|release| {
             release.invocation.value == *holder
-                && release.invoked() <= now
+                && release.invoked() <= acquired_at
                 && !had_no_effect(release)
         })
     };
-    let first = on_key.iter().rev().copied().find(|grant| {
+    let unreleased_grant = on_key.iter().rev().copied().find(|grant| {
         let holder = &grant.invocation.value;
-        granted(grant).is_some_and(|at| at <= now)
+        granted_at(grant).is_some_and(|at| at <= acquired_at)
             && *holder != acquire.invocation.value
             && !may_have_released(holder)
     });
-    first.map(Proof::HeldTwice)
+    unreleased_grant.map(Proof::HeldTwice)
 }

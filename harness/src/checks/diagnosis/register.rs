@@ -89,8 +89,10 @@ fn prove_stale<'a>(
         .iter()
         .map(|source| acknowledged(source).into_iter().chain(first_seen).min());
     let completions: Option<Vec<Time>> = completions.collect();
-    let last_source = completions?.into_iter().max();
-    let is_newer = |write: &Operation| Some(write.invoked()) > last_source;
+    // All sources had taken effect by this time. It is `None` for the initial value, which makes
+    // every write newer.
+    let sources_end = completions?.into_iter().max();
+    let is_newer = |write: &Operation| Some(write.invoked()) > sources_end;
     let precedes =
         |operation: &&Operation| acknowledged(operation).is_some_and(|at| at < read.invoked());
     let earlier = || on_key.iter().rev().copied().filter(precedes);
@@ -99,7 +101,7 @@ fn prove_stale<'a>(
             && !had_no_effect(operation)
             && (is_newer(operation) || has_observed(operation))
     };
-    let first_source = sources.iter().map(|source| source.invoked()).min();
+    let sources_start = sources.iter().map(|source| source.invoked()).min();
     let saw_newer = |observer: &&Operation| {
         let other = observed(observer).filter(|seen| !seen.is_null() && *seen != value);
         let mut writes = other
@@ -108,12 +110,13 @@ fn prove_stale<'a>(
         writes.retain(|write| !had_no_effect(write));
         let had_begun = |write: &&Operation| Some(write.invoked()) <= observer.completed();
         let is_older =
-            |write: &&Operation| acknowledged(write).is_some_and(|at| Some(at) < first_source);
+            |write: &&Operation| acknowledged(write).is_some_and(|at| Some(at) < sources_start);
         // Concurrent writes are ordered by the reads: the value that is seen later is the newer.
         let is_seen_later = is_newer(observer) && !writes.iter().all(is_older);
         writes.iter().any(had_begun)
             && (is_seen_later || writes.iter().all(|write| is_newer(write)))
     };
+    // `false` sorts first, so a write among the witnesses is preferred.
     let write = earlier()
         .filter(overwrites)
         .min_by_key(|write| !witnesses.contains(write));

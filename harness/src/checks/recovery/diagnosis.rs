@@ -28,19 +28,19 @@ impl<'a> Diagnosis<'a> {
     /// Records `operation` if it failed during its node's outage. That begins at the last heal. It
     /// ends with the probe or, for a node that passed the probe, once the node `has_served`.
     pub(crate) fn record(&mut self, operation: &Operation, has_served: bool) {
-        let invoked = &operation.invocation;
-        let at = &self.record.phases;
-        if (at.last_heal..at.recovered).contains(&invoked.time)
+        let invocation = &operation.invocation;
+        let phases = &self.record.phases;
+        if (phases.last_heal..phases.recovered).contains(&invocation.time)
             && !operation.is_final()
             && operation.success().is_none()
-            && let (Some(node), Some(end)) = (&invoked.node, &operation.completion)
+            && let (Some(node), Some(completion)) = (&invocation.node, &operation.completion)
             && !(has_served && self.has_passed_probe(node))
             && self
                 .failures
                 .get(node)
-                .is_none_or(|last| last.time <= end.time)
+                .is_none_or(|last| last.time <= completion.time)
         {
-            self.failures.insert(node.clone(), end.clone());
+            self.failures.insert(node.clone(), completion.clone());
         }
     }
 

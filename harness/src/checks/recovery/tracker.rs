@@ -62,17 +62,19 @@ struct ServiceTimes {
 }
 
 impl ServiceTimes {
-    fn record(&mut self, from: Time, served: Option<Time>, until: Time, grace: Duration) {
-        let first = self.first.get_or_insert(from);
-        *first = from.min(*first);
+    /// Records one request. `served` is the time of its success, if it succeeded. It is in time if
+    /// that was by the `deadline`, or if it took less than `grace`.
+    fn record(&mut self, invoked: Time, served: Option<Time>, deadline: Time, grace: Duration) {
+        let first = self.first.get_or_insert(invoked);
+        *first = invoked.min(*first);
         if let Some(at) = served {
             let first = self.served.get_or_insert(at);
             *first = at.min(*first);
         }
-        let prompt = |at: Time| at <= until || at.0.saturating_sub(from.0) < nanos(grace);
+        let is_prompt = |at: Time| at <= deadline || at.0.saturating_sub(invoked.0) < nanos(grace);
         match served {
-            _ if from > until => {}
-            Some(at) if prompt(at) => self.in_time = true,
+            _ if invoked > deadline => {}
+            Some(at) if is_prompt(at) => self.in_time = true,
             _ => self.unserved = true,
         }
     }
@@ -114,14 +116,14 @@ impl<'a> RecoveryTracker<'a> {
         }
     }
 
-    fn until(&self) -> Time {
+    fn deadline(&self) -> Time {
         Time(self.healed.0.saturating_add(nanos(self.bound)))
     }
 
     /// Records `operation`. Operations may arrive in any order.
     pub(crate) fn record(&mut self, operation: &Operation) {
         let invoked = &operation.invocation;
-        let until = self.until();
+        let deadline = self.deadline();
         let f = invoked.f.as_str();
         let invoked_kind = self.operations.kind(&invoked.f, &invoked.value);
         let declined = operation.completion.as_ref().is_some_and(is_declined);
@@ -144,8 +146,8 @@ impl<'a> RecoveryTracker<'a> {
                 continue;
             }
             if !may_be_declined {
-                times.record(invoked.time, served, until, kind.grace);
-            } else if invoked.time <= until {
+                times.record(invoked.time, served, deadline, kind.grace);
+            } else if invoked.time <= deadline {
                 times.declined |= declined;
                 times.unmarked_failure |= !declined;
             }
@@ -168,7 +170,7 @@ impl<'a> RecoveryTracker<'a> {
                 times.unserved &= !times.declined;
                 times
             });
-            node_recovery(self.healed, *probed, times, self.until())
+            node_recovery(self.healed, *probed, times, self.deadline())
         });
         Recovery {
             nodes: nodes.collect(),
@@ -182,26 +184,31 @@ fn node_recovery(
     healed: Time,
     probed: Option<Time>,
     times: [ServiceTimes; 2],
-    until: Time,
+    deadline: Time,
 ) -> NodeRecovery {
-    let after = |at: Time| Duration::from_nanos(at.0.saturating_sub(healed.0));
+    let since_heal = |at: Time| Duration::from_nanos(at.0.saturating_sub(healed.0));
     let [write, read] = times;
-    let both = write
+    let served_both = write
         .served
         .zip(read.served)
         .map(|(write, read)| write.max(read));
-    let promptness = match (probed, both) {
+    let promptness = match (probed, served_both) {
         (None, Some(_)) => Promptness::Relapsed,
         (None, None) => Promptness::Never,
         // `at` can even precede the time of the last heal, which includes TCP's backoff.
-        (Some(at), _) if at <= until => Promptness::InTime,
+        (Some(at), _) if at <= deadline => Promptness::InTime,
         _ if times.iter().all(|kind| kind.in_time) => Promptness::InTime,
         _ if times.iter().any(|kind| kind.unserved && !kind.in_time) => Promptness::Late,
         _ => Promptness::Untested,
     };
     NodeRecovery {
-        requested_after: write.first.into_iter().chain(read.first).min().map(after),
-        served_after: both.into_iter().chain(probed).min().map(after),
+        requested_after: write
+            .first
+            .into_iter()
+            .chain(read.first)
+            .min()
+            .map(since_heal),
+        served_after: served_both.into_iter().chain(probed).min().map(since_heal),
         promptness,
     }
 }

@@ -44,7 +44,7 @@ pub(super) enum StopReason {
     Error,
     Signal,
     Violation,
-    /// All runs were started, unless the time was up.
+    /// No run or no time was left. Holds the shorter of the budget and the limit, if either is set.
     Time(Option<Span>),
 }
 
@@ -80,8 +80,15 @@ pub(super) struct CampaignRunner<'a> {
     journal: Journal<CaseOutcome>,
     /// The time by which every run must have its verdict.
     end: Option<Instant>,
-    /// The number of runs in this shard (0 for a search), and the number that have finished.
-    count: Mutex<(usize, usize)>,
+    counts: Mutex<RunCounts>,
+}
+
+/// The numbers in the progress lines.
+#[derive(Default)]
+struct RunCounts {
+    /// The number of runs in this shard, or 0 if the campaign has no fixed number of seeds.
+    planned: usize,
+    finished: usize,
 }
 
 impl<'a> CampaignRunner<'a> {
@@ -105,7 +112,7 @@ impl<'a> CampaignRunner<'a> {
             pool: RunPool::new(until.and_then(|until| started.checked_add(until))),
             journal: Journal::open(directory.join(JOURNAL)).map_err(writing(directory))?,
             end: limit.and_then(|limit| started.checked_add(limit - SUMMARY_TIME)),
-            count: Mutex::default(),
+            counts: Mutex::default(),
         })
     }
 
@@ -116,7 +123,8 @@ impl<'a> CampaignRunner<'a> {
     /// Prints what is about to be tested, and the command that resumes it.
     pub(super) fn announce(&self, schedule: &Schedule<'_>, resume: &str) {
         let done = self.journal.done();
-        let (checked, (_, own)) = (with_verdict(&done), schedule.entries(&[]));
+        let checked = with_verdict(&done);
+        let (_, own) = schedule.entries(&[]);
         let finished = own
             .iter()
             .filter(|case| checked.contains(&case.run()))
@@ -125,15 +133,21 @@ impl<'a> CampaignRunner<'a> {
         let shard = schedule.shard;
         let extent = match self.campaign.budget {
             Some(budget) if schedule.is_search() => {
-                *self.count.lock() = (0, checked.len());
+                *self.counts.lock() = RunCounts {
+                    planned: 0,
+                    finished: checked.len(),
+                };
                 format!("searching for {budget}, from seed {first_seed}")
             }
             _ => {
-                *self.count.lock() = (own.len(), finished);
+                *self.counts.lock() = RunCounts {
+                    planned: own.len(),
+                    finished,
+                };
                 format!("{} in shard {shard}", counted(own.len(), "run"))
             }
         };
-        let finished = self.count.lock().1;
+        let finished = self.counts.lock().finished;
         print_error_line(format_args!(
             "ordeal: {extent}, {finished} already finished"
         ));
@@ -145,7 +159,8 @@ impl<'a> CampaignRunner<'a> {
         ));
     }
 
-    /// Executes the runs of `schedule` that have no verdict yet. The inner error stopped them.
+    /// Executes the runs of `schedule` that have no verdict yet. The inner result holds the error
+    /// that stopped the runs, if any.
     ///
     /// # Errors
     /// If no signal handler can be installed.
@@ -161,6 +176,7 @@ impl<'a> CampaignRunner<'a> {
                 },
             };
             let mut result = self.run(case, number)?;
+            // Each job enqueues its successor: a retry, or else the next run.
             result.again.get_or_insert(Attempt::Next);
             Ok(result)
         };
@@ -190,17 +206,17 @@ impl<'a> CampaignRunner<'a> {
     fn run(&self, case: Case, number: u32) -> Result<JobResult<Attempt>, Failure> {
         let relative = case.entry.directory();
         let directory = confined::inside(self.directory, &relative)?;
-        let ran = match campaign::earlier_violation(&directory) {
+        let child = match campaign::earlier_violation(&directory) {
             Some(before) => before,
             None => {
                 let options = self.child_options(&case);
                 campaign::run(&self.pool, &case.plan.to_toml(), &options, &directory)?
             }
         };
-        if self.is_cut_short(&ran) {
+        if self.is_cut_short(&child) {
             return Ok(JobResult::default());
         }
-        let (mut outcome, load_ratio) = match ran {
+        let (mut outcome, load_ratio) = match child {
             ChildRun::Interrupted => return Ok(JobResult::default()),
             ChildRun::Failed(summary, exit) => {
                 let mut outcome = CaseOutcome::failed(&case.entry, summary, exit);
@@ -258,8 +274,8 @@ impl<'a> CampaignRunner<'a> {
 
     /// Returns true if a signal or the campaign's limit ended a run before it had a definite
     /// result. It then counts as not started.
-    fn is_cut_short(&self, ran: &ChildRun) -> bool {
-        match ran {
+    fn is_cut_short(&self, child: &ChildRun) -> bool {
+        match child {
             ChildRun::Interrupted => true,
             ChildRun::Failed(_, exit) => {
                 let is_late = |end| Instant::now() + SUMMARY_TIME >= end;
@@ -305,9 +321,9 @@ impl<'a> CampaignRunner<'a> {
     }
 
     fn record(&self, outcome: CaseOutcome) -> Result<(), Failure> {
-        let mut count = self.count.lock();
-        count.1 += 1;
-        print_error_line(report::line(&outcome, count.1, count.0));
+        let mut counts = self.counts.lock();
+        counts.finished += 1;
+        print_error_line(report::line(&outcome, counts.finished, counts.planned));
         let noted = self.journal.record(outcome);
         noted.map_err(writing(self.journal.path()))
     }

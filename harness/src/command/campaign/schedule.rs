@@ -1,5 +1,5 @@
-//! Hands out the runs of one shard in order. A search generates those of a new seed when it has no
-//! others left.
+//! Hands out the runs of one shard in order. A *search*, which is a campaign without a fixed number
+//! of seeds, generates the runs of a new seed whenever it has none left.
 
 use crate::campaign::{Campaign, Case, CaseEntry, CaseOutcome, Shard};
 use crate::failure::Failure;

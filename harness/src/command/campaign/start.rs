@@ -30,7 +30,8 @@ pub(super) fn current_state(
         is_unfinished: true,
         ..State::default()
     };
-    // The regressions come first, and may have other options than the campaign.
+    // Go backward, so that a seeded run determines each build. The regressions come first, and may
+    // have other options.
     for Case { plan, .. } in cases.iter().rev() {
         if !state.builds.contains_key(&plan.cluster.target) {
             by_target.insert(
@@ -80,7 +81,7 @@ pub(super) fn resume_or_archive(
         }
     }
     let write = || {
-        // Without this list, skipped runs count as missing if this process is killed.
+        // Remove the old list, so that unfinished runs count as missing if this process is killed.
         confined::remove(&directory.join(SKIPPED))?;
         confined::replace(&directory.join(FILE), campaign.to_toml())?;
         confined::replace(&directory.join(STATE), current.to_json())?;

@@ -35,7 +35,7 @@ fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
 /// Computes the verdict of `run` again from its stored evidence.
 pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let mut opened = Evidence::open(run)?;
-    let is_applied = apply_flags(&mut opened.evidence.plan, args);
+    let flags_result = apply_flags(&mut opened.evidence.plan, args);
     if let Some(file) = &args.known {
         opened.evidence.record.known = known::applicable(&opened.evidence.plan, Some(file))?;
     }
@@ -43,10 +43,10 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     let evidence = &opened.evidence;
     let plan = &evidence.plan;
     if let Some(custom) = &plan.clients.custom {
-        let refused = custom.refuse_level(args.level.is_some() || args.loss_window.is_some());
-        refused.map_err(Failure::usage)?;
+        let level_result = custom.refuse_level(args.level.is_some() || args.loss_window.is_some());
+        level_result.map_err(Failure::usage)?;
     }
-    is_applied.map_err(|reason| invalid_level(run, &reason))?;
+    flags_result.map_err(|reason| invalid_level(run, &reason))?;
     approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
     let workload = plan.load();
     let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;

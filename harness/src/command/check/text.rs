@@ -138,8 +138,12 @@ impl CheckedFile {
         let file = format!("{path} ({}, {events}{inferred})", self.format);
         // The explanation of a single finding covers all its anomalies.
         let is_covered = explain && self.explanation.is_some() && self.findings.len() == 1;
-        let max = if is_covered { 0 } else { usize::MAX };
-        summary_text(&summary, (max, "the output of --json"), &[("file", file)])
+        let anomalies_max = if is_covered { 0 } else { usize::MAX };
+        summary_text(
+            &summary,
+            (anomalies_max, "the output of --json"),
+            &[("file", file)],
+        )
     }
 }
 

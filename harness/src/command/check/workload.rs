@@ -95,7 +95,7 @@ fn infer_workload(history: &Path) -> Result<Option<WorkloadName>, Failure> {
         .flatten()
         .take(INFERENCE_EVENTS)
         .map(|(_, event)| event);
-    let first: Vec<Event> = [first].into_iter().chain(others).collect();
-    let writes = || first.iter().any(|event| event.f == "write");
-    Ok(WorkloadName::infer(&first).or_else(|| writes().then_some(WorkloadName::MIXED)))
+    let sample: Vec<Event> = [first].into_iter().chain(others).collect();
+    let has_writes = || sample.iter().any(|event| event.f == "write");
+    Ok(WorkloadName::infer(&sample).or_else(|| has_writes().then_some(WorkloadName::MIXED)))
 }

@@ -67,11 +67,11 @@ pub(super) fn prune(runs: &Path, directories: &[PathBuf], args: &CleanArgs, remo
 
 /// Returns for each of `runs`, oldest first, whether to remove it.
 fn to_remove(runs: &[RunState], keep: usize, violated_too: bool) -> Vec<bool> {
-    let old = runs.len().saturating_sub(keep);
+    let old_count = runs.len().saturating_sub(keep);
     let is_removed = |(index, state): (usize, &RunState)| match state {
         RunState::Running => false,
-        RunState::Violated => index < old && violated_too,
-        RunState::Finished => index < old,
+        RunState::Violated => index < old_count && violated_too,
+        RunState::Finished => index < old_count,
     };
     runs.iter().enumerate().map(is_removed).collect()
 }
@@ -86,20 +86,20 @@ fn is_run(directory: &Path) -> bool {
                 .chars()
                 .all(|character| character.is_ascii_digit() || "TZ".contains(character))
     };
-    let is_named = name
+    let has_run_name = name
         .split_once('-')
         .is_some_and(|(stamp, _)| is_stamp(stamp));
     let is_directory = directory
         .symlink_metadata()
         .is_ok_and(|metadata| metadata.is_dir());
-    let is_begun = |directory: &Path| {
+    let has_run_contents = |directory: &Path| {
         let mut entries = fs::read_dir(directory).into_iter().flatten();
         let is_empty = entries.next().is_none();
         is_empty
             || directory.join("plan.toml").exists()
             || matches!(RunProcesses::of(directory), Ok(Some(_)))
     };
-    is_named && is_directory && is_begun(directory)
+    has_run_name && is_directory && has_run_contents(directory)
 }
 
 fn state(run: &Path) -> RunState {

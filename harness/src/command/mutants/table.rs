@@ -52,7 +52,9 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
             (false, _) => "**With the nodes' trace.**\n",
         };
         let needed = usize::from(args.at_least) * defects.len();
-        is_enough &= !part.has_false_alarm && (!figures.is_empty() || part.found * 100 >= needed);
+        let is_first = figures.is_empty();
+        let has_found_too_few = is_first && part.found * 100 < needed;
+        is_enough &= !part.has_false_alarm && !has_found_too_few;
         figures.push(format!("{title}{}", part.figures));
         if modes.len() > 1 {
             let _ = write!(tables, "\n{title}");
@@ -72,7 +74,7 @@ struct Measurement {
 }
 
 fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsArgs) -> Measurement {
-    let of = |defect: Option<&str>| -> Vec<&MutantOutcome> {
+    let runs_with = |defect: Option<&str>| -> Vec<&MutantOutcome> {
         let all = outcomes.iter().copied();
         all.filter(|outcome| outcome.defect.as_deref() == defect)
             .collect()
@@ -88,7 +90,7 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
         let tier = if notes.is_tier_1 { 1 } else { 2 };
         let origin = notes.origin.unwrap_or("–");
         let row = format!("| `{name}` | {tier} | {summary} | {origin} |");
-        let runs = of(Some(name));
+        let runs = runs_with(Some(name));
         let hits: Vec<&&MutantOutcome> = runs.iter().filter(|run| run.has_found()).collect();
         let Some(ms) = median(hits.iter().map(|run| run.took_ms).collect()) else {
             let _ = writeln!(missed, "{row} {} |", notes.hides.unwrap_or("not known"));
@@ -118,7 +120,7 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
         let after = seconds(ms);
         let _ = writeln!(text, "Tier 1: {count} of {all}, in a median of {after} s.");
     }
-    let controls = of(None);
+    let controls = runs_with(None);
     let false_alarms = controls.iter().filter(|run| run.has_found()).count();
     let undecided = controls.iter().filter(|run| run.exit == 2).count();
     let _ = writeln!(

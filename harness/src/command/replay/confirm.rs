@@ -20,7 +20,7 @@ use std::path::Path;
 
 /// The default budget of a confirmation.
 pub(super) const BUDGET: Span = Span::from_secs(3600);
-/// The number of runs in a row without a result, after which more of them would not have one.
+/// The number of undecided runs after which a confirmation gives up, if no run had a result.
 const UNDECIDED_MAX: u32 = 10;
 /// The number of runs if the rate is unknown. They can show that a bug remains, but not a fix.
 const RUNS_WITHOUT_RATE: u32 = 10;
@@ -98,17 +98,18 @@ impl<'a> Replay<'a> {
         (!stored.has_files_of(&current)).then_some(file)
     }
 
-    /// Runs the plan `times` times on the tested build, and records the rate.
+    /// Runs the plan `times` times on the tested build, and records the rate. `report` is called
+    /// after each run, and cancels the others if it returns true.
     pub(super) fn measure_rate(
         &self,
         times: u32,
         report: impl Fn(&Tally) -> bool + Sync,
     ) -> (Tally, Result<(), Failure>) {
-        let (tally, worked) = self
+        let (tally, result) = self
             .replays
             .measure(&self.plan, &self.prefix(), times, report);
         let recorded = self.rates.record(&self.build, tally.rate);
-        (tally, worked.and(recorded))
+        (tally, result.and(recorded))
     }
 
     /// Returns the start of the names of the runs, which keeps those of other builds apart.
@@ -164,7 +165,7 @@ impl<'a> Replay<'a> {
             Err(failure) => return (String::new(), failure.report()),
         };
         let needed = before.and_then(Rate::absences_needed);
-        let (tally, worked) = self.look_for_recurrence(needed.unwrap_or(RUNS_WITHOUT_RATE));
+        let (tally, result) = self.look_for_recurrence(needed.unwrap_or(RUNS_WITHOUT_RATE));
         let Rate { hits, runs } = tally.rate;
         if needed.is_none() && hits == 0 && runs >= RUNS_WITHOUT_RATE {
             let why = format!(
@@ -201,11 +202,12 @@ impl<'a> Replay<'a> {
                 (text, Exit::Undecided)
             }
         };
-        if exit == Exit::Undecided && self.replays.pool.time_left().is_some_and(|t| t.is_zero()) {
+        let time_left = self.replays.pool.time_left();
+        if exit == Exit::Undecided && time_left.is_some_and(|left| left.is_zero()) {
             text += "the budget ended; raise --budget, or first shrink the run to a faster plan\n";
         }
         text += &self.describe_runs(&tally);
-        let failed = worked.err().map(Failure::report);
+        let failed = result.err().map(Failure::report);
         // A build that cannot even start is a property of its commit, not a mistake of the user.
         (text, failed.map_or(exit, |_| exit.worse(Exit::Harness)))
     }
@@ -220,8 +222,8 @@ impl<'a> Replay<'a> {
             None => self.subject.plan().clone(),
         };
         let is_precise = || self.rates.on(original).hits >= Rate::PRECISE_HITS;
-        // If the tested build has the run's files, then the stored copy runs the tested code, and
-        // what the digest misses may have the fix.
+        // If the tested build has the same files as the run, a fix can lie only in something that
+        // the digest does not cover. The stored plan would then run the fixed code too.
         let has_other_files = !self.build.has_code_of(original);
         let is_on_record = self.rates.before_fix(original).is_some();
         let can_measure = !is_precise()
@@ -238,9 +240,9 @@ impl<'a> Replay<'a> {
             };
             let jobs = u32::from(self.replays.parallelism.lock().jobs);
             let times = jobs.max(Rate::PRECISE_HITS - before.hits);
-            let (tally, worked) = self.replays.measure(&stored, "", times, report);
+            let (tally, result) = self.replays.measure(&stored, "", times, report);
             self.rates.record(original, tally.rate)?;
-            worked?;
+            result?;
         }
         Ok(self.rates.before_fix(original))
     }
@@ -263,12 +265,12 @@ impl<'a> Replay<'a> {
                 hits > 0
             };
             let times = needed - total.rate.runs;
-            let (tally, worked) = self
+            let (tally, result) = self
                 .replays
                 .measure(&self.plan, &self.prefix(), times, report);
             total.extend(tally);
-            if worked.is_err() {
-                return (total, worked);
+            if result.is_err() {
+                return (total, result);
             }
         }
         (total, Ok(()))

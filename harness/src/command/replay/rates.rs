@@ -67,7 +67,7 @@ impl Rates {
     fn own(&self) -> Vec<Measurement> {
         let mut all = self.journal.done();
         all.retain(|entry| entry.finding == self.finding && entry.disk == self.disk);
-        // The directory may come from elsewhere.
+        // The file may come from someone else, so ignore impossible rates.
         all.retain(|entry| entry.rate.hits <= entry.rate.runs);
         all
     }

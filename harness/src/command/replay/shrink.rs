@@ -27,15 +27,17 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let pool = RunPool::strict(deadline(args.rerun.budget));
     let subject = Subject::open(&args.rerun)?;
     let evidence = &subject.run.evidence;
-    let first = subject.plan();
-    let (replays, _held) = subject.replays(&args.rerun, "shrinks", first, &pool)?;
+    let original = subject.plan();
+    let (replays, _held) = subject.replays(&args.rerun, "shrinks", original, &pool)?;
     let suspects = suspects(&subject);
-    let starts = promising_plans(first, &evidence.record.episodes, &suspects, targets);
+    let starts = promising_plans(original, &evidence.record.episodes, &suspects, targets);
     let begin = |plan: Plan| {
         let last_heal = evidence.record.phases.last_heal.0;
-        let at_ns = suspects.first().map_or(last_heal, |first| first.time_ns);
-        let mut shrink = Shrink::of(plan, &before(evidence, at_ns));
-        if let Some(fault) = suspects.first().and_then(|first| first.fault) {
+        let at_ns = suspects
+            .first()
+            .map_or(last_heal, |suspect| suspect.time_ns);
+        let mut shrink = Shrink::of(plan, &faults_started_by(evidence, at_ns));
+        if let Some(fault) = suspects.first().and_then(|suspect| suspect.fault) {
             shrink.suspect(fault);
         }
         if !can_stop(&subject.verdict, sought_axis(&subject)) {
@@ -49,19 +51,19 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         targets,
         path: replays.directory.join("plan.toml"),
         measure: &|plan, is_enough| {
-            let (tally, worked) = replays.measure(plan, "", args.times, is_enough);
-            worked.map(|()| tally)
+            let (tally, measured) = replays.measure(plan, "", args.times, is_enough);
+            measured.map(|()| tally)
         },
         pool: &pool,
         jobs: &|| replays.parallelism.lock().jobs,
         original_took: Duration::from_nanos(evidence.record.phases.recovered.0),
         needs_coverage: subject.verdict.coverage.validity == Validity::Valid,
-        shrink: begin(first.clone()),
+        shrink: begin(original.clone()),
         outcome: Outcome::NotReproduced,
     };
     let searched = pool.listening(|| search.run(starts, &begin));
     let searched = searched.map_err(no_signals)?;
-    if approval::is_approved(first) {
+    if approval::is_approved(original) {
         approval::approve_stored(&replays.directory);
     }
     let example = search.shrink.tally().kept.first().cloned();
@@ -101,7 +103,7 @@ fn sought_axis(subject: &Subject) -> Axis {
 }
 
 /// Returns the ids of the faults that started by `at_ns`, in order.
-fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
+fn faults_started_by(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
     let from = |record: &FaultReport| Some((record.window_ns?.0, record.planned.id));
     let mut started: Vec<_> = evidence.record.faults.iter().filter_map(from).collect();
     started.retain(|(from, _)| *from <= at_ns);
@@ -113,8 +115,12 @@ fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
 /// trace violation precedes anything that clients see, and progress is checked only at the end.
 fn can_stop(verdict: &Verdict, axis: Axis) -> bool {
     let trace = verdict.trace.as_ref();
-    let is_traced = trace.is_some_and(|trace| trace.validity == Validity::Invalid);
-    axis == Axis::Trace || axis != Axis::Progress && !is_traced
+    let has_trace_violation = trace.is_some_and(|trace| trace.validity == Validity::Invalid);
+    match axis {
+        Axis::Trace => true,
+        Axis::Progress => false,
+        _ => !has_trace_violation,
+    }
 }
 
 /// Removes the numbered runs in `directory`, except for `example` and for those without a verdict,
@@ -134,13 +140,13 @@ fn remove_other_runs(directory: &Path, example: Option<&Path>) {
 
 /// Describes the best plan of `search`, of which `example` is a run with the finding.
 fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> String {
-    let first = subject.plan();
+    let original = subject.plan();
     let tally = search.shrink.tally();
     let sought = &subject.sought;
     let rate = tally.rate;
     let mut text = format!(
         "from  {}\nto    {}",
-        describe(first),
+        describe(original),
         describe(search.shrink.best())
     );
     if tally.runs() > 0 {
@@ -164,7 +170,7 @@ fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> Str
         let run = printable::path(&run.join("runs/latest"));
         text += &format!("report  {run}/report.html\nreplay  ordeal replay {run}\n");
     }
-    let flag = first.has_external_faults().then_some(" --allow-faults");
+    let flag = original.has_external_faults().then_some(" --allow-faults");
     let path = printable::path(&search.path);
     let flag = flag.unwrap_or_default();
     text + &format!("run     ordeal run {path}{flag}\n")

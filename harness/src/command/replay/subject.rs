@@ -97,7 +97,8 @@ impl Subject {
         approval::permit_faults(plan, args.allow_faults)?;
         approval::permit_faults(self.plan(), args.allow_faults)?;
         approval::admit(self.plan(), Origin::Plan, args.yes)?;
-        // Its target is the user's own choice, and the rest has just been admitted.
+        // `plan` differs from the stored plan only by the user's own flags, so it inherits the
+        // approval.
         if approval::is_approved(self.plan()) {
             approval::admit(plan, Origin::User, args.yes)?;
         }

@@ -21,7 +21,7 @@ type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(&Tally) -> bool + Sync)) -> Result<Tal
 /// What is known of the best plan so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// It has shown the finding, but not at the required rate.
+    /// It has not shown the finding at the required rate.
     NotReproduced,
     /// It reached the rate in the runs that selected it, which may have been lucky.
     Unverified,
@@ -68,7 +68,7 @@ impl Search<'_> {
         starts: Vec<(String, Plan)>,
         begin: &dyn Fn(Plan) -> Shrink,
     ) -> Result<(), Failure> {
-        self.keep()?;
+        self.save_best()?;
         let count = starts.len();
         for (index, (label, plan)) in starts.into_iter().enumerate() {
             if self.pool.is_over() {
@@ -81,14 +81,14 @@ impl Search<'_> {
                 break;
             }
             self.announce(&label, &plan, None);
-            let (is_held, tally) = self.holds(&plan)?;
+            let (reaches_rate, tally) = self.try_plan(&plan)?;
             // A short plan that sometimes shows the finding is worth more than the original.
-            if is_held || tally.rate.hits > self.shrink.tally().rate.hits {
+            if reaches_rate || tally.rate.hits > self.shrink.tally().rate.hits {
                 self.shrink = begin(plan);
                 self.shrink.seen(tally);
-                self.keep()?;
+                self.save_best()?;
             }
-            if is_held {
+            if reaches_rate {
                 self.outcome = Outcome::Unverified;
                 self.reduce()?;
                 return self.verify();
@@ -100,17 +100,17 @@ impl Search<'_> {
     /// Tries the reductions, while the budget leaves time for one and for the verification.
     fn reduce(&mut self) -> Result<(), Failure> {
         while let Some((step, plan)) = self.shrink.next(self.targets) {
-            let cost = self.cost();
-            if self.pool.is_over() || self.pool.time_left().is_some_and(|left| left < 2 * cost) {
+            let needed = 2 * self.measurement_time();
+            if self.pool.is_over() || self.pool.time_left().is_some_and(|left| left < needed) {
                 print_error_line("no time is left for further reductions");
                 break;
             }
             let remaining = self.shrink.remaining(self.targets);
             self.announce(&step.to_string(), &plan, Some(remaining));
-            let (is_held, tally) = self.holds(&plan)?;
-            self.shrink.record_result(is_held.then_some(tally));
-            if is_held {
-                self.keep()?;
+            let (reaches_rate, tally) = self.try_plan(&plan)?;
+            self.shrink.record_result(reaches_rate.then_some(tally));
+            if reaches_rate {
+                self.save_best()?;
             }
         }
         Ok(())
@@ -136,16 +136,16 @@ impl Search<'_> {
                 None => break,
                 Some(false) if self.shrink.give_up() => {
                     print_error_line("  too rare after all; going back to the previous plan");
-                    self.keep()?;
+                    self.save_best()?;
                 }
-                Some(is_held) => {
-                    if is_held {
+                Some(reaches_rate) => {
+                    if reaches_rate {
                         self.outcome = Outcome::Verified;
                     } else {
                         // Nothing else is left, so all runs of this plan count.
                         tally.extend(self.shrink.tally().clone());
-                        let Rate { hits, runs } = strict(&tally, needs_coverage);
-                        let is_reached = Rate { hits, runs }.reaches(required, runs) == Some(true);
+                        let overall = strict(&tally, needs_coverage);
+                        let is_reached = overall.reaches(required, overall.runs) == Some(true);
                         self.outcome = if is_reached {
                             Outcome::Verified
                         } else {
@@ -161,7 +161,7 @@ impl Search<'_> {
     }
 
     /// Returns whether `plan` reproduces the finding at the required rate, and its runs.
-    fn holds(&self, plan: &Plan) -> Result<(bool, Tally), Failure> {
+    fn try_plan(&self, plan: &Plan) -> Result<(bool, Tally), Failure> {
         let required = self.args.rate;
         let times = self.args.times;
         let needs_coverage = self.needs_coverage;
@@ -175,7 +175,7 @@ impl Search<'_> {
     }
 
     /// Returns the time that a full set of runs of the best plan takes.
-    fn cost(&self) -> Duration {
+    fn measurement_time(&self) -> Duration {
         let turns = self.args.times.div_ceil((self.jobs)().into());
         self.shrink.tally().mean_duration() * turns
     }
@@ -185,7 +185,7 @@ impl Search<'_> {
         let mut line = format!("trying: {label} ({})", describe(plan));
         if let Some(remaining) = remaining {
             let sets = u32::try_from(remaining + 1).unwrap_or(u32::MAX);
-            let all = rounded(self.cost().saturating_mul(sets));
+            let all = rounded(self.measurement_time().saturating_mul(sets));
             line += &format!("; {remaining} more to try, in about {all}");
         }
         if let Some(left) = self.pool.time_left() {
@@ -194,7 +194,7 @@ impl Search<'_> {
         print_error_line(line);
     }
 
-    fn keep(&self) -> Result<(), Failure> {
+    fn save_best(&self) -> Result<(), Failure> {
         let written = write(self.shrink.best().clone(), &self.path);
         written.map_err(Failure::writing(&self.path))
     }
