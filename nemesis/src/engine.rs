@@ -9,6 +9,12 @@
 //! The engine only decides, and does no I/O. The same steps, seed and observations give the same
 //! actions.
 //!
+//! A run has one [`Tempo`]. The *verified* steps of a scenario wait for evidence of their effect.
+//! The *adaptive* steps of an episode wait about as long as the system usually needs.
+//!
+//! A cluster *owes service* if the active faults leave it enough connected nodes to answer writes.
+//! It must then answer one within *the bound*, [`Limits::bound`].
+//!
 //! | module | contents |
 //! |---|---|
 //! | `nodes`, `injection`, `healing`, `conditions` | one family of steps each |

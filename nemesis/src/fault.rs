@@ -67,6 +67,13 @@ use crate::{node::Node, probe::Probe, text::named_enum};
 /// Declares all faults, grouped by class. A class has a name, a description and a probe. A fault
 /// has a variant, a parameter type, a description, the keywords that start its notation, and the
 /// [`Injection`] method that injects it.
+///
+/// ```text
+/// Pause "pause" "Processes are paused." {                  // FaultKind::Pause
+///     probe: Some(process::pause::PROBE);
+///     Pause(Targets) "Sends SIGSTOP." "pause" => pause;    // FaultAction::Pause, Injection::pause
+/// }
+/// ```
 macro_rules! faults {
     ($(
         $class:ident $name:literal $about:literal {

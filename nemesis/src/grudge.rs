@@ -103,6 +103,7 @@ impl FromIterator<Edge> for Grudge {
     }
 }
 
+/// Returns the edges from each of `from` to each of `to`.
 pub(crate) fn product<E>(from: &BTreeSet<E>, to: &BTreeSet<E>) -> impl Iterator<Item = Edge>
 where
     E: Copy + Into<Endpoint>,
@@ -119,18 +120,21 @@ where
 impl fmt::Display for Grudge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mutual = |edge: &Edge| self.0.contains(&edge.reversed());
-        let both = grouped(self.0.iter().copied().filter(mutual));
+        let two_way = grouped(self.0.iter().copied().filter(mutual));
         let one_way = grouped(self.0.iter().copied().filter(|edge| !mutual(edge)));
         let mut terms = Vec::new();
-        let mut rest = Vec::new();
-        for (left, right) in &both {
-            if !both.contains(&(right.clone(), left.clone())) {
-                rest.extend(product(left, right).filter(|edge| edge.from < edge.to));
+        let mut unmirrored = Vec::new();
+        // Each two-way block occurs in both directions, but is printed once. Of two groups that
+        // mirror each other, print the lesser. From other groups, regroup one direction of each
+        // edge.
+        for (left, right) in &two_way {
+            if !two_way.contains(&(right.clone(), left.clone())) {
+                unmirrored.extend(product(left, right).filter(|edge| edge.from < edge.to));
             } else if left < right {
                 terms.push(format!("{} | {}", spaced(left), spaced(right)));
             }
         }
-        for (left, right) in grouped(rest.into_iter()) {
+        for (left, right) in grouped(unmirrored.into_iter()) {
             terms.push(format!("{} | {}", spaced(&left), spaced(&right)));
         }
         for (from, to) in one_way {

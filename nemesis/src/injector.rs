@@ -60,8 +60,9 @@ impl FaultDriver<'_> {
                         .unwrap_or_else(|_| (self.panicked(planned), false)),
                     Err(outcome) => outcome,
                 };
-                run.unstarted
-                    .extend((is_late && pacing.is_on()).then_some(planned.id));
+                if is_late && pacing.is_on() {
+                    run.unstarted.push(planned.id);
+                }
                 run.records.push(record);
             }
         });
@@ -87,12 +88,12 @@ impl FaultDriver<'_> {
             let due = origin + Duration::from_millis(lag.due_ms(planned));
             let is_held_up = || {
                 running.iter().zip(faults).any(|(thread, earlier)| {
-                    lag::follows(planned, earlier.planned)
+                    lag::must_wait_for(planned, earlier.planned)
                         && thread.as_ref().is_ok_and(|thread| !thread.is_finished())
                 })
             };
             let mut stopped = self.stop.wait_until(due);
-            while !stopped && is_held_up() && lag.grows(planned, millis(origin.elapsed())) {
+            while !stopped && is_held_up() && lag.try_extend(planned, millis(origin.elapsed())) {
                 stopped = self.stop.wait_for(POLL_INTERVAL);
             }
             let offset = Duration::from_millis(planned.at_ms + lag.ms());

@@ -22,20 +22,24 @@ pub(crate) trait Interceptor: Send {
     }
 }
 
-/// Returns a [`Filter`] whose calls `all` handle.
-pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::Result<Filter> {
+/// Returns a [`Filter`] that passes each call to the `interceptors` whose rules match it. See
+/// [`Filter::new`] for `is_required`.
+pub(crate) fn filter(
+    interceptors: Vec<Box<dyn Interceptor>>,
+    is_required: bool,
+) -> io::Result<Filter> {
     let with_rules = |interceptor: Box<dyn Interceptor>| (interceptor.rules(), interceptor);
-    let mut all = Vec::from_iter(all.into_iter().map(with_rules));
-    let rules = Vec::from_iter(all.iter().flat_map(|(rules, _)| rules).cloned());
+    let mut interceptors = Vec::from_iter(interceptors.into_iter().map(with_rules));
+    let rules = Vec::from_iter(interceptors.iter().flat_map(|(rules, _)| rules).cloned());
     // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
     // so a node never sees a false success.
     Filter::new(&rules, is_required, move |listener| {
-        for (_, interceptor) in &mut all {
+        for (_, interceptor) in &mut interceptors {
             interceptor.begin();
         }
         let mut timeout = None;
         while let Ok(call) = sys::receive_syscall(listener, timeout) {
-            for (rules, interceptor) in &mut all {
+            for (rules, interceptor) in &mut interceptors {
                 let is_own = |call: &&Syscall| {
                     let mut rules = rules.iter();
                     rules.any(|rule| rule.matches(call.number, &call.args))
@@ -44,7 +48,7 @@ pub(crate) fn filter(all: Vec<Box<dyn Interceptor>>, is_required: bool) -> io::R
                     interceptor.handle(listener, call);
                 }
             }
-            let waits = all
+            let waits = interceptors
                 .iter_mut()
                 .filter_map(|(_, interceptor)| interceptor.resume(listener));
             timeout = waits.min();

@@ -2,6 +2,11 @@
 //!
 //! A mark is the value of `RLIMIT_LOCKS`, a limit that Linux ignores. Every descendant inherits it,
 //! whatever it does with its session, its parent or its environment, and cannot raise it again.
+//!
+//! ```text
+//!   bit 62   bits 40-61       bits 8-39                 bits 0-7
+//!   1        creator's pid    microseconds since boot   node, or 0xff for the run
+//! ```
 
 use std::{collections::BTreeMap, fs, io, os::fd::OwnedFd, time::Duration};
 
@@ -42,7 +47,8 @@ impl Mark {
         self.0
     }
 
-    /// Returns the mark of `node` in this run. It is lower, so the run's processes can take it.
+    /// Returns the mark of `node` in this run. A process can only lower its limit, so this is lower
+    /// than the run's mark.
     pub(crate) fn of_node(self, node: Node) -> Self {
         Self(self.0 & !NODE_BITS | u64::from(node.0))
     }
@@ -52,6 +58,7 @@ impl Mark {
         let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
         let mut lines = limits.lines();
         let values = lines.find_map(|line| line.strip_prefix("Max file locks"))?;
+        // The columns are the soft limit and the hard limit.
         Self::from_number(values.split_whitespace().nth(1)?.parse().ok()?)
     }
 
@@ -98,6 +105,7 @@ impl Mark {
         // One empty scan is not enough: a process can fork and exit during a scan.
         while empty_scans < 2 {
             let found = self.processes(parent);
+            // Skip the processes that have already survived a kill, or the scans would never end.
             let found = found.filter(|(pid, _)| has_exited.get(pid) != Some(&false));
             let found = Vec::from_iter(found.inspect(|(_, pidfd)| {
                 // A process that does not get the signal is reported as a survivor.

@@ -79,30 +79,30 @@ fn probe_class(sandbox: &Sandbox, class: FaultClass, needs_fuse: bool) -> Row {
     };
     Row {
         fault: class,
-        ..row(Err(error.encode()))
+        ..seccomp_row(Err(error.encode()))
     }
 }
 
 pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
-    row(with_retry(|budget| {
+    seccomp_row(with_retry(|budget| {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default())?;
         let disks = scratch_disks()?;
         let filter = Arc::clone(&disks);
         let prepare: Prepare = Arc::new(move |node, command| filter.filter(node, command));
-        attempt(&switch, Some(prepare), &disks, budget)
+        check_sync_fails_until_healed(&switch, Some(prepare), &disks, budget)
     }))
 }
 
 /// Probes the backend with the listener that it shares with the relay.
 pub(super) fn examine_with_relay(mark: Mark) -> Row {
-    row(with_retry(|budget| {
+    seccomp_row(with_retry(|budget| {
         let disks = scratch_disks()?;
         let relay = create_relay(mark, 1, Some(Arc::clone(&disks)), None)?;
-        attempt(&relay, None, &disks, budget)
+        check_sync_fails_until_healed(&relay, None, &disks, budget)
     }))
 }
 
-fn row(result: Result<String, String>) -> Row {
+fn seccomp_row(result: Result<String, String>) -> Row {
     Row {
         fault: FaultClass::Disk,
         backend: None,
@@ -113,8 +113,9 @@ fn row(result: Result<String, String>) -> Row {
     }
 }
 
-/// Returns an existing directory to sync. On a real disk, other writers would slow that down.
-fn scratch() -> &'static Path {
+/// Returns an existing directory to sync. It prefers one in memory, because other writers would
+/// slow down the sync of a real disk.
+fn scratch_directory() -> &'static Path {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() {
         memory
@@ -124,18 +125,18 @@ fn scratch() -> &'static Path {
 }
 
 fn scratch_disks() -> Result<Arc<SeccompDisks>, ProbeError> {
-    let paths = BTreeMap::from([(N1, scratch().to_owned())]);
+    let paths = BTreeMap::from([(N1, scratch_directory().to_owned())]);
     let faults = BTreeSet::from([DiskFaultKind::FsyncError]);
     Ok(Arc::new(SeccompDisks::new(paths, &faults)?))
 }
 
-fn attempt(
+fn check_sync_fails_until_healed(
     network: &dyn Network,
     prepare: Option<Prepare>,
     disks: &SeccompDisks,
     budget: &ProbeBudget,
 ) -> ProbeResult {
-    let commands = BTreeMap::from([(N1, command("sync", &[scratch()]))]);
+    let commands = BTreeMap::from([(N1, command("sync", &[scratch_directory()]))]);
     let processes = Processes::with_prepare_hook(network, commands, |_| {}, prepare);
     let run_sync = || {
         processes.start(N1)?;

@@ -32,10 +32,14 @@ pub fn examine_unprivileged(mark: Mark, plan: Option<&FaultPlan>) -> Vec<Row> {
             _ if class.needs_disk() => probe_class(class, None, Err(&NEEDS_FUSE.into()), &effects)?,
             _ => probe_class(class, None, network, &effects)?,
         };
+        // A row that names a network backend was probed on the relay instead.
         if row.backend.take().is_some() {
             row.mechanism = MECHANISM;
         }
-        if let (FaultClass::Partition, Ok(network), true) = (class, network, row.is_available()) {
+        if class == FaultClass::Partition
+            && row.is_available()
+            && let Ok(network) = network
+        {
             let streams = with_retry(|budget| partition::probe::cut_stream(network, budget));
             row.result = streams.and(row.result);
         }

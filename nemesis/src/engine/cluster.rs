@@ -17,7 +17,7 @@ pub trait Cluster: DeadlineClock {
     fn tick(&mut self) -> bool;
 
     /// Returns the state of the nodes, with the [`Successes`](super::Successes) of the run's
-    /// policy. The nodes' own reports are included `with_status`.
+    /// policy. If `with_status` is true, it includes the nodes' own status reports.
     fn observe(&self, with_status: bool) -> Observation;
 
     /// Begins to inject a fault.
@@ -54,8 +54,9 @@ pub trait Cluster: DeadlineClock {
         true
     }
 
-    /// Returns the nodes to restart, because the backward step of a clock's heal may still have
-    /// delayed their deadlines at `time_ns`, when the cluster failed to recover.
+    /// Returns the nodes whose timers may still have been delayed at `time_ns`, because healing a
+    /// clock fault stepped their clock back. The engine restarts them if the cluster fails to
+    /// recover.
     fn stepped_back(&mut self, _time_ns: u64) -> Vec<Node> {
         Vec::new()
     }

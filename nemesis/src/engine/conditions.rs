@@ -78,8 +78,9 @@ impl Engine<'_> {
         }
     }
 
-    /// Begins to watch a condition on which a result depends. It counts from the start of the step,
-    /// and neither an outdated status nor a node without clients may decide it.
+    /// Begins to watch a condition that decides whether the step is met. Unlike [`Self::watch`], it
+    /// takes the baseline from fresh statuses and before any wait for a leader. An adaptive step is
+    /// missed if it would count operations only on nodes without clients.
     fn watch_strictly<'c>(&mut self, condition: &'c Condition) -> Flow<Watch<'c>> {
         let with_status = !condition.counts_operations();
         // The statuses of verified steps are always fresh.
@@ -89,13 +90,11 @@ impl Engine<'_> {
         }
         let baseline = self.cluster.observe(with_status);
         let watch = self.watch(condition)?;
-        if self.tempo == Tempo::Adaptive
-            && condition.counts_operations()
-            && !watch
-                .nodes
-                .iter()
-                .any(|node| self.limits.served.contains(node))
-        {
+        let has_clients = watch
+            .nodes
+            .iter()
+            .any(|node| self.limits.served.contains(node));
+        if self.tempo == Tempo::Adaptive && condition.counts_operations() && !has_clients {
             return Err(Break::Missed("no client writes to these nodes".to_owned()));
         }
         Ok(Watch { baseline, ..watch })

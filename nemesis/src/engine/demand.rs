@@ -46,7 +46,10 @@ impl FaultSpec {
 /// Returns an upper bound for the delay of a packet under `faults`. Delays on one link add up.
 pub(super) fn total_delay<'a>(faults: impl IntoIterator<Item = &'a FaultSpec>) -> Duration {
     let delay = |fault: &FaultSpec| match &fault.action {
-        FaultAction::Packets(packets) => packets.shaping.delay().map(|(from, more)| from + more),
+        FaultAction::Packets(packets) => packets
+            .shaping
+            .delay()
+            .map(|(shortest, jitter)| shortest + jitter),
         _ => None,
     };
     faults.into_iter().filter_map(delay).sum()
@@ -116,6 +119,7 @@ pub(super) fn must_serve(
     if cuts_clients || (limits.demand == Demand::CleanPartitions && !is_clean) {
         return false;
     }
+    // A node to which no client writes counts as cut off from the clients.
     let unserved = up.iter().filter(|node| !served.contains(node));
     cut.extend(unserved.map(|node| Edge::new(Endpoint::Clients, *node)));
     if is_clean {
@@ -134,6 +138,7 @@ fn has_connected_quorum(
 ) -> bool {
     let is_cut =
         |a: Node, b: Node| cut.contains(&Edge::new(a, b)) || cut.contains(&Edge::new(b, a));
+    // From each node in turn, greedily grow a fully connected side, and treat the rest as down.
     up.iter().any(|first| {
         let mut side = vec![*first];
         let mut absent = down.clone();

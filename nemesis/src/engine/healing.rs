@@ -37,12 +37,12 @@ impl Engine<'_> {
     }
 
     fn faults_to_heal(&self, heal: &Heal) -> Vec<u32> {
-        let current = self.round;
+        let current_round = self.round;
         match heal {
             // The faults of an episode's setup outlast its rounds.
-            Heal::All => self.open_ids(|open| open.round > 0 || current == 0),
-            Heal::Named(name) if name == EARLIER && current > 0 => {
-                self.open_ids(|open| (1..current).contains(&open.round))
+            Heal::All => self.open_ids(|open| open.round > 0 || current_round == 0),
+            Heal::Named(name) if name == EARLIER && current_round > 0 => {
+                self.open_ids(|open| (1..current_round).contains(&open.round))
             }
             Heal::Named(name) => Vec::from_iter(self.fault_named(name)),
         }

@@ -141,7 +141,8 @@ impl Engine<'_> {
                 self.await_confirmation(id, self.limits.bound)
             }
             (Partition, None) => {
-                // Even on a busy machine, no answer from before a cut may count as service under it.
+                // Even on a busy machine, no answer from before a cut may count as service under
+                // it.
                 self.until_deadline(INSTALLATION, |engine| engine.is_settled(id))?;
                 self.mark();
                 Ok(())
@@ -160,8 +161,8 @@ impl Engine<'_> {
         self.cluster.fault(id).is_settled()
     }
 
-    /// Verifies that the faults of the round so far, and all that are still open, have taken effect.
-    /// Adaptive steps do not insist on that, but an expectation relies on it.
+    /// Verifies that the faults of the round so far, and all that are still open, have taken
+    /// effect. Adaptive steps do not insist on that, but an expectation relies on it.
     pub(super) fn verify_faults_of_round(&mut self) -> Flow {
         let mut ids = self.open_ids(|open| open.round != self.round);
         ids.extend(&self.round_record.faults);

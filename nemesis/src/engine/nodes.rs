@@ -36,7 +36,7 @@ impl Engine<'_> {
         let start_ns = self.now_ns();
         let mut result = Err(Unbound::NoLeader);
         // Returns true once the result no longer lacks a leader.
-        let mut attempt = |engine: &mut Self, leaders: Vec<Node>| {
+        let mut try_fill = |engine: &mut Self, leaders: Vec<Node>| {
             result = fill(&mut Bindings {
                 topology: &engine.model.topology,
                 leaders: &leaders,
@@ -48,11 +48,12 @@ impl Engine<'_> {
         };
         if self.tempo == Tempo::Verified {
             self.until_deadline(LEADER_TIMEOUT, |engine| {
-                let leaders = engine.cluster.observe(true).leaders;
-                attempt(engine, leaders)
+                let leaders = engine.observe_with_status().leaders;
+                try_fill(engine, leaders)
             })?;
-        } else if !attempt(self, Vec::new()) {
-            self.await_leaders(attempt)?;
+        } else if !try_fill(self, Vec::new()) {
+            // Filling without any leaders has shown that `fill` needs one.
+            self.await_leaders(try_fill)?;
         }
         result.map_err(|unbound| match unbound {
             Unbound::NoNodes(why) => Break::Missed(why),
@@ -63,14 +64,14 @@ impl Engine<'_> {
         })
     }
 
-    /// Waits, at the pace of the system, until `suffice` accepts the current leaders.
-    fn await_leaders(&mut self, mut suffice: impl FnMut(&mut Self, Vec<Node>) -> bool) -> Flow {
+    /// Waits, at the pace of the system, until `are_enough` accepts the current leaders.
+    fn await_leaders(&mut self, mut are_enough: impl FnMut(&mut Self, Vec<Node>) -> bool) -> Flow {
         let mut has_leader = |engine: &mut Self| {
             if !engine.cluster.is_status_fresh() {
                 return false;
             }
             let leaders = engine.leaders_or_substitutes();
-            suffice(engine, leaders)
+            are_enough(engine, leaders)
         };
         let is_found = self.await_service(&mut has_leader)?.is_some();
         // A cluster that serves has a leader, although a busy machine delays its report.
@@ -90,7 +91,7 @@ impl Engine<'_> {
         for fault in harmful {
             affected.extend(fault.named());
         }
-        let mut leaders = self.cluster.observe(true).leaders;
+        let mut leaders = self.observe_with_status().leaders;
         for group in topology.groups() {
             if topology.reports_leader(group) || topology.primary.is_some() {
                 continue;

@@ -81,7 +81,8 @@ pub struct Outage {
 pub enum Halt {
     /// The run was stopped, or its time was up.
     Stopped,
-    /// Likewise, when the cluster had owed service for an election timeout, but not for the bound.
+    /// The run ended while the cluster owed service and gave none. That had lasted for an election
+    /// timeout, but not yet long enough to be an outage.
     Silent,
     /// A fault could not be healed.
     Unhealed,

@@ -98,12 +98,12 @@ impl Engine<'_> {
     /// Waits until every node that has clients has answered a write. Returns false if a node
     /// crashes, or if the bound passes first.
     fn await_every_node(&mut self) -> Flow<bool> {
-        let before = self.cluster.observe(false);
+        let before = self.observe_without_status();
         let mut has_crash = false;
         self.cluster.want_answers(Answers::Wanted);
         let is_in_time = self.until_deadline(self.limits.bound, |engine| {
             has_crash = !engine.cluster.revive();
-            let now = engine.cluster.observe(false);
+            let now = engine.observe_without_status();
             let serves = |node: &Node| now.ok_at(&[*node]) > before.ok_at(&[*node]);
             has_crash || engine.limits.served.iter().all(serves)
         })?;
@@ -111,18 +111,18 @@ impl Engine<'_> {
         Ok(is_in_time && !has_crash)
     }
 
-    /// Waits until no acknowledged write depends on a single disk; see the atlas.
+    /// Waits until no acknowledged write depends on a single disk; see [`crate::planner::atlas`].
     pub(super) fn await_catch_up(&mut self) -> Flow {
         self.await_recovery()?;
         self.until_deadline(self.limits.election, |engine| {
             engine.cluster.is_status_fresh()
         })?;
-        let before = self.cluster.observe(true);
+        let before = self.observe_with_status();
         let topology = &self.model.topology;
         let nodes = topology.members(None);
         let caught_up = Condition::CaughtUp("$all".parse().expect("the name is valid"));
         self.until_deadline(Duration::from_millis(CATCH_UP_MS), |engine| {
-            let now = engine.cluster.observe(true);
+            let now = engine.observe_with_status();
             caught_up.evaluate(topology, &now, &before, &nodes).holds
         })?;
         Ok(())

@@ -13,7 +13,7 @@ use crate::node::Node;
 impl Engine<'_> {
     /// Returns the number of successes on all nodes so far.
     fn answered(&self) -> u64 {
-        let observed = self.cluster.observe(false);
+        let observed = self.observe_without_status();
         observed.nodes.iter().map(|node| node.ok).sum()
     }
 
@@ -73,7 +73,7 @@ impl Engine<'_> {
         if self.is_overdue(start_ns, self.limits.election) {
             return true;
         }
-        let may_serve_soon = !has_served && self.has_passing_fault();
+        let may_serve_soon = !has_served && self.has_self_ending_fault();
         if may_serve_soon {
             return false;
         }
@@ -82,7 +82,7 @@ impl Engine<'_> {
     }
 
     /// Returns true if an active fault will end by itself, such as a crash whose node is starting.
-    fn has_passing_fault(&self) -> bool {
+    fn has_self_ending_fault(&self) -> bool {
         self.open.iter().filter(|open| open.is_timed).any(|open| {
             let status = self.cluster.fault(open.id);
             status.is_confirmed && !status.has_finished()
@@ -94,7 +94,7 @@ impl Engine<'_> {
         if self.is_workload_held {
             return false;
         }
-        let states = (1..).map(Node).zip(self.cluster.observe(false).nodes);
+        let states = (1..).map(Node).zip(self.observe_without_status().nodes);
         let down = states
             .filter(|(_, state)| !state.runs)
             .map(|(node, _)| node);

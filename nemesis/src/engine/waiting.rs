@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     deadline::Deadline,
-    step::{StepTime, Workload},
+    step::{Observation, StepTime, Workload},
 };
 
 /// The number of usual election times after which an adaptive wait gives up.
@@ -35,6 +35,16 @@ impl Engine<'_> {
         Err(Break::Halt(Halt::Stopped))
     }
 
+    /// Returns the state of the nodes, including their own status reports.
+    pub(super) fn observe_with_status(&self) -> Observation {
+        self.cluster.observe(true)
+    }
+
+    /// Returns the state of the nodes, for callers that need none of their status reports.
+    pub(super) fn observe_without_status(&self) -> Observation {
+        self.cluster.observe(false)
+    }
+
     /// Keeps verified steps from using the statuses that were polled until now.
     pub(super) fn expire_statuses(&mut self) {
         if self.tempo == Tempo::Verified {
@@ -53,7 +63,8 @@ impl Engine<'_> {
         Deadline::new(start_ns, limit).has_passed(&*self.cluster)
     }
 
-    /// Waits until `is_done`. Returns false if `limit` passes first on the clock for deadlines.
+    /// Waits until `is_done`. Returns false if `limit` passes first. Unlike in
+    /// [`Self::for_at_most`], only time in which the cluster was able to work counts.
     pub(super) fn until_deadline(
         &mut self,
         limit: Duration,
@@ -122,7 +133,7 @@ impl Engine<'_> {
     /// Executes `hold the workload`, which waits until no operation is in flight.
     pub(super) fn hold_workload(&mut self) -> Outcome {
         self.set_workload(Workload::Hold);
-        let in_flight = |engine: &Self| engine.cluster.observe(false).under_way;
+        let in_flight = |engine: &Self| engine.observe_without_status().under_way;
         let is_quiet = |engine: &mut Self| in_flight(engine) == 0;
         if self.tempo == Tempo::Adaptive {
             self.for_at_most(self.election_time(), is_quiet)?;

@@ -25,7 +25,7 @@ pub(super) struct Checker<'a> {
 pub(super) struct Injected {
     pub(super) fault: FaultSpec,
     /// Whether its nodes are the same in every run.
-    is_fixed: bool,
+    has_fixed_nodes: bool,
 }
 
 /// A fault that may still be active, and that cannot overlap another of its class.
@@ -63,10 +63,12 @@ impl<'a> Checker<'a> {
         let rounds = episode.rounds.iter().map(|round| &round.steps);
         for steps in [&episode.setup].into_iter().chain(rounds) {
             for step in steps {
-                checker.pass(step).map_err(|why| match checker.round {
-                    0 => format!("setup, `{step}`: {why}"),
-                    round => format!("round {round}, `{step}`: {why}"),
-                })?;
+                checker
+                    .check_step(step)
+                    .map_err(|why| match checker.round {
+                        0 => format!("setup, `{step}`: {why}"),
+                        round => format!("round {round}, `{step}`: {why}"),
+                    })?;
             }
             checker.next_round();
         }
@@ -96,7 +98,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Checks `step`, and takes note of its effect.
-    pub(super) fn pass(&mut self, step: &Step) -> Result<(), String> {
+    pub(super) fn check_step(&mut self, step: &Step) -> Result<(), String> {
         match step {
             Step::Let { name, nodes } => self.names.bind(name, nodes),
             Step::Inject { fault, name, lasts } => self.inject(
@@ -115,15 +117,15 @@ impl<'a> Checker<'a> {
     }
 
     fn heal(&mut self, heal: &Heal) -> Result<(), String> {
-        let current = self.round;
+        let current_round = self.round;
         match heal {
             // The faults of the setup outlast the rounds.
             Heal::All => self
                 .exclusive
-                .retain(|fault| fault.round == 0 && current > 0),
+                .retain(|fault| fault.round == 0 && current_round > 0),
             Heal::Named(name) if name == EARLIER => {
                 self.exclusive
-                    .retain(|fault| !(1..current).contains(&fault.round));
+                    .retain(|fault| !(1..current_round).contains(&fault.round));
             }
             Heal::Named(name) => {
                 self.check_injected(name)?;
@@ -174,14 +176,21 @@ impl<'a> Checker<'a> {
                 is_timed,
             });
         }
+        let has_placeholder = text.names().next().is_some();
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
-        let is_fixed = is_listed && text.names().next().is_none();
-        self.faults.push(Injected { fault, is_fixed });
+        let has_fixed_nodes = is_listed && !has_placeholder;
+        self.faults.push(Injected {
+            fault,
+            has_fixed_nodes,
+        });
         Ok(())
     }
 }
 
-fn checked<'a>(episodes: &[Episode], model: &'a ClusterModel) -> Result<Vec<Checker<'a>>, String> {
+fn check_episodes<'a>(
+    episodes: &[Episode],
+    model: &'a ClusterModel,
+) -> Result<Vec<Checker<'a>>, String> {
     let each = (1..).zip(episodes).map(|(number, episode)| {
         let place = format!("episode {number} ({})", episode.theme);
         if episode.rounds.is_empty() {
@@ -192,8 +201,9 @@ fn checked<'a>(episodes: &[Episode], model: &'a ClusterModel) -> Result<Vec<Chec
     each.collect()
 }
 
-fn as_plan(checked: &[Checker<'_>]) -> FaultPlan {
-    let faults = checked.iter().flat_map(|checker| &checker.faults);
+/// Lists the faults of `checkers` as a plan. Its times are placeholders that only keep the order.
+fn as_plan(checkers: &[Checker<'_>]) -> FaultPlan {
+    let faults = checkers.iter().flat_map(|checker| &checker.faults);
     let faults = (1..).zip(faults).map(|(id, injected)| ScheduledFault {
         id,
         at_ms: id.into(),
@@ -211,19 +221,19 @@ fn as_plan(checked: &[Checker<'_>]) -> FaultPlan {
 ///
 /// Fails with the place and the problem if a step is impossible in any run.
 pub fn possible_faults(episodes: &[Episode], model: &ClusterModel) -> Result<FaultPlan, String> {
-    checked(episodes, model).map(|checked| as_plan(&checked))
+    check_episodes(episodes, model).map(|checkers| as_plan(&checkers))
 }
 
 /// Returns the reason why a correct cluster might not survive `episodes`, if there is one. These
 /// are the rules of the [`atlas`], except that the engine replaces its margins of time by waiting
 /// until all nodes have caught up.
 pub fn unsurvivable(episodes: &[Episode], model: &ClusterModel) -> Option<String> {
-    let checked = checked(episodes, model).ok()?;
+    let checkers = check_episodes(episodes, model).ok()?;
     let has_damage = |checker: &&Checker<'_>| {
         let mut faults = checker.faults.iter();
         faults.any(|injected| injected.fault.class() == FaultKind::Damage)
     };
-    let from_damage = checked.iter().skip_while(|checker| !has_damage(checker));
+    let from_damage = checkers.iter().skip_while(|checker| !has_damage(checker));
     let mut later = from_damage
         .flat_map(|checker| &checker.faults)
         .map(|injected| &injected.fault);
@@ -235,7 +245,11 @@ pub fn unsurvivable(episodes: &[Episode], model: &ClusterModel) -> Option<String
              of its own at the end of a run without --time"
         ));
     }
-    for Injected { fault, is_fixed } in checked.iter().flat_map(|checker| &checker.faults) {
+    for Injected {
+        fault,
+        has_fixed_nodes,
+    } in checkers.iter().flat_map(|checker| &checker.faults)
+    {
         let kind = fault.disk_fault_kind();
         if kind.is_some_and(|kind| kind.is_silent_loss() || kind == DiskFaultKind::ReadFlip) {
             return Some(format!(
@@ -244,14 +258,14 @@ pub fn unsurvivable(episodes: &[Episode], model: &ClusterModel) -> Option<String
         }
         let destroys =
             fault.class() == FaultKind::Damage || kind == Some(DiskFaultKind::FsyncError);
-        if destroys && !is_fixed {
+        if destroys && !has_fixed_nodes {
             return Some(format!(
                 "`{fault}` can destroy a disk, and its nodes may differ each time; name them, or \
                  use `$expendable` in a theme"
             ));
         }
     }
-    let (destroyed, size) = as_plan(&checked).excess_damage(&model.topology)?;
+    let (destroyed, size) = as_plan(&checkers).excess_damage(&model.topology)?;
     Some(format!(
         "the episodes can destroy {destroyed} of {size} disks"
     ))

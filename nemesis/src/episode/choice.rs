@@ -49,8 +49,11 @@ pub(super) fn choose(line: &str, rng: &mut ChaCha8Rng) -> Result<String, String>
     Ok(chosen)
 }
 
-/// Returns `line` with each combination of its alternatives, and of the ends of its ranges. Zeros
-/// are left out: a choice may offer one that its step cannot have, and is then drawn again.
+/// Returns `line` with each combination of its alternatives, and of the ends of its ranges. For
+/// example, `wait ok {0..8}` gives `wait ok 1` and `wait ok 8`.
+///
+/// Zero is left out unless it is the only option. A theme may offer it to a step that rejects it,
+/// because the writer then draws again.
 pub(super) fn variants(line: &str) -> Result<Vec<String>, String> {
     let mut variants = vec![String::new()];
     for part in parts(line)? {

@@ -26,6 +26,8 @@ const PLANNED_MAX: Duration = Duration::from_secs(1200);
 const USUAL_NODES: usize = 3;
 /// The fewest rounds to which a required theme is reduced. One could fail to count by chance.
 pub(super) const ROUNDS_MIN: usize = 2;
+/// The share of a theme's rounds that leaves none out.
+const ALL_ROUNDS: f64 = 1.0;
 
 /// The time that a run may take, and the target's timeouts from which it is estimated.
 #[derive(Debug, Clone, Copy)]
@@ -60,7 +62,8 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
     };
     // A fast system takes half of the estimate.
     let wanted = budget.time.map(|time| (2 * time).min(PLANNED_MAX));
-    let mut packed = packer.pass(0, 1.0);
+    let mut packed = packer.write_pass(0, ALL_ROUNDS);
+    // The share of each theme's rounds for which there is time.
     let mut share = wanted
         .unwrap_or(ESTIMATE_MAX)
         .div_duration_f64(packer.estimate(&packed.episodes));
@@ -68,8 +71,8 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
         let nodes = subject.model.topology.count();
         share = share.min(ratio(USUAL_NODES, nodes.into()).powi(2));
     }
-    if share < 1.0 {
-        return packer.pass(0, share);
+    if share < ALL_ROUNDS {
+        return packer.write_pass(0, share);
     }
     if let Some(wanted) = wanted.or(budget.is_named.then_some(NAMED_ESTIMATE)) {
         packer.fill(&mut packed.episodes, wanted);
@@ -106,7 +109,7 @@ impl Packer<'_> {
         let mut pass = 0;
         while (1..STEPS_MAX).contains(&steps) && length < wanted {
             pass += 1;
-            let more = self.pass(pass, 1.0).episodes;
+            let more = self.write_pass(pass, ALL_ROUNDS).episodes;
             if more.is_empty() {
                 break;
             }
@@ -120,7 +123,7 @@ impl Packer<'_> {
     }
 
     /// Generates one episode of each theme, with this `share` of its rounds.
-    fn pass(&self, pass: u64, share: f64) -> Packed {
+    fn write_pass(&self, pass: u64, share: f64) -> Packed {
         // Random faults are drawn last, so that they can add the varieties that the others lack.
         let mut themes = Vec::from_iter((0_u64..).zip(self.themes));
         themes.sort_by_key(|(_, theme)| has_line(theme, "inject random"));
@@ -161,10 +164,13 @@ impl Packer<'_> {
         if must_come_last(theme) && themes_repeat && self.themes.len() > 1 {
             return Err("it must come last, so it cannot repeat among other themes".to_owned());
         }
+        // Seed 1 begins with turn 0. Each later seed or pass is one turn further.
         let turn = self.seed.wrapping_sub(1).wrapping_add(position.pass);
         let mut groups = self.subject.groups.clone();
-        let first = turn.wrapping_add(position.index) % groups.len().max(1) as u64;
-        groups.rotate_left(usize::try_from(first).expect("the remainder is less than a length"));
+        let first_group = turn.wrapping_add(position.index) % groups.len().max(1) as u64;
+        groups.rotate_left(
+            usize::try_from(first_group).expect("the remainder is less than a length"),
+        );
         let mut result = Err("no fault can affect any group of nodes".to_owned());
         for group in groups {
             let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
@@ -192,6 +198,7 @@ fn must_come_last(theme: &Theme) -> bool {
 
 /// Returns the whole number that is nearest to `share` of the theme's rounds, within its minimum.
 fn reduced_rounds(theme: &Theme, share: f64) -> usize {
+    // Tests whether (rounds + 1/2) / theme.rounds > share.
     let is_within_half_a_round = |rounds: &usize| ratio(2 * rounds + 1, 2 * theme.rounds) > share;
     match (1..theme.rounds).find(is_within_half_a_round) {
         Some(rounds) if theme.required => rounds.max(ROUNDS_MIN),
@@ -213,6 +220,7 @@ fn ratio(part: usize, whole: usize) -> f64 {
 /// Estimates the time that `episodes` take on a system with these timeouts. Systems differ in how
 /// much of a timeout they need, so the real time is usually within half of the estimate.
 pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> Duration {
+    // Convert the timeouts to the times that an election and a restart are assumed to take.
     let election = election / 3;
     let restart = restart / 20;
     let cost = |step: &Step| match step {

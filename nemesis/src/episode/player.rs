@@ -112,7 +112,8 @@ impl Player<'_, '_> {
                 .note_round(Duration::from_nanos(end_ns - start_ns));
             let is_last =
                 number == episode.rounds.len() || !self.pace.admits(episode, number + 1, end_ns);
-            // No later round can demand the service that this one may have left to it.
+            // A round that ends at a new leader leaves the check for service to the next round, and
+            // the last round has none.
             if is_last && result.is_ok() {
                 result = self.engine.await_service_under_open_faults();
             }
@@ -124,8 +125,8 @@ impl Player<'_, '_> {
         Ok(())
     }
 
-    /// Plays one round, and then demands service under its faults. A round that ends at a new leader
-    /// leaves that to the next one, which may remove this leader before it has served.
+    /// Plays one round, and then demands service under its faults. A round that ends at a new
+    /// leader leaves that to the next one, which may remove this leader before it has served.
     fn play_round(&mut self, number: usize, steps: &[Step]) -> Result<(), Break> {
         let mut source = ListedSteps::new(steps, self.step_number);
         self.step_number += steps.len();

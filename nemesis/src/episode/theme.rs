@@ -74,7 +74,7 @@ pub(super) enum Item {
 }
 
 impl Item {
-    /// Returns the most steps that the item can yield.
+    /// Returns the largest number of steps that the item can yield.
     fn size(&self) -> usize {
         match self {
             Self::Line(_) => 1,
@@ -102,7 +102,7 @@ impl Item {
     }
 }
 
-/// Returns the most steps that all of `items` can yield.
+/// Returns the largest number of steps that all of `items` can yield.
 fn total_size(items: &[Item]) -> usize {
     items.iter().map(Item::size).fold(0, usize::saturating_add)
 }

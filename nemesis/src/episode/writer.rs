@@ -1,5 +1,9 @@
 //! Writes one episode of a theme for one group of nodes: makes the theme's choices, and leaves out
 //! the alternatives that the target does not support.
+//!
+//! A step such as `inject random network` draws its fault from a *deck*: a list of faults, the
+//! *cards*, that is refilled when it is empty. An item's *place* is a hash of its path within the
+//! theme.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +27,9 @@ use crate::{
 const WORKLOADS_MAX: usize = 2;
 /// How often the choices within a line are drawn before the line counts as unsupported.
 const DRAWS_MAX: usize = 8;
+/// The places of the two roots of a theme.
+const SETUP_PLACE: u64 = 1;
+const STEPS_PLACE: u64 = 2;
 /// The words that stand for a fault of the packer's choice.
 const DECKS: [&str; 3] = ["random network", "random node", "declared"];
 /// The placeholders that select among the nodes of a group. A fault can omit their `$`.
@@ -105,13 +112,13 @@ impl<'a> Writer<'a> {
             self.require(*requirement)?;
         }
         self.rounds = rounds as u64;
-        self.all(&theme.setup, 1)?;
-        let served = theme.workloads.iter();
-        let served = served.filter(|name| self.subject.workloads.contains(&name.as_str()));
+        self.write_items(&theme.setup, SETUP_PLACE)?;
+        let supported = theme.workloads.iter();
+        let supported = supported.filter(|name| self.subject.workloads.contains(&name.as_str()));
         let mut episode = Episode {
             theme: theme.name.clone(),
             required: theme.required,
-            workloads: served.take(WORKLOADS_MAX).cloned().collect(),
+            workloads: supported.take(WORKLOADS_MAX).cloned().collect(),
             traffic: theme.traffic,
             setup: std::mem::take(&mut self.steps),
             rounds: Vec::new(),
@@ -119,18 +126,18 @@ impl<'a> Writer<'a> {
         let mut is_last = false;
         while !is_last {
             self.checker.next_round();
-            self.all(&theme.steps, 2)?;
+            self.write_items(&theme.steps, STEPS_PLACE)?;
             is_last = episode.rounds.len() + 1 >= rounds && !self.has_cards_to_play();
-            // Every round checks for service, and the last one always has a witness.
-            let is_enough = |step: &Step| match step {
+            // Every round must wait for the system, and the last one for an answered write.
+            let checks_service = |step: &Step| match step {
                 Step::Wait {
                     until,
                     limit: WaitLimit::System,
                 } => !is_last || matches!(until, Condition::Ok(..)),
                 _ => false,
             };
-            if !self.steps.iter().any(is_enough) {
-                self.line("wait ok 1")?;
+            if !self.steps.iter().any(checks_service) {
+                self.write_line("wait ok 1")?;
             }
             let steps = std::mem::take(&mut self.steps);
             episode.rounds.push(Round { steps });
@@ -160,29 +167,29 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes `items` in order. `place` identifies their position in the theme.
-    fn all(&mut self, items: &[Item], place: u64) -> Result<(), String> {
+    fn write_items(&mut self, items: &[Item], place: u64) -> Result<(), String> {
         let mut items = (1..).zip(items);
-        items.try_for_each(|(index, item)| self.item(item, child(place, index)))
+        items.try_for_each(|(index, item)| self.write_item(item, child_place(place, index)))
     }
 
-    fn item(&mut self, item: &Item, place: u64) -> Result<(), String> {
+    fn write_item(&mut self, item: &Item, place: u64) -> Result<(), String> {
         match item {
-            Item::Line(line) => self.line(line),
-            Item::All(items) => self.all(items, place),
+            Item::Line(line) => self.write_line(line),
+            Item::All(items) => self.write_items(items, place),
             Item::Repeat { repeat, steps } => {
-                (0..repeat.get()).try_for_each(|_| self.all(steps, place))
+                (0..repeat.get()).try_for_each(|_| self.write_items(steps, place))
             }
             Item::Times { times, repeat } => {
                 let mut lines = (0..times.get()).flat_map(|_| repeat);
-                lines.try_for_each(|line| self.line(line))
+                lines.try_for_each(|line| self.write_line(line))
             }
             Item::First { first } => self.first_success(first.len(), |writer, index| {
-                writer.item(&first[index], child(place, index as u64))
+                writer.write_item(&first[index], child_place(place, index as u64))
             }),
             // Two blocks of turns contain every alternative, wherever they begin.
             Item::Any { any } => self.first_success(2 * any.len(), |writer, _| {
-                let index = writer.deal(place, any.len());
-                writer.item(&any[index], child(place, index as u64))
+                let index = writer.next_alternative(place, any.len());
+                writer.write_item(&any[index], child_place(place, index as u64))
             }),
         }
     }
@@ -210,7 +217,7 @@ impl<'a> Writer<'a> {
 
     /// Returns the next of the `count` alternatives at `place`. Consecutive seeds continue one
     /// sequence, which is shuffled once per block of `count` turns.
-    fn deal(&mut self, place: u64, count: usize) -> usize {
+    fn next_alternative(&mut self, place: u64, count: usize) -> usize {
         let first = self.turn.wrapping_mul(self.rounds);
         let next = self.uses.entry(place).or_insert(first);
         let turn = std::mem::replace(next, next.wrapping_add(1));
@@ -221,7 +228,7 @@ impl<'a> Writer<'a> {
         order[usize::try_from(turn % count as u64).expect("the remainder is less than a length")]
     }
 
-    fn line(&mut self, line: &str) -> Result<(), String> {
+    fn write_line(&mut self, line: &str) -> Result<(), String> {
         let mut result = Ok(());
         let draws = if line.contains('{') { DRAWS_MAX } else { 1 };
         for _ in 0..draws {
@@ -241,7 +248,7 @@ impl<'a> Writer<'a> {
         let text = match text.strip_prefix("inject ").and_then(split_deck) {
             Some((deck, rest)) => format!("inject {}{rest}", self.draw(deck)?),
             None if is_empty_wait(text) => return Ok(()),
-            None => self.cast(text)?,
+            None => self.adapt_to_group(text)?,
         };
         let mut step = text.parse()?;
         if !self.subject.model.topology.reports_leader(self.group) {
@@ -249,7 +256,7 @@ impl<'a> Writer<'a> {
         }
         let earlier_faults = self.checker.faults.len();
         self.checker
-            .pass(&step)
+            .check_step(&step)
             .map_err(|why| format!("`{text}`: {why}"))?;
         if let Some(injected) = self.checker.faults.get(earlier_faults) {
             if let Some(reason) = (self.subject.obstacle)(&injected.fault, self.group) {
@@ -266,11 +273,11 @@ impl<'a> Writer<'a> {
     }
 
     /// Replaces the placeholders for fixed nodes, and limits the others to the group.
-    fn cast(&self, text: &str) -> Result<String, String> {
+    fn adapt_to_group(&self, text: &str) -> Result<String, String> {
         let topology = &self.subject.model.topology;
         let is_fault = text.starts_with("inject ") || text.starts_with("admin ");
         let mut words = text.split_whitespace().peekable();
-        let mut cast = Vec::new();
+        let mut adapted = Vec::new();
         while let Some(word) = words.next() {
             let bare = word.trim_end_matches([':', ',']);
             let punctuation = &word[bare.len()..];
@@ -283,14 +290,14 @@ impl<'a> Writer<'a> {
             if let Some(name) = placeholder
                 && let Some(nodes) = fixed_nodes(name, topology, self.group)?
             {
-                cast.push(nodes + punctuation);
+                adapted.push(nodes + punctuation);
             } else if is_chosen && needs_scope {
-                cast.push(format!("{bare} of {}{punctuation}", self.group));
+                adapted.push(format!("{bare} of {}{punctuation}", self.group));
             } else {
-                cast.push(word.to_owned());
+                adapted.push(word.to_owned());
             }
         }
-        Ok(spaced(cast))
+        Ok(spaced(adapted))
     }
 
     /// Returns the next fault of a deck. Varieties that the plan lacks come first.
@@ -306,7 +313,8 @@ impl<'a> Writer<'a> {
                     .map(|planned| planned.fault)
                     .collect()
             } else {
-                deck::random(model, self.group, deck == 0, &mut self.rng)
+                let is_network = DECKS[deck] == "random network";
+                deck::random(model, self.group, is_network, &mut self.rng)
             };
             cards.retain(|fault| {
                 let group = model
@@ -341,13 +349,14 @@ impl<'a> Writer<'a> {
                 .iter()
                 .chain(node)
                 .any(|fault| self.is_unseen(fault));
-        // A theme may draw a card and then discard the alternative.
-        has_cards && self.checker.round < 10 * DECKS.len() + self.subject.model.custom.len()
+        // A theme may draw a card and then discard the alternative, so a deck may never run out.
+        let rounds_max = 10 * DECKS.len() + self.subject.model.custom.len();
+        has_cards && self.checker.round < rounds_max
     }
 }
 
 /// Returns the place of the item `index` within the item at `place`.
-fn child(place: u64, index: u64) -> u64 {
+fn child_place(place: u64, index: u64) -> u64 {
     place.wrapping_mul(1021).wrapping_add(index)
 }
 

@@ -184,10 +184,10 @@ impl fmt::Display for Follower {
 
 impl FaultParameters for MemberFault {
     fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
-        let (nodes, asked) = split_recipient(rest, SHRINK)?;
+        let (nodes, asked) = split_recipient(rest, SHRINK_FORM)?;
         let change = match word {
             "grow" => MemberChange::Grow(name_set(nodes, "grow n6` or `grow n6 n7")?),
-            "shrink" => MemberChange::Shrink(parse_leaving(nodes, SHRINK)?),
+            "shrink" => MemberChange::Shrink(parse_leaving(nodes, SHRINK_FORM)?),
             _ => parse_replace(nodes)?,
         };
         Ok(Self { change, asked })
@@ -218,7 +218,7 @@ impl FaultParameters for MemberFault {
     }
 }
 
-const SHRINK: &str = "shrink n2` or `shrink leader` or `shrink n2: isolated";
+const SHRINK_FORM: &str = "shrink n2` or `shrink leader` or `shrink n2: isolated";
 
 /// Parses the members to remove. Rejects `all`, because at least one member must remain.
 fn parse_leaving(text: &str, form: &'static str) -> Result<Targets, NotationError> {
@@ -253,18 +253,18 @@ fn split_recipient<'a>(
     }
 }
 
-const TRANSFER: &str = "transfer n3` or `transfer any` or `transfer any: isolated";
-const CAMPAIGN: &str = "campaign n2` or `campaign any";
+const TRANSFER_FORM: &str = "transfer n3` or `transfer any` or `transfer any: isolated";
+const CAMPAIGN_FORM: &str = "campaign n2` or `campaign any";
 
 impl FaultParameters for AdminFault {
     fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
         match word {
             "transfer" => {
-                let (to, asked) = split_recipient(rest, TRANSFER)?;
-                let to = parse_follower(to, TRANSFER)?;
+                let (to, asked) = split_recipient(rest, TRANSFER_FORM)?;
+                let to = parse_follower(to, TRANSFER_FORM)?;
                 Ok(Self::Transfer { to, asked })
             }
-            "campaign" => parse_follower(rest, CAMPAIGN).map(Self::Campaign),
+            "campaign" => parse_follower(rest, CAMPAIGN_FORM).map(Self::Campaign),
             "step-down" if rest.is_empty() => Ok(Self::StepDown),
             "step-down" => Err(NotationError::Form("step-down")),
             "snapshot" => targets(rest, "snapshot n1` or `snapshot leader` or `snapshot all")
@@ -299,8 +299,8 @@ impl FaultParameters for AdminFault {
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         match self {
-            Self::Transfer { .. } | Self::Campaign(_) => InvalidFault::unless(count > 1),
-            Self::StepDown => InvalidFault::unless(count > 0),
+            Self::Transfer { .. } | Self::Campaign(_) => InvalidFault::no_op_unless(count > 1),
+            Self::StepDown => InvalidFault::no_op_unless(count > 0),
             Self::Snapshot(targets) | Self::Compact(targets) => targets.validate(count),
         }
     }

@@ -32,8 +32,8 @@ use crate::{
     trigger::events::Occurrence,
 };
 
-/// The most one-way delays for which a new leader stays connected. That is enough to replicate and
-/// commit its first entry.
+/// The longest time for which a new leader stays connected, as a multiple of the one-way packet
+/// delay. That is enough to replicate and commit its first entry.
 const GRACE_DELAYS: u32 = 4;
 
 /// A fault that isolates several leaders in a row.
@@ -72,7 +72,7 @@ impl FaultParameters for Chase {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
-        InvalidFault::unless(count > 1)
+        InvalidFault::no_op_unless(count > 1)
     }
 }
 
@@ -141,9 +141,10 @@ impl Injection<'_> {
                 self.mark_active();
             }
             let next = self.await_trap(&armed, Instant::now() + self.driver.timeouts.leader);
+            let is_last_round = next.is_none() || round == fault.leaders;
             if let Ok(dropped) = network.dropped(cut)
                 && dropped.total() > 0
-                && (next.is_none() || round == fault.leaders)
+                && is_last_round
             {
                 self.installed(&Confirmation::Cut(dropped));
             }

@@ -30,12 +30,12 @@ pub struct ClockFault {
     pub skew: Skew,
 }
 
-const MS: i64 = 1_000_000;
+const NS_PER_MS: i64 = 1_000_000;
 
 /// The largest offset: ten years, enough to simulate a clock that has lost the date.
 const OFFSET_MS_MAX: i64 = 315_360_000_000;
 /// The accepted clock rates, 0.01 to 100, in millionths.
-const RATE: std::ops::RangeInclusive<u32> = 10_000..=100_000_000;
+const RATE_RANGE: std::ops::RangeInclusive<u32> = 10_000..=100_000_000;
 const PERIOD_MS_MAX: i64 = 60_000;
 
 impl fmt::Display for ClockFault {
@@ -44,21 +44,24 @@ impl fmt::Display for ClockFault {
     }
 }
 
-const CLOCK: &str = "clock n1: +288s` or `clock leader: -11ms` or `clock all: rate 1.05` or \
-                     `clock n1: strobe +200ms every 10ms";
+const CLOCK_FORM: &str = "clock n1: +288s` or `clock leader: -11ms` or `clock all: rate 1.05` or \
+                          `clock n1: strobe +200ms every 10ms";
 
-const OFFSET: &str = "clock n1: +288s` (sign required, 1ms to 315360000s) or `clock leader: -11ms";
-const RATES: &str =
+const OFFSET_FORM: &str =
+    "clock n1: +288s` (sign required, 1ms to 315360000s) or `clock leader: -11ms";
+const RATE_FORM: &str =
     "clock all: rate 1.05` (0.01 to 100 except 1, at most six decimals) or `clock n1: rate 0.5";
-const STROBE: &str = "clock n1: strobe +200ms every 10ms` (offset 1ms to 315360000s, period 1ms \
-                      to 60000ms) or `clock all: strobe -5s every 40ms";
+const STROBE_FORM: &str = "clock n1: strobe +200ms every 10ms` (offset 1ms to 315360000s, \
+                           period 1ms to 60000ms) or `clock all: strobe -5s every 40ms";
 
 impl FaultParameters for ClockFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(CLOCK))?;
+        let (nodes, argument) = text
+            .split_once(':')
+            .ok_or(NotationError::Form(CLOCK_FORM))?;
         let skew =
             parse_skew(argument.trim()).ok_or(NotationError::Form(usage_for(argument.trim())))?;
-        let targets = targets(nodes.trim(), CLOCK)?;
+        let targets = targets(nodes.trim(), CLOCK_FORM)?;
         Ok(Self { targets, skew })
     }
 
@@ -74,10 +77,10 @@ impl FaultParameters for ClockFault {
 /// Returns the usage examples for the kind of skew that `argument` most resembles.
 fn usage_for(argument: &str) -> &'static str {
     match argument.split_whitespace().next() {
-        Some("rate") => RATES,
-        Some("strobe") => STROBE,
-        Some(word) if word.ends_with('s') => OFFSET,
-        _ => CLOCK,
+        Some("rate") => RATE_FORM,
+        Some("strobe") => STROBE_FORM,
+        Some(word) if word.ends_with('s') => OFFSET_FORM,
+        _ => CLOCK_FORM,
     }
 }
 
@@ -91,7 +94,7 @@ fn parse_skew(text: &str) -> Option<Skew> {
             let (offset, period) = rest.split_once("every")?;
             Skew::Strobe {
                 ns: offset_ns(offset.trim())?,
-                period_ns: milliseconds(period.trim(), 1..=PERIOD_MS_MAX)? * MS,
+                period_ns: milliseconds(period.trim(), 1..=PERIOD_MS_MAX)? * NS_PER_MS,
             }
         }
         _ => Skew::Offset {
@@ -103,10 +106,11 @@ fn parse_skew(text: &str) -> Option<Skew> {
 /// Parses a signed, nonzero offset such as `+288s` or `-1.5h` into nanoseconds.
 fn offset_ns(text: &str) -> Option<i64> {
     let length = text.strip_prefix(['+', '-'])?;
+    // `milliseconds` would accept a second sign, as in `-+5s`.
     if length.starts_with('+') {
         return None;
     }
-    let ns = milliseconds(length, 1..=OFFSET_MS_MAX)? * MS;
+    let ns = milliseconds(length, 1..=OFFSET_MS_MAX)? * NS_PER_MS;
     Some(if text.starts_with('-') { -ns } else { ns })
 }
 
@@ -116,5 +120,5 @@ fn millionths(text: &str) -> Option<u32> {
         return None;
     }
     let rate = fixed_point(text, 6)?;
-    (rate != 1_000_000 && RATE.contains(&rate)).then_some(rate)
+    (rate != 1_000_000 && RATE_RANGE.contains(&rate)).then_some(rate)
 }

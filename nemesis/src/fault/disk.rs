@@ -89,7 +89,8 @@ impl fmt::Display for DamageFault {
     }
 }
 
-const POWER_LOSS: &str = "power-loss n1 n2` or `power-loss leader: some` or `power-loss all: torn";
+const POWER_LOSS_FORM: &str =
+    "power-loss n1 n2` or `power-loss leader: some` or `power-loss all: torn";
 
 impl FaultParameters for PowerLoss {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
@@ -98,9 +99,9 @@ impl FaultParameters for PowerLoss {
             "none" => Keep::Nothing,
             "some" => Keep::Some,
             "torn" => Keep::Torn,
-            _ => return Err(NotationError::Form(POWER_LOSS)),
+            _ => return Err(NotationError::Form(POWER_LOSS_FORM)),
         };
-        let targets = targets(nodes.trim(), POWER_LOSS)?;
+        let targets = targets(nodes.trim(), POWER_LOSS_FORM)?;
         Ok(Self { targets, keep })
     }
 
@@ -109,18 +110,18 @@ impl FaultParameters for PowerLoss {
     }
 }
 
-const DISK: &str = "disk n1: fsync-error` or `disk leader: slow-fsync 20ms` (read-error, \
-                    write-error, fsync-error, full, slow-fsync, lying-fsync, lying-write, \
-                    read-flip) or `disk all: full after 64kb";
-const SLOW: &str = "disk n1: slow-fsync 20ms` (1ms to 2000ms) or `disk leader: slow-fsync 5ms";
-const FULL: &str = "disk n1: full` or `disk n1: full after 64kb` (1kb to 4294967295kb) or \
-                    `disk all: full after 1kb";
+const DISK_FORM: &str = "disk n1: fsync-error` or `disk leader: slow-fsync 20ms` (read-error, \
+                         write-error, fsync-error, full, slow-fsync, lying-fsync, lying-write, \
+                         read-flip) or `disk all: full after 64kb";
+const SLOW_FORM: &str = "disk n1: slow-fsync 20ms` (1ms to 2000ms) or `disk leader: slow-fsync 5ms";
+const FULL_FORM: &str = "disk n1: full` or `disk n1: full after 64kb` (1kb to 4294967295kb) or \
+                         `disk all: full after 1kb";
 
 impl FaultParameters for DiskFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(DISK))?;
+        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(DISK_FORM))?;
         let ailment = parse_kind(argument).map_err(NotationError::Form)?;
-        let targets = targets(nodes.trim(), DISK)?;
+        let targets = targets(nodes.trim(), DISK_FORM)?;
         Ok(Self { targets, ailment })
     }
 
@@ -147,25 +148,28 @@ fn parse_kind(text: &str) -> Result<DiskFaultKind, &'static str> {
         ["lying-write"] => DiskFaultKind::LyingWrite,
         ["read-flip"] => DiskFaultKind::ReadFlip,
         ["slow-fsync", delay @ ..] => {
-            let ms = milliseconds(&delay.join(" "), 1..=SLOW_MS_MAX).ok_or(SLOW)?;
+            let ms = milliseconds(&delay.join(" "), 1..=SLOW_MS_MAX).ok_or(SLOW_FORM)?;
             DiskFaultKind::SlowFsync(Duration::from_millis(ms))
         }
         ["full"] => DiskFaultKind::Full,
         ["full", "after", kb] => {
-            DiskFaultKind::FullAfter(number(kb, "kb", 1..=u32::MAX).ok_or(FULL)?)
+            DiskFaultKind::FullAfter(number(kb, "kb", 1..=u32::MAX).ok_or(FULL_FORM)?)
         }
-        ["full", ..] => return Err(FULL),
-        _ => return Err(DISK),
+        ["full", ..] => return Err(FULL_FORM),
+        _ => return Err(DISK_FORM),
     })
 }
 
-const DAMAGE: &str = "damage n1: bit-flip 3` or `damage n1: truncate` or `damage n1: restore` or \
-                      `damage n1: wipe";
-const BIT_FLIP: &str = "damage n1: bit-flip 3` (1 to 65535 bits) or `damage leader: bit-flip 1";
+const DAMAGE_FORM: &str = "damage n1: bit-flip 3` or `damage n1: truncate` or \
+                           `damage n1: restore` or `damage n1: wipe";
+const BIT_FLIP_FORM: &str =
+    "damage n1: bit-flip 3` (1 to 65535 bits) or `damage leader: bit-flip 1";
 
 impl FaultParameters for DamageFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(DAMAGE))?;
+        let (nodes, argument) = text
+            .split_once(':')
+            .ok_or(NotationError::Form(DAMAGE_FORM))?;
         let words: Vec<&str> = argument.split_whitespace().collect();
         let damage = match words.as_slice() {
             ["truncate"] => Damage::Truncate,
@@ -173,11 +177,11 @@ impl FaultParameters for DamageFault {
             ["wipe"] => Damage::Wipe,
             ["bit-flip", bits @ ..] => {
                 let bits = number(&bits.join(" "), "", 1..=u16::MAX);
-                Damage::BitFlip(bits.ok_or(NotationError::Form(BIT_FLIP))?)
+                Damage::BitFlip(bits.ok_or(NotationError::Form(BIT_FLIP_FORM))?)
             }
-            _ => return Err(NotationError::Form(DAMAGE)),
+            _ => return Err(NotationError::Form(DAMAGE_FORM)),
         };
-        let targets = targets(nodes.trim(), DAMAGE)?;
+        let targets = targets(nodes.trim(), DAMAGE_FORM)?;
         Ok(Self { targets, damage })
     }
 

@@ -68,6 +68,7 @@ impl FaultParameters for Hold {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
+        // The result does not depend on the leader or the seed.
         validate_edges(self.scope.edges(count, Some(Node(1)), 0))
     }
 }
@@ -85,9 +86,11 @@ type Flow = (Edge, [u16; 2]);
 #[derive(Debug, Default)]
 struct HeldPackets {
     /// The number of messages that still pass before a connection is selected.
-    skipped: u64,
+    messages_to_skip: u64,
     /// For each held connection, the direction in which it was selected.
     connections: BTreeSet<Flow>,
+    /// The flow, TCP header fields and payload size of each held packet, by which retransmissions
+    /// are recognized.
     seen: BTreeSet<(Flow, (u32, u32, u8), usize)>,
     packets: Vec<(Edge, Vec<u8>)>,
 }
@@ -106,8 +109,8 @@ impl Tap for HoldTap {
             if is_full || segment.payload == 0 || !self.edges.contains(&edge) {
                 return TapVerdict::Forward;
             }
-            if held.skipped > 0 {
-                held.skipped -= 1;
+            if held.messages_to_skip > 0 {
+                held.messages_to_skip -= 1;
                 return TapVerdict::Forward;
             }
             held.connections.insert(flow);
@@ -143,7 +146,7 @@ impl Injection<'_> {
             connections_max: fault.connections.into(),
             state: Mutex::default(),
         });
-        lock(&tap.state).skipped = self.seed_of(Node(0)) % SKIPPED_MAX;
+        lock(&tap.state).messages_to_skip = self.seed_of(Node(0)) % SKIPPED_MAX;
         if !network.tap(self.planned.id, tap.clone()) {
             return Err(Abort::skipped("holding a connection needs the switch"));
         }
@@ -151,7 +154,7 @@ impl Injection<'_> {
         self.injecting(nodes(edges.iter().copied()), Vec::new(), &action);
         self.mark_active();
         let senders = senders(&edges);
-        while tap.confirmation().is_none() && !self.is_due_unhit(&senders) {
+        while tap.confirmation().is_none() && !self.is_over_unless_postponed(&senders) {
             self.wait_to_poll();
         }
         if let Some(confirmation) = tap.confirmation() {

@@ -167,7 +167,8 @@ impl<'a> Injection<'a> {
     }
 
     /// Returns the seed for this fault's random choices on `node`, derived from the plan's seed,
-    /// the fault's id and the node.
+    /// the fault's id and the node. `Node(0)`, which does not exist, stands for the fault as a
+    /// whole.
     pub(crate) fn seed_of(&self, node: Node) -> u64 {
         let mut rng = ChaCha8Rng::seed_from_u64(self.driver.seed);
         rng.set_stream(u64::from(self.planned.id) << 16 | u64::from(node.0));
@@ -215,7 +216,7 @@ impl<'a> Injection<'a> {
     /// Returns true if it is time to heal a fault that has affected nothing yet. It cannot affect
     /// anything while other faults keep all `concerned` nodes down, so its duration restarts when
     /// one of them is back. The extension is bounded by the serving timeout.
-    pub(crate) fn is_due_unhit(&mut self, concerned: &BTreeSet<Node>) -> bool {
+    pub(crate) fn is_over_unless_postponed(&mut self, concerned: &BTreeSet<Node>) -> bool {
         let reservations = self.reservations;
         if reservations.is_some_and(|all| all.all_reserved(concerned, self.planned.id)) {
             self.postpone();

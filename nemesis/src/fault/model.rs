@@ -103,7 +103,8 @@ impl ClusterModel {
         roles.into_iter().chain(custom).collect()
     }
 
-    /// Rewrites the forms that depend on this cluster into the stored notation.
+    /// Rewrites the forms that depend on this cluster into the stored notation. For example,
+    /// `partition router | a` may become `halves n1 n2 | n3 n4 n5`.
     fn expand(&self, text: &str) -> String {
         let (head, parameters) = text.split_at(text.find(':').unwrap_or(text.len()));
         let nodes = |name: &str| self.topology.members(Some(name));
@@ -121,6 +122,7 @@ impl ClusterModel {
         let previous = [""].into_iter().chain(words.iter().copied());
         let expanded = words.iter().zip(previous).map(|(word, previous)| {
             let name = word.trim_end_matches(',');
+            // The keyword, a scope and the name of a custom fault do not stand for nodes.
             if nodes(name).is_empty() || ["", "of", "custom"].contains(&previous) {
                 (*word).to_owned()
             } else {
@@ -144,8 +146,8 @@ impl ClusterModel {
             ));
         }
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
-        let home = self.home(&mut fault)?;
-        if let Some(home) = home {
+        let required = self.required_scope(&mut fault)?;
+        if let Some(required) = required {
             let mut nodes = fault.named();
             nodes.extend(
                 fault
@@ -153,14 +155,17 @@ impl ClusterModel {
                     .iter()
                     .flat_map(|scope| topology.members(Some(scope))),
             );
-            if let Some(node) = nodes.iter().find(|node| !topology.contains(home, **node)) {
+            if let Some(node) = nodes
+                .iter()
+                .find(|node| !topology.contains(required, **node))
+            {
                 return Err(format!(
-                    "it applies only to {home}, which {node} does not belong to"
+                    "it applies only to {required}, which {node} does not belong to"
                 ));
             }
         }
         let is_relative = !is_listed || fault.class().uses_admin_commands();
-        let implied = if is_relative { home } else { None };
+        let implied = if is_relative { required } else { None };
         let implied = implied.or(fault.needs_leader().then(|| topology.group(None)));
         if topology.roles.len() > 1 && fault.scope.is_none() {
             fault.scope = implied.map(str::to_owned);
@@ -170,9 +175,9 @@ impl ClusterModel {
 
     /// Returns the role or group to which `fault` is limited, if any. Completes a custom fault from
     /// its declaration.
-    fn home(&self, fault: &mut FaultSpec) -> Result<Option<&str>, String> {
+    fn required_scope(&self, fault: &mut FaultSpec) -> Result<Option<&str>, String> {
         let first = fault.named().pop_first();
-        let named = first.map(|node| self.topology.role_of(node).name.as_str());
+        let named_role = first.map(|node| self.topology.role_of(node).name.as_str());
         match &mut fault.action {
             FaultAction::Admin(_) | FaultAction::Member(_) => Ok(Some(self.topology.admin_group())),
             FaultAction::Custom(custom) => {
@@ -183,7 +188,7 @@ impl ClusterModel {
                 Ok(Some(&declaration.role))
             }
             FaultAction::Version(change) => {
-                let wanted = fault.scope.as_deref().or(named);
+                let wanted = fault.scope.as_deref().or(named_role);
                 let mut roles = self.upgrades.iter();
                 match roles.find(|(role, _)| wanted.is_none_or(|wanted| wanted == *role)) {
                     None => Err("the role has no `upgrade` command".to_owned()),

@@ -15,6 +15,8 @@ pub(crate) enum NotationError {
     /// The first word is not one of the listed keywords.
     #[error("unknown fault type `{0}`; {advice}", advice = expected_one_of(.0, .1))]
     Kind(String, &'static [&'static str]),
+    /// The text has none of the fault's forms. The field holds usage examples. The message adds
+    /// the outermost backticks, so a list of examples contains only the inner ones.
     #[error("expected a form like `{0}`")]
     Form(&'static str),
     #[error(

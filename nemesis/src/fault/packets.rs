@@ -33,15 +33,18 @@ pub struct Packets {
 }
 
 /// The longest delay that counts as normal latency between the nodes of one cluster.
-const DISTANCE_MAX: Duration = Duration::from_millis(10);
+const BACKGROUND_LATENCY_MAX: Duration = Duration::from_millis(10);
 
 impl Packets {
     /// Returns true if the only effect is a delay of at most 10 ms between all nodes.
     pub(super) fn is_background_latency(&self) -> bool {
-        let longest = self.shaping.delay().map(|(from, more)| from + more);
+        let longest = self
+            .shaping
+            .delay()
+            .map(|(shortest, jitter)| shortest + jitter);
         self.scope == Scope::Around(Targets::All)
             && self.shaping.effects().eq([PacketEffect::Delay])
-            && longest.is_some_and(|longest| longest <= DISTANCE_MAX)
+            && longest.is_some_and(|longest| longest <= BACKGROUND_LATENCY_MAX)
     }
 }
 

@@ -46,7 +46,7 @@ pub(crate) trait FaultParameters: fmt::Display {
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         let nodes = self.targets().map(|targets| targets.possible(count));
         let are_valid = |nodes: BTreeSet<Node>| !nodes.is_empty() && !nodes.contains(&Node(0));
-        InvalidFault::unless(nodes.is_some_and(are_valid))
+        InvalidFault::no_op_unless(nodes.is_some_and(are_valid))
     }
 }
 
@@ -60,8 +60,8 @@ pub(crate) enum InvalidFault {
 }
 
 impl InvalidFault {
-    pub(super) fn unless(changes: bool) -> Result<(), Self> {
-        if changes { Ok(()) } else { Err(Self::NoOp) }
+    pub(super) fn no_op_unless(has_effect: bool) -> Result<(), Self> {
+        if has_effect { Ok(()) } else { Err(Self::NoOp) }
     }
 }
 
@@ -69,5 +69,5 @@ impl InvalidFault {
 pub(super) fn validate_edges(edges: impl IntoIterator<Item = Edge>) -> Result<(), InvalidFault> {
     let mut edges = edges.into_iter().peekable();
     let is_valid = |edge: Edge| ![edge.from, edge.to].contains(&Endpoint::Node(Node(0)));
-    InvalidFault::unless(edges.peek().is_some() && edges.all(is_valid))
+    InvalidFault::no_op_unless(edges.peek().is_some() && edges.all(is_valid))
 }

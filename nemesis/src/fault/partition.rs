@@ -76,8 +76,8 @@ impl Shape {
             Self::Halves { left, right } => Grudge::halves(left, right),
             Self::Isolate(node) => Grudge::isolate(*node, count),
             Self::IsolateLeader => Grudge::isolate(leader?, count),
+            Self::IsolateLeaders if leaders.is_empty() => return None,
             Self::IsolateLeaders => {
-                leader?;
                 let isolated = leaders.iter().map(|node| Grudge::isolate(*node, count));
                 isolated.fold(Grudge::default(), Grudge::union)
             }

@@ -59,6 +59,10 @@ impl FaultParameters for Targets {
 /// Implements parsing and printing for a fault of the form `KEYWORD n1 n2: 20UNIT`. The arguments
 /// are the type, the keyword, the numeric field with its range and unit, and the usage example for
 /// errors. For a field that is not an integer, `as FROM | TO` gives the conversions.
+///
+/// ```text
+/// notation! { SlowCpu "slow-cpu", percent: 1..=99, "%", "slow-cpu n1: 20%" }
+/// ```
 macro_rules! notation {
     (
         $type:ident $word:literal, $field:ident $(as $from:path | $to:path)?: $range:expr,
@@ -108,11 +112,13 @@ fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
     Ok((targets, number.ok_or_else(error)?))
 }
 
-const fn some(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+/// Builds a generator whose faults pick among the nodes that no other process fault affects.
+const fn on_available_nodes(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(class, BlastRadius::Some, draw)
 }
 
-const fn any_nodes(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+/// Builds a generator whose faults may hit any node, and so overlap no other process fault.
+const fn on_any_node(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(class, BlastRadius::AnyNode, draw)
 }
 
@@ -126,6 +132,6 @@ fn some_or_leader(draw: &mut Draw<'_>) -> Targets {
     }
 }
 
-fn small(number: u64) -> u8 {
+fn to_u8(number: u64) -> u8 {
     u8::try_from(number).expect("the value is at most 100")
 }

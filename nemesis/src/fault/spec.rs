@@ -1,5 +1,9 @@
 //! A fault together with the role or group in which its nodes are chosen, as in `kill leader of
 //! shard1`.
+//!
+//! ```text
+//!   KEYWORD NODES [of SCOPE][: PARAMETERS] [in AIM] [TRIGGER]
+//! ```
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -27,7 +31,8 @@ pub struct FaultSpec {
     pub scope: Option<String>,
     /// The event that the fault waits for, if any.
     pub trigger: Option<Trigger>,
-    /// The word that the notation has where `action` has `leader`, if it is another one.
+    /// The selector, if the notation has `that` or `ahead`. `action` then stores `leader` in its
+    /// place.
     pub selector: Option<Selector>,
     /// The place of damage, if it is aimed.
     pub aim: Option<Aim>,
@@ -102,19 +107,19 @@ impl FaultSpec {
     /// Returns the reason that the action does not go with the other parts, if there is one.
     fn conflict(&self) -> Option<&'static str> {
         use DiskFaultKind::{FsyncError, Full, WriteError};
-        let is_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
-        let is_cut = matches!(
+        let is_disk_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
+        let is_pause_or_partition = matches!(
             self.action,
             FaultAction::Pause(_) | FaultAction::Partition(_)
         );
-        let is_outage = self.is_crash() || is_cut;
+        let is_outage = self.is_crash() || is_pause_or_partition;
         let is_in_file = matches!(&self.action, FaultAction::Damage(fault)
             if matches!(fault.damage, Damage::BitFlip(_) | Damage::Truncate));
         Some(match (&self.trigger, self.selector) {
             _ if self.aim.is_some() && !is_in_file => {
                 "only the damage bit-flip and truncate can be aimed at files"
             }
-            (Some(Trigger::Point(_)), _) if !self.is_crash() && !is_error => {
+            (Some(Trigger::Point(_)), _) if !self.is_crash() && !is_disk_error => {
                 "only kill, power-loss and the disk faults write-error, fsync-error and full can \
                  wait for a crash point"
             }
@@ -198,6 +203,7 @@ impl fmt::Display for FaultSpec {
             let (head, tail) = text.rsplit_once(" leader").unwrap_or((&text, ""));
             text = format!("{head} {}{tail}", selector.name());
         }
+        // The scope follows the first list of nodes.
         let end = text.find(" ->").or_else(|| text.find(':'));
         let (nodes, rest) = text.split_at(end.unwrap_or(text.len()));
         let scope = self.scope.as_ref().map(|scope| format!(" of {scope}"));
@@ -225,9 +231,9 @@ impl FromStr for FaultSpec {
         let (fault, trigger) = Trigger::split(text);
         let trigger = (!trigger.is_empty()).then(|| Trigger::parse(trigger));
         let trigger = trigger.map(|parsed| parsed.ok_or_else(|| invalid(NotationError::Trigger)));
-        let (before, aim) = fault.split_once(" in ").unzip();
+        let (without_aim, aim) = fault.split_once(" in ").unzip();
         let aim = aim.map(|aim| Aim::parse(aim).ok_or_else(|| invalid(NotationError::Form(AIM))));
-        let (fault, selector) = without_selector(before.unwrap_or(fault));
+        let (fault, selector) = without_selector(without_aim.unwrap_or(fault));
         let (action, scope) = match fault.split_once(" of ") {
             None => (fault.parse(), None),
             Some((before, after)) => {

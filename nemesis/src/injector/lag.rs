@@ -48,7 +48,7 @@ impl Lag {
 
     /// Records that `next` is still blocked at `now_ms`. Returns true if it should keep waiting, or
     /// false if the lag has reached its maximum.
-    pub(super) fn grows(&mut self, next: &ScheduledFault, now_ms: u64) -> bool {
+    pub(super) fn try_extend(&mut self, next: &ScheduledFault, now_ms: u64) -> bool {
         self.ms = now_ms.saturating_sub(next.at_ms).min(LAG_MAX_MS);
         self.ms < LAG_MAX_MS
     }
@@ -60,7 +60,7 @@ impl Lag {
 
 /// Returns true if `next` must wait for `earlier`: an admin command or membership change that was
 /// planned to end before `next` starts.
-pub(super) fn follows(next: &ScheduledFault, earlier: &ScheduledFault) -> bool {
+pub(super) fn must_wait_for(next: &ScheduledFault, earlier: &ScheduledFault) -> bool {
     earlier.fault.class().uses_admin_commands() && earlier.heal_ms() <= next.at_ms
 }
 
@@ -79,7 +79,7 @@ mod tests {
         assert_eq!(lag.due_ms(&planned(0, 9000, "packets all: delay 1ms")), 0);
         assert_eq!(lag.due_ms(&planned(0, 300, "transfer n1")), 0);
         assert_eq!(lag.due_ms(&cut), 400);
-        assert!(lag.grows(&cut, 900));
+        assert!(lag.try_extend(&cut, 900));
         assert_eq!(lag.due_ms(&planned(1000, 100, "kill n2")), 1500);
         assert_eq!(lag.due_ms(&planned(1600, 100, "kill n3")), 1900);
         assert_eq!(lag.due_ms(&planned(2500, 100, "kill n4")), 2500);
@@ -90,7 +90,7 @@ mod tests {
         let mut lag = Lag::default();
         let cut = planned(0, 1000, "isolate n1");
         lag.due_ms(&cut);
-        lag.grows(&cut, 500);
+        lag.try_extend(&cut, 500);
         assert_eq!(lag.due_ms(&planned(5100, 900, "damage n2: wipe")), 5500);
         assert_eq!(lag.due_ms(&planned(10_100, 100, "kill n3")), 10_400);
     }
@@ -98,11 +98,11 @@ mod tests {
     #[test]
     fn waits_only_for_overdue_commands_up_to_limit() {
         let next = planned(400, 1000, "isolate n1");
-        assert!(follows(&next, &planned(0, 400, "shrink n2")));
-        assert!(!follows(&next, &planned(0, 401, "transfer n1")));
-        assert!(!follows(&next, &planned(0, 300, "kill n2")));
+        assert!(must_wait_for(&next, &planned(0, 400, "shrink n2")));
+        assert!(!must_wait_for(&next, &planned(0, 401, "transfer n1")));
+        assert!(!must_wait_for(&next, &planned(0, 300, "kill n2")));
         let mut lag = Lag::default();
-        assert!(!lag.grows(&next, 5000));
+        assert!(!lag.try_extend(&next, 5000));
         assert_eq!(lag.ms(), LAG_MAX_MS);
     }
 }

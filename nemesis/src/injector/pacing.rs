@@ -111,25 +111,36 @@ impl<'a> Progress<'a> {
     /// Returns true if this fault keeps `next` from starting now, because `next` is planned after
     /// its election, or because one of the two is disk damage and the nodes must catch up.
     fn holds_up(&self, next: &ScheduledFault) -> bool {
-        let is_within = |since: Instant, ms| since.elapsed() < Duration::from_millis(ms);
         let end = self.end.get();
-        let after_election_ms = next
+        self.election_holds_up(next, end) || self.catch_up_holds_up(next, end)
+    }
+
+    /// Returns true until the planned gap between this fault's election and `next` has passed.
+    fn election_holds_up(&self, next: &ScheduledFault, end: Option<&FaultEnd>) -> bool {
+        let gap_ms = next
             .at_ms
             .checked_sub(planned_election_end_ms(self.planned));
-        let is_electing = self.election.as_ref().zip(after_election_ms);
-        let is_electing = is_electing.is_some_and(|(election, ms)| {
-            let outcome = election.outcome.get();
-            outcome.map_or(end.is_none(), |(ended, _)| is_within(*ended, ms))
-        });
+        let (Some(election), Some(gap_ms)) = (&self.election, gap_ms) else {
+            return false;
+        };
+        match election.outcome.get() {
+            Some((ended, _)) => ended.elapsed() < Duration::from_millis(gap_ms),
+            None => end.is_none(),
+        }
+    }
+
+    /// Returns true if one of the two faults is disk damage that must be kept apart from the other,
+    /// and the nodes have not had their time to catch up since this fault's `end`.
+    fn catch_up_holds_up(&self, next: &ScheduledFault, end: Option<&FaultEnd>) -> bool {
         let endangers = |damage: &ScheduledFault, other: &ScheduledFault| {
             damage.fault.class() == FaultKind::Damage && !is_damage_safe(&other.fault)
         };
         let needs_gap = endangers(self.planned, next) || endangers(next, self.planned);
-        let gap_ms = next.at_ms.checked_sub(self.planned.heal_ms());
-        let is_catching_up = needs_gap
-            && gap_ms
-                .is_some_and(|ms| end.is_none_or(|end| is_within(end.time, ms.min(CATCH_UP_MS))));
-        is_electing || is_catching_up
+        let Some(gap_ms) = next.at_ms.checked_sub(self.planned.heal_ms()) else {
+            return false;
+        };
+        let gap = Duration::from_millis(gap_ms.min(CATCH_UP_MS));
+        needs_gap && end.is_none_or(|end| end.time.elapsed() < gap)
     }
 
     fn has_elected(&self) -> bool {
@@ -196,10 +207,9 @@ impl<'a> Pacer<'a> {
         let last = ends.into_iter().max_by_key(|end| end.time);
         last.is_some_and(|last| {
             let lacks_leader = self.pacing.has_leader && self.lacks_leader();
-            (lacks_leader || (self.pacing.writes)() <= last.writes)
-                && !self
-                    .driver
-                    .is_overdue(last.time, timeouts.leader.max(timeouts.serving))
+            let is_unrecovered = lacks_leader || (self.pacing.writes)() <= last.writes;
+            let timeout = timeouts.leader.max(timeouts.serving);
+            is_unrecovered && !self.driver.is_overdue(last.time, timeout)
         })
     }
 
@@ -230,10 +240,10 @@ impl<'a> Pacer<'a> {
     pub(super) fn start(&mut self, fault: &'a Progress<'a>) {
         let planned = fault.planned;
         let disk_fault = planned.fault.disk_fault_kind();
-        if !(self.pacing.is_on() || planned.fault.may_overrun())
-            || planned.fault.is_background_latency()
-            || disk_fault.is_some_and(DiskFaultKind::is_silent_loss)
-        {
+        let may_delay_others = self.pacing.is_on() || planned.fault.may_overrun();
+        let lasts_whole_run = planned.fault.is_background_latency()
+            || disk_fault.is_some_and(DiskFaultKind::is_silent_loss);
+        if lasts_whole_run || !may_delay_others {
             return;
         }
         let is_recent = |end: &FaultEnd| end.time.elapsed() < Duration::from_millis(CATCH_UP_MS);

@@ -131,12 +131,13 @@ impl<'a> Injection<'a> {
         // `all` includes the spares, which may have become members. Only running ones have a
         // process to affect.
         if *targets == Targets::All {
+            // A network fault has no node list, and affects a spare whether or not it runs.
             let processes = if self.planned.fault.targets().is_some() {
                 self.driver.backends.processes.as_deref()
             } else {
                 None
             };
-            let is_idle = |node| {
+            let is_down = |node| {
                 let state = processes.map(|processes| processes.state(node));
                 matches!(
                     state,
@@ -145,7 +146,7 @@ impl<'a> Injection<'a> {
             };
             let is_in_scope = |node| scope.is_none_or(|scope| topology.contains(scope, node));
             let spares = Node::first(self.node_count()).skip(topology.count().into());
-            members.extend(spares.filter(|node| is_in_scope(*node) && !is_idle(*node)));
+            members.extend(spares.filter(|node| is_in_scope(*node) && !is_down(*node)));
         }
         targets.among(
             &members,

@@ -57,26 +57,28 @@ impl FaultDriver<'_> {
     /// can take effect later: a command without a response may still arrive, and an isolated leader
     /// may be reelected and commit its change. So the voters are read again after any change.
     fn heal_members(&self, records: &mut [FaultReport]) {
-        let is_change = |record: &&mut FaultReport| {
+        let is_attempted_change = |record: &&mut FaultReport| {
             (!record.healed || record.window_ns.is_some())
                 && record.planned.fault.class() == FaultKind::Membership
         };
-        let mut pending: Vec<&mut FaultReport> = records.iter_mut().filter(is_change).collect();
+        let mut pending: Vec<&mut FaultReport> =
+            records.iter_mut().filter(is_attempted_change).collect();
         let (Some(admin), Some(last)) = (self.backends.admin.as_deref(), pending.last()) else {
             return;
         };
         let planned = last.planned.clone();
         let injection = Injection::new(self, &planned, Instant::now());
         // A node gets as long to act on a late command as it gets to react to a damaged disk.
-        let watch = match last.effect {
+        let watch_time = match last.effect {
             FaultEffect::Indeterminate(_) => self.timeouts.refusal,
             _ => Duration::ZERO,
         };
         let is_healed = pending.iter().all(|record| record.healed);
-        if is_healed && !injection.sees_other_voters(admin, watch) {
+        if is_healed && !injection.sees_other_voters(admin, watch_time) {
             return;
         }
         let restored = injection.restore_members(admin, &|_| false);
+        // Report on the changes that may have taken effect late, or else on the last one.
         if pending.iter().any(|record| may_change_members(record)) {
             pending.retain(|record| may_change_members(record));
         } else {
@@ -118,9 +120,9 @@ impl FaultDriver<'_> {
 
 /// Returns true if `record` is of a membership change that may take effect after it was healed.
 pub fn may_change_members(record: &FaultReport) -> bool {
-    let is_open = matches!(record.effect, FaultEffect::Indeterminate(_))
+    let is_unresolved = matches!(record.effect, FaultEffect::Indeterminate(_))
         || matches!(record.effect.proof(), Some(Confirmation::AskedAlone { .. }));
-    record.planned.fault.class() == FaultKind::Membership && (is_open || !record.healed)
+    record.planned.fault.class() == FaultKind::Membership && (is_unresolved || !record.healed)
 }
 
 fn is_clean(network: &dyn Network) -> bool {

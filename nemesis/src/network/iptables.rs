@@ -74,7 +74,9 @@ impl Iptables {
             return Err(NetworkError::Nodes(nodes));
         }
         let tools = Tools::find(options.variant)?;
-        let veth = VethPairs::create(nodes, 1500, true, options.backoff)?;
+        let mtu = 1500;
+        let uses_arp = true;
+        let veth = VethPairs::create(nodes, mtu, uses_arp, options.backoff)?;
         bridge::join(&veth.hub, nodes)?;
         veth.await_carrier()?;
         let network = Self {
@@ -86,9 +88,9 @@ impl Iptables {
         let scaffold = rules::scaffold();
         // Set up one namespace first, so that the kernel loads its modules. Concurrent requests to
         // load a module can fail.
-        let mut everywhere: BTreeSet<Endpoint> = endpoints(nodes).collect();
-        let first: BTreeSet<Endpoint> = everywhere.pop_first().into_iter().collect();
-        for sites in [first, everywhere] {
+        let mut others: BTreeSet<Endpoint> = endpoints(nodes).collect();
+        let first: BTreeSet<Endpoint> = others.pop_first().into_iter().collect();
+        for sites in [first, others] {
             let done = network.at_each(&sites, |namespace, _| {
                 network.tools.restore(namespace, &scaffold)
             });
@@ -101,8 +103,8 @@ impl Iptables {
     /// identifier.
     fn inject(&self, edges: BTreeSet<Edge>, shaping: Option<Shaping>) -> Result<u64, NetworkError> {
         let mut faults = lock(&self.faults);
-        faults.next += 1;
-        let id = faults.next;
+        faults.last_id += 1;
+        let id = faults.last_id;
         // Track the fault from before its installation until it is completely removed.
         let fault = InstalledFault::new(id, edges, shaping);
         faults.installed.insert(id, fault);
@@ -130,8 +132,8 @@ impl Iptables {
             .installed
             .get_mut(&id)
             .expect("the fault is installed");
-        let (unhooked, removed) = self.remove_rules(fault, &queues);
-        faults.disturb(&unhooked);
+        let (repaired_sites, removed) = self.remove_rules(fault, &queues);
+        faults.disturb(&repaired_sites);
         removed?;
         self.remove_queues(id, &queues.keys().copied().collect(), &queues)?;
         Ok(faults

@@ -24,7 +24,7 @@ use crate::{
 
 thread_local! {
     /// The mark of the substitute namespace that this thread has entered.
-    static ENTERED: Cell<Option<Mark>> = const { Cell::new(None) };
+    static ENTERED_MARK: Cell<Option<Mark>> = const { Cell::new(None) };
     /// The boot of the node whose namespace this thread has entered.
     static ENTERED_BOOT: RefCell<Option<Arc<Boot>>> = const { RefCell::new(None) };
 }
@@ -67,7 +67,7 @@ impl NamespaceHandle {
         match &self.substitute {
             Some(substitute) => substitute
                 .enter()
-                .map(|()| ENTERED.set(Some(substitute.mark()))),
+                .map(|()| ENTERED_MARK.set(Some(substitute.mark()))),
             None if self.is_current => Ok(()),
             None => Ok(setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)?),
         }
@@ -127,7 +127,8 @@ impl Namespace {
             sys::raise_loopback()?;
             // A loopback interface accepts its whole subnet. Add the address as an alias, to keep
             // 127.0.0.1.
-            sys::assign("lo:1", CLIENT_ADDRESS, u16::MAX)
+            let mtu = u16::MAX;
+            sys::assign("lo:1", CLIENT_ADDRESS, mtu)
         };
         let made = Self::create("stub namespace", configure)?.join();
         let (namespace, configured) = made.expect("creating a namespace does not panic")?;
@@ -186,13 +187,18 @@ impl Namespace {
     /// unavailable once the main thread of a process has exited.
     #[doc(hidden)]
     pub fn listeners(&self) -> io::Result<Vec<SocketAddrV4>> {
-        self.refresh().map_or_else(|| self.run(listening)?, Ok)
+        match self.refresh() {
+            Some(of_substitute) => Ok(of_substitute),
+            None => self.run(listening)?,
+        }
     }
 
     /// Returns a name for the calling thread's view of the network, which its children inherit.
     #[doc(hidden)]
     pub fn name_of_current() -> Option<std::path::PathBuf> {
-        let entered = ENTERED.get().map(|mark| mark.number().to_string().into());
+        let entered = ENTERED_MARK
+            .get()
+            .map(|mark| mark.number().to_string().into());
         entered.or_else(|| std::fs::read_link("/proc/thread-self/ns/net").ok())
     }
 

@@ -15,26 +15,26 @@ use crate::{
 
 pub(crate) const GROW: Generator = Generator {
     nodes_max: NODES_MAX - 1,
-    ..members(BlastRadius::NoNodes, |draw| {
+    ..membership_generator(BlastRadius::NoNodes, |draw| {
         let spares = spares(draw);
-        let new = spares.len().min(draw.rng.random_range(1..=SPARES));
-        let new = spares.into_iter().take(new).collect();
+        let count = spares.len().min(draw.rng.random_range(1..=SPARES));
+        let new = spares.into_iter().take(count).collect();
         change(MemberChange::Grow(new), CommandTarget::Leader)
     })
 };
 
-pub(crate) const SHRINK: Generator = members(BlastRadius::Some, |draw| {
+pub(crate) const SHRINK: Generator = membership_generator(BlastRadius::Some, |draw| {
     change(MemberChange::Shrink(draw.some()), CommandTarget::Leader)
 })
 .at_least(2);
 
-pub(crate) const SHRINK_LEADER: Generator = members(BlastRadius::AnyNode, |_| {
+pub(crate) const SHRINK_LEADER: Generator = membership_generator(BlastRadius::AnyNode, |_| {
     change(MemberChange::Shrink(Targets::Leader), CommandTarget::Leader)
 })
 .at_least(2);
 
 /// Sends a member removal to a leader that is partitioned from the other nodes.
-pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::NoNodes, |draw| {
+pub(crate) const SHRINK_ISOLATED: Generator = membership_generator(BlastRadius::NoNodes, |draw| {
     // Remove up to all nodes but one, so that the leader alone could be a majority of the new
     // configuration. Pick at least two: the leader never removes itself here, so picking only the
     // leader would change nothing.
@@ -51,7 +51,7 @@ pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::NoNodes, |dra
 
 pub(crate) const REPLACE: Generator = Generator {
     nodes_max: NODES_MAX - 1,
-    ..members(BlastRadius::Some, |draw| {
+    ..membership_generator(BlastRadius::Some, |draw| {
         let old = Targets::one(draw.one_of(&draw.view.nodes));
         replace(draw, old)
     })
@@ -59,32 +59,37 @@ pub(crate) const REPLACE: Generator = Generator {
 
 pub(crate) const REPLACE_LEADER: Generator = Generator {
     nodes_max: NODES_MAX - 1,
-    ..members(BlastRadius::AnyNode, |draw| replace(draw, Targets::Leader))
+    ..membership_generator(BlastRadius::AnyNode, |draw| replace(draw, Targets::Leader))
 };
 
-pub(crate) const TRANSFER: Generator = command(|_| transfer(CommandTarget::Leader)).at_least(2);
+pub(crate) const TRANSFER: Generator =
+    command_generator(|_| transfer(CommandTarget::Leader)).at_least(2);
 pub(crate) const TRANSFER_ISOLATED: Generator =
-    command(|_| transfer(CommandTarget::Isolated)).at_least(2);
+    command_generator(|_| transfer(CommandTarget::Isolated)).at_least(2);
 pub(crate) const CAMPAIGN: Generator =
-    command(|_| FaultAction::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
-pub(crate) const STEP_DOWN: Generator = command(|_| FaultAction::Admin(AdminFault::StepDown));
+    command_generator(|_| FaultAction::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
+pub(crate) const STEP_DOWN: Generator =
+    command_generator(|_| FaultAction::Admin(AdminFault::StepDown));
 pub(crate) const SNAPSHOT: Generator = Generator {
     is_damage_safe: true,
-    ..command(|draw| FaultAction::Admin(AdminFault::Snapshot(pick_running(draw))))
+    ..command_generator(|draw| FaultAction::Admin(AdminFault::Snapshot(pick_running(draw))))
 };
 pub(crate) const COMPACT: Generator = Generator {
     is_damage_safe: true,
-    ..command(|draw| FaultAction::Admin(AdminFault::Compact(pick_running(draw))))
+    ..command_generator(|draw| FaultAction::Admin(AdminFault::Compact(pick_running(draw))))
 };
 
 /// The maximum number of spare nodes that a generated fault adds.
 const SPARES: usize = 2;
 
-const fn members(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn membership_generator(
+    blast_radius: BlastRadius,
+    draw: fn(&mut Draw<'_>) -> FaultAction,
+) -> Generator {
     Generator::new(FaultKind::Membership, blast_radius, draw)
 }
 
-const fn command(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn command_generator(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(FaultKind::Admin, BlastRadius::NoNodes, draw)
 }
 

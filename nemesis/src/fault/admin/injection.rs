@@ -133,11 +133,13 @@ impl Injection<'_> {
             };
             *command == AdminCommand::Campaign && reply.is_ok() && has_advanced()
         };
-        let mut has_campaigned = entered_new_term(&reply, before.1);
+        let (_, old_term) = before;
+        let mut has_campaigned = entered_new_term(&reply, old_term);
         let mut after = match &reply {
             Err(error) if error.is_refusal() => None,
-            _ => self.await_term_after(admin, before.1, new_leader),
+            _ => self.await_term_after(admin, old_term, new_leader),
         };
+        // Another node's victory may be unrelated to the command, so ask for a new campaign.
         while let Some((node, term)) = after
             && *command == AdminCommand::Campaign
             && node != recipient
@@ -152,13 +154,13 @@ impl Injection<'_> {
             has_campaigned = entered_new_term(&reply, term);
             after = self.await_term_after(admin, term, new_leader).or(after);
         }
-        let new_leader = if has_campaigned { None } else { new_leader };
-        let effect = new_term_effect(before, after, new_leader, reply);
-        self.hold(effect)
+        let required_leader = if has_campaigned { None } else { new_leader };
+        let effect = new_term_effect(before, after, required_leader, reply);
+        self.report_and_await_healing(effect)
     }
 
     /// Reports `effect` if it is confirmed, then waits for the end of the fault's duration.
-    fn hold(&mut self, effect: FaultEffect) -> FaultResult {
+    fn report_and_await_healing(&mut self, effect: FaultEffect) -> FaultResult {
         if let FaultEffect::Installed(proof) = &effect {
             self.installed(proof);
         }
@@ -180,12 +182,12 @@ impl Injection<'_> {
         let others = others.filter(|node| Some(*node) != new_leader);
         let all: Vec<Node> = new_leader.into_iter().chain(others).collect();
         loop {
-            let leads = all.iter().find_map(|node| {
+            let elected = all.iter().find_map(|node| {
                 let status = admin.standing(*node).ok()?;
                 (status.leads && status.term > term).then_some((*node, status.term))
             });
-            if leads.is_some() || self.is_overdue() {
-                return leads;
+            if elected.is_some() || self.is_overdue() {
+                return elected;
             }
             self.wait_to_poll_after(POLL_INTERVAL);
         }
@@ -225,12 +227,12 @@ impl Injection<'_> {
         let was_needless = commands == [AdminCommand::Snapshot] && !were_current.contains(&false);
         let has_indexes = |log: &LogIndexes| log.first != (0, 0) || log.snapshot != (0, 0);
         if !errors.is_empty() || logs.iter().any(has_indexes) {
-            return self.hold(log_effect(logs, &errors, was_needless));
+            return self.report_and_await_healing(log_effect(logs, &errors, was_needless));
         }
         // The target does not report its log, so its acknowledgment is the only evidence.
         let nodes = nodes.iter().map(|node| (*node, String::new())).collect();
         let confirmation = Confirmation::Command { command, nodes };
-        self.hold(FaultEffect::Installed(confirmation))
+        self.report_and_await_healing(FaultEffect::Installed(confirmation))
     }
 }
 

@@ -40,17 +40,31 @@ struct UncommittedChange {
     reason: String,
 }
 
-/// The end of a leader's log when it was first asked. Where a change takes effect only once it is
-/// applied, one from an earlier command may wait in that log without showing in the status.
+/// The entries that a leader's log had when its status was first read in its term.
+///
+/// Some targets report a membership change only once they have applied it. Until the backlog is
+/// applied, it may therefore hide a change from an earlier command.
 #[derive(Default)]
-struct Backlog(Option<((Node, u64), u64)>);
+struct Backlog(Option<LogEnd>);
+
+struct LogEnd {
+    leader: Node,
+    term: u64,
+    index: u64,
+}
 
 impl Backlog {
     /// Returns true if `leader` has applied its backlog, or does not report what it has applied.
     fn is_applied(&mut self, leader: Node, status: &NodeStatus) -> bool {
-        self.0.take_if(|(of, _)| *of != (leader, status.term));
-        let (_, last) = self.0.get_or_insert(((leader, status.term), status.last));
-        status.applied == 0 || status.applied >= *last
+        let term = status.term;
+        self.0
+            .take_if(|end| end.leader != leader || end.term != term);
+        let end = self.0.get_or_insert(LogEnd {
+            leader,
+            term,
+            index: status.last,
+        });
+        status.applied == 0 || status.applied >= end.index
     }
 }
 
@@ -77,7 +91,7 @@ impl Injection<'_> {
             spaced(&wanted)
         );
         self.injecting((old | new).iter().copied().collect(), Vec::new(), &action);
-        let before = self.members(admin)?;
+        let before = self.await_settled_members(admin)?;
         let proof = |during, after| Confirmation::Members {
             before: before.clone(),
             during,
@@ -190,23 +204,28 @@ impl Injection<'_> {
     }
 
     /// Restores the original members through the current leader. The timeout is longer than a
-    /// fault's duration, because other active faults may block the change. `may_hold` says whether
-    /// a node's log may have a change that nobody has seen take effect.
+    /// fault's duration, because other active faults may block the change. `may_hide_change` says
+    /// whether a node's log may have a change that nobody has seen take effect.
     pub(crate) fn restore_members(
         &self,
         admin: &dyn Admin,
-        may_hold: &dyn Fn(Node) -> bool,
+        may_hide_change: &dyn Fn(Node) -> bool,
     ) -> Result<Members, String> {
         let driver = self.driver;
         let start = Instant::now();
         let is_hopeless =
             || driver.is_overdue(start, driver.timeouts.members) || driver.observer.is_dead();
-        self.change_to(admin, &self.original_members(), may_hold, &is_hopeless)
-            .map_err(|change| format!("failed to restore the original members: {}", change.reason))
+        self.change_to(
+            admin,
+            &self.original_members(),
+            may_hide_change,
+            &is_hopeless,
+        )
+        .map_err(|change| format!("failed to restore the original members: {}", change.reason))
     }
 
     /// Returns the committed membership as reported by the leader, waiting for any pending change.
-    fn members(&self, admin: &dyn Admin) -> Result<Members, Abort> {
+    fn await_settled_members(&self, admin: &dyn Admin) -> Result<Members, Abort> {
         let mut reason = Abort::no_leader();
         loop {
             match self.leader_status(admin) {
@@ -228,12 +247,13 @@ impl Injection<'_> {
     }
 
     /// Sends commands to the current leader until exactly `wanted` are the committed voters, or
-    /// until `has_expired` returns true. A leader that `may_hold` a change must apply its backlog.
+    /// until `has_expired` returns true. If `may_hide_change` is true for a leader, its status is
+    /// trusted only after it has applied its [`Backlog`].
     fn change_to(
         &self,
         admin: &dyn Admin,
         wanted: &BTreeSet<Node>,
-        may_hold: &dyn Fn(Node) -> bool,
+        may_hide_change: &dyn Fn(Node) -> bool,
         has_expired: &dyn Fn() -> bool,
     ) -> Result<Members, UncommittedChange> {
         let mut strategy = ChangeStrategy::default();
@@ -244,7 +264,7 @@ impl Injection<'_> {
             match self.leader_status(admin) {
                 Ok((leader, status))
                     if status.is_settled
-                        && (!may_hold(leader) || backlog.is_applied(leader, &status)) =>
+                        && (!may_hide_change(leader) || backlog.is_applied(leader, &status)) =>
                 {
                     let Some(command) = strategy.next(leader, &status, wanted, admin) else {
                         return Ok(members_of(leader, &status));

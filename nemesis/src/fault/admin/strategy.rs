@@ -54,6 +54,7 @@ impl ChangeStrategy {
             return Some(AdminCommand::AddLearner(*node));
         }
         let change_count = joining.len() + leaving.len();
+        // A learner has caught up once it has 90% of the leader's log.
         let is_caught_up = |node: &Node| {
             let last = admin.standing(*node).map_or(0, |learner| learner.last);
             last.saturating_mul(10) >= status.last.saturating_mul(9)
@@ -73,6 +74,7 @@ impl ChangeStrategy {
         })
     }
 
+    /// Adapts the strategy to a `command` that has failed with `error`.
     pub(super) fn refused(&mut self, command: &AdminCommand, error: &AdminError) {
         if let AdminError::Refused { node, .. } = error {
             self.staying_leader = (*command == AdminCommand::Remove(*node)).then_some(*node);

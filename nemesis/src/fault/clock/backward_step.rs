@@ -9,18 +9,19 @@ impl FaultReport {
     /// Returns the time at which the clocks of the processes in `met_by` have made up for the
     /// backward step of the heal, if there was one.
     pub fn backward_step_end_ns(&self) -> Option<u64> {
-        let (FaultAction::Clock(fault), (from, to)) = (&self.planned.fault.action, self.window_ns?)
-        else {
+        let FaultAction::Clock(fault) = &self.planned.fault.action else {
             return None;
         };
-        let ahead = match fault.skew {
+        let (start_ns, healed_ns) = self.window_ns?;
+        // A clock that is behind or slow steps forward instead, which yields `None` here.
+        let ahead_ns = match fault.skew {
             Skew::Offset { ns } | Skew::Strobe { ns, .. } => u64::try_from(ns).ok()?,
             Skew::Rate { millionths } => {
-                let gain = u64::from(millionths.checked_sub(1_000_000)?);
-                (to.saturating_sub(from) / 1_000_000).saturating_mul(gain)
+                let gain_ns_per_ms = u64::from(millionths.checked_sub(1_000_000)?);
+                (healed_ns.saturating_sub(start_ns) / 1_000_000).saturating_mul(gain_ns_per_ms)
             }
         };
-        Some(to.saturating_add(ahead))
+        Some(healed_ns.saturating_add(ahead_ns))
     }
 }
 

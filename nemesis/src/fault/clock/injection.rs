@@ -55,9 +55,9 @@ impl Injection<'_> {
         // A strobing clock may have been in its correct phase when it was read.
         let strobes = matches!(skew, Skew::Strobe { .. }) && !readings.is_empty();
         let all_unskewed = !strobes && readings.iter().all(is_unskewed);
-        let uncertainty = escapes(&self.clock_usage)
-            .or_else(|| contradiction(&readings, &reports))
-            .or_else(|| unconfirmed(&readings, &reports));
+        let uncertainty = explain_bypassed_skew(&self.clock_usage)
+            .or_else(|| explain_contradiction(&readings, &reports))
+            .or_else(|| explain_unreported_skew(&readings, &reports));
         let proof = Confirmation::Clocks { nodes: readings };
         Ok(match uncertainty {
             Some(reason) if failures.is_empty() && !all_unskewed => {
@@ -130,8 +130,8 @@ fn reset_clocks(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Fail
     }
 }
 
-fn is_unskewed(readings: &SkewedClock) -> bool {
-    readings.ahead_ns == 0 && readings.end_ns.unwrap_or(0) == 0
+fn is_unskewed(clock: &SkewedClock) -> bool {
+    clock.ahead_ns == 0 && clock.end_ns.unwrap_or(0) == 0
 }
 
 fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock {
@@ -145,15 +145,15 @@ fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock 
 }
 
 fn with_report(clock: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
-    let (_, own) = &reports[&clock.node];
+    let (_, node_reports) = &reports[&clock.node];
     SkewedClock {
-        told_ns: own.contradictory_ns.or(own.skewed_ns),
+        told_ns: node_reports.contradictory_ns.or(node_reports.skewed_ns),
         ..clock.clone()
     }
 }
 
 /// Returns an explanation if nodes are known to have used the kernel's unskewed clock.
-fn escapes(usage: &ClockUsage) -> Option<String> {
+fn explain_bypassed_skew(usage: &ClockUsage) -> Option<String> {
     let mut by_node = BTreeMap::<Node, BTreeSet<_>>::new();
     for used in &usage.untranslated {
         if used.interface.is_certain() {
@@ -167,7 +167,7 @@ fn escapes(usage: &ClockUsage) -> Option<String> {
 
 /// Returns an explanation if a node reported a time that contradicts the injected skew. Such a node
 /// does not read the time through the vDSO, or is not the program that was started.
-fn contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
+fn explain_contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
     let differs = |clock: &&SkewedClock| reports[&clock.node].1.contradictory_ns.is_some();
     let clock = readings.iter().find(differs)?;
     Some(format!(
@@ -176,9 +176,11 @@ fn contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<St
 }
 
 /// Returns an explanation if some nodes report their time but none reported a skewed one.
-fn unconfirmed(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
-    let own = || readings.iter().map(|clock| &reports[&clock.node].1);
-    if !own().any(|report| report.has_reported) || own().any(|report| report.skewed_ns.is_some()) {
+fn explain_unreported_skew(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
+    let node_reports = || readings.iter().map(|clock| &reports[&clock.node].1);
+    let has_any_report = node_reports().any(|report| report.has_reported);
+    let has_skewed_report = node_reports().any(|report| report.skewed_ns.is_some());
+    if !has_any_report || has_skewed_report {
         return None;
     }
     let proof = Confirmation::Clocks {

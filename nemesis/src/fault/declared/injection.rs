@@ -16,8 +16,8 @@ use crate::{
     text::spaced,
 };
 
-/// The interval between two runs of a `confirm` command.
-const CONFIRM_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval between two runs of a `confirm` or `heal` command.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The nodes for which a step succeeded, each with its output.
 type Outputs = Vec<(Node, String)>;
@@ -53,7 +53,7 @@ impl<'a> Injection<'a> {
             let command = command.to_owned();
             if !nodes.is_empty() {
                 confirmation = Some(Confirmation::Command { command, nodes });
-            } else if self.is_over() || self.wait_to_poll_after(CONFIRM_INTERVAL) {
+            } else if self.is_over() || self.wait_to_poll_after(RETRY_INTERVAL) {
                 break;
             }
         }
@@ -63,7 +63,8 @@ impl<'a> Injection<'a> {
         self.await_healing();
         if fault.may_stop {
             for &node in nodes {
-                if let Err(reason) = self.settle(processes, node, false) {
+                let was_restarted = false;
+                if let Err(reason) = self.settle(processes, node, was_restarted) {
                     failures.push(reason);
                 }
             }
@@ -97,7 +98,7 @@ impl<'a> Injection<'a> {
             if Instant::now() >= until {
                 return failures.push_unhealed(errors);
             }
-            std::thread::sleep(CONFIRM_INTERVAL);
+            std::thread::sleep(RETRY_INTERVAL);
         }
     }
 

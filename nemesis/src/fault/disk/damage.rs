@@ -73,16 +73,17 @@ impl Injection<'_> {
             let leader = self.current_leader();
             leader.is_some_and(|node| !nodes.contains(&node))
         };
-        let mut since = None;
+        let mut led_since: Option<Instant> = None;
         while !self.is_over() {
-            match (has_leader(), since) {
-                // Ignore observations that may predate the kill.
-                (true, None) if killed_at.elapsed() >= OBSERVATION_AGE_MAX => {
-                    since = Some(Instant::now());
+            if !has_leader() {
+                led_since = None;
+            } else if let Some(since) = led_since {
+                if since.elapsed() >= CATCH_UP_TIME {
+                    return;
                 }
-                (true, Some(since)) if since.elapsed() >= CATCH_UP_TIME => return,
-                (true, _) => {}
-                (false, _) => since = None,
+            } else if killed_at.elapsed() >= OBSERVATION_AGE_MAX {
+                // An earlier observation could predate the kill.
+                led_since = Some(Instant::now());
             }
             self.wait_to_poll();
         }

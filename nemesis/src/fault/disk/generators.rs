@@ -15,30 +15,32 @@ pub(crate) const POWER_LOSS: Generator =
         let targets = draw.some();
         power_loss(draw, targets)
     });
-pub(crate) const POWER_LOSS_LEADER: Generator = blackout(|draw| power_loss(draw, Targets::Leader));
-pub(crate) const POWER_LOSS_ALL: Generator = blackout(|draw| power_loss(draw, Targets::All));
+pub(crate) const POWER_LOSS_LEADER: Generator =
+    any_node_power_generator(|draw| power_loss(draw, Targets::Leader));
+pub(crate) const POWER_LOSS_ALL: Generator =
+    any_node_power_generator(|draw| power_loss(draw, Targets::All));
 
 /// A power loss on all nodes in which no unsynced write survives.
-pub(crate) const BLACKOUT: Generator = blackout(|_| {
+pub(crate) const BLACKOUT: Generator = any_node_power_generator(|_| {
     let targets = Targets::All;
     let keep = Keep::Nothing;
     FaultAction::PowerLoss(PowerLoss { targets, keep })
 });
 
-pub(crate) const READ_ERROR: Generator = failing(BlastRadius::Some, |draw| {
+pub(crate) const READ_ERROR: Generator = disk_generator(BlastRadius::Some, |draw| {
     disk(draw.some(), DiskFaultKind::ReadError)
 });
-pub(crate) const WRITE_ERROR: Generator = failing(BlastRadius::Some, |draw| {
+pub(crate) const WRITE_ERROR: Generator = disk_generator(BlastRadius::Some, |draw| {
     disk(draw.some(), DiskFaultKind::WriteError)
 });
-pub(crate) const FSYNC_ERROR: Generator = failing(BlastRadius::Unsyncable, |draw| {
+pub(crate) const FSYNC_ERROR: Generator = disk_generator(BlastRadius::Unsyncable, |draw| {
     let targets = draw.some_of(draw.view.among(&draw.view.unsyncable));
     disk(targets, DiskFaultKind::FsyncError)
 });
-pub(crate) const FULL: Generator = failing(BlastRadius::Some, |draw| {
+pub(crate) const FULL: Generator = disk_generator(BlastRadius::Some, |draw| {
     disk(draw.some(), DiskFaultKind::Full)
 });
-pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::NoNodes, |draw| {
+pub(crate) const SLOW_FSYNC: Generator = disk_generator(BlastRadius::NoNodes, |draw| {
     let delay_ms = draw.strength(StrengthStream(5), &[5, 20, 100]);
     disk(
         draw.any_nodes(),
@@ -50,31 +52,34 @@ pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::NoNodes, |draw| {
 pub(crate) const LYING_FSYNC: Generator = Generator {
     duration: DurationRule::Throughout,
     is_damage_safe: true,
-    ..failing(BlastRadius::NoNodes, |_| {
+    ..disk_generator(BlastRadius::NoNodes, |_| {
         disk(Targets::All, DiskFaultKind::LyingFsync)
     })
 };
 
-pub(crate) const BIT_FLIP: Generator = damaged(|draw| {
+pub(crate) const BIT_FLIP: Generator = damage_generator(|draw| {
     let bits = draw.strength(StrengthStream(6), &[1, 8, 64]);
     let bits = u8::try_from(bits).expect("at most 64 bits are flipped");
     damage(draw, Damage::BitFlip(bits.into()))
 });
-pub(crate) const TRUNCATE: Generator = damaged(|draw| damage(draw, Damage::Truncate));
-pub(crate) const RESTORE: Generator = damaged(|draw| damage(draw, Damage::Restore));
-pub(crate) const WIPE: Generator = damaged(|draw| damage(draw, Damage::Wipe));
+pub(crate) const TRUNCATE: Generator = damage_generator(|draw| damage(draw, Damage::Truncate));
+pub(crate) const RESTORE: Generator = damage_generator(|draw| damage(draw, Damage::Restore));
+pub(crate) const WIPE: Generator = damage_generator(|draw| damage(draw, Damage::Wipe));
 
-const fn blackout(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn any_node_power_generator(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(FaultKind::PowerLoss, BlastRadius::AnyNode, draw)
 }
 
-const fn failing(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn disk_generator(
+    blast_radius: BlastRadius,
+    draw: fn(&mut Draw<'_>) -> FaultAction,
+) -> Generator {
     Generator::new(FaultKind::Disk, blast_radius, draw)
 }
 
 /// Builds a damage generator. It needs three nodes, because a smaller cluster has no minority whose
 /// disks can be lost.
-const fn damaged(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn damage_generator(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(FaultKind::Damage, BlastRadius::Expendable, draw).at_least(3)
 }
 

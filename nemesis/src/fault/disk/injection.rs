@@ -45,22 +45,22 @@ impl Injection<'_> {
         self.mark_active();
         let restarted = self.watch_requests(disks, &mut installed, kind);
         self.healing();
-        let mut met = Vec::new();
+        let mut hits = Vec::new();
         for (id, mut disk) in installed {
             match disks.heal(id) {
                 Ok(requests) => {
                     self.update_hits(&mut disk, requests);
-                    met.push(disk);
+                    hits.push(disk);
                 }
                 Err(error) => failures.push(format!("failed to heal: {error}")),
             }
             failures.note_healed(!disks.ailments().contains(&id));
         }
         if kind.is_detectable() {
-            self.restart_exited(&mut met, &restarted, &mut failures);
+            self.restart_exited(&mut hits, &restarted, &mut failures);
         }
-        let was_hit = met.iter().any(|disk| disk.requests > 0);
-        let proof = Confirmation::DiskMet { nodes: met };
+        let was_hit = hits.iter().any(|disk| disk.requests > 0);
+        let proof = Confirmation::DiskMet { nodes: hits };
         if was_hit {
             self.installed(&proof);
         }
@@ -78,11 +78,15 @@ impl Injection<'_> {
     ) -> BTreeSet<Node> {
         let mut restarted = BTreeSet::new();
         let nodes: BTreeSet<Node> = installed.iter().map(|(_, disk)| disk.node).collect();
-        while !(if self.is_installed {
-            self.is_over()
-        } else {
-            self.is_due_unhit(&nodes)
-        }) {
+        loop {
+            let is_time_to_heal = if self.is_installed {
+                self.is_over()
+            } else {
+                self.is_over_unless_postponed(&nodes)
+            };
+            if is_time_to_heal {
+                break;
+            }
             for (id, disk) in installed.iter_mut() {
                 self.update_hits(disk, disks.met(*id).unwrap_or(0));
             }
@@ -118,14 +122,14 @@ impl Injection<'_> {
     /// `restarted`, which were restarted to force them to use their disks, to serve.
     fn restart_exited(
         &mut self,
-        met: &mut [DiskHits],
+        hits: &mut [DiskHits],
         restarted: &BTreeSet<Node>,
         failures: &mut Failures,
     ) {
         let Some(processes) = self.driver.backends.processes.as_deref() else {
             return;
         };
-        for disk in met {
+        for disk in hits {
             let restarted = restarted.contains(&disk.node);
             if disk.requests == 0 && !restarted {
                 continue;
@@ -141,19 +145,21 @@ impl Injection<'_> {
         }
     }
 
-    /// Makes `nodes` use their faulty disks, by a snapshot or a restart depending on the fault and
-    /// the `round`. Returns the nodes that were restarted.
+    /// Makes `nodes` use their faulty disks, and returns those that were restarted for it.
+    ///
+    /// Rounds 0 and 1 request a snapshot, if the nodes support that and the fault affects writes.
+    /// Otherwise, rounds 0 to 2 restart the nodes, if they can detect the fault.
     fn force_disk_use(
         &mut self,
         nodes: &BTreeSet<Node>,
         kind: DiskFaultKind,
         round: usize,
     ) -> BTreeSet<Node> {
-        let reads = matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip);
+        let needs_reads = matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip);
         let mut snapshotting = nodes.clone();
         snapshotting.retain(|node| self.can_order(*node, AdminCommandKind::Snapshot));
         match self.driver.backends.admin.as_deref() {
-            Some(admin) if !reads && round < 2 && !snapshotting.is_empty() => {
+            Some(admin) if !needs_reads && round < 2 && !snapshotting.is_empty() => {
                 self.record_stimulus(Stimulus::Snapshot(snapshotting.clone()));
                 for node in &snapshotting {
                     // A node that cannot write the snapshot may exit instead of responding.

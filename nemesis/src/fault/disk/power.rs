@@ -43,10 +43,9 @@ impl Injection<'_> {
         let cut_ns = (self.driver.clock)();
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
         let (killed, mut failures) = killed.map_err(|mut abort| {
-            abort.healed &= network
-                .heal(cut)
-                .err()
-                .is_none_or(|e| failed_heal(&e).healed);
+            if let Err(error) = network.heal(cut) {
+                abort.healed &= failed_heal(&error).healed;
+            }
             abort
         })?;
         let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);

@@ -87,10 +87,10 @@ impl Draw<'_> {
         self.point(stream, strengths.len()).of(strengths)
     }
 
-    /// Picks a position on a scale with `strengths` levels, for faults that derive several
+    /// Picks a position on a scale with `preset_count` levels, for faults that derive several
     /// parameters from one intensity.
-    pub(crate) fn point(&mut self, stream: StrengthStream, strengths: usize) -> StrengthPoint {
-        self.strength.point(stream, strengths, self.rng)
+    pub(crate) fn point(&mut self, stream: StrengthStream, preset_count: usize) -> StrengthPoint {
+        self.strength.point(stream, preset_count, self.rng)
     }
 }
 

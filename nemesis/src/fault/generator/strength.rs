@@ -37,17 +37,17 @@ const RESERVED_STREAMS: u64 = 16;
 pub(crate) struct StrengthPoint(u64);
 
 impl Strength {
-    /// Picks a random position on a scale with `strengths` presets.
+    /// Picks a random position on a scale with `preset_count` presets.
     pub(super) fn point(
         self,
         stream: StrengthStream,
-        strengths: usize,
+        preset_count: usize,
         rng: &mut ChaCha8Rng,
     ) -> StrengthPoint {
         match self {
-            Self::Preset => StrengthPoint(rng.random_range(0..strengths) as u64 * STEP),
+            Self::Preset => StrengthPoint(rng.random_range(0..preset_count) as u64 * STEP),
             Self::Swarm(seed) => {
-                StrengthPoint(rng.random_range(swarm_range(seed, stream, strengths)))
+                StrengthPoint(rng.random_range(swarm_range(seed, stream, preset_count)))
             }
         }
     }
@@ -59,12 +59,13 @@ impl Strength {
 
 /// Returns the range of positions that a swarm run uses for one kind of fault. The range comes from
 /// its own random stream, so it does not depend on other random choices.
-fn swarm_range(seed: u64, stream: StrengthStream, strengths: usize) -> RangeInclusive<u64> {
+fn swarm_range(seed: u64, stream: StrengthStream, preset_count: usize) -> RangeInclusive<u64> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(RESERVED_STREAMS + stream.0);
-    let last = (strengths as u64 - 1) * STEP;
-    let ends = [0; 2].map(|_: u8| rng.random_range(0..=last));
-    ends[0].min(ends[1])..=ends[0].max(ends[1])
+    let last = (preset_count as u64 - 1) * STEP;
+    let one_end: u64 = rng.random_range(0..=last);
+    let other_end: u64 = rng.random_range(0..=last);
+    one_end.min(other_end)..=one_end.max(other_end)
 }
 
 impl StrengthPoint {

@@ -63,9 +63,9 @@ impl Injection<'_> {
             return;
         };
         let is_elected = self.await_new_leader();
-        let writes = (election.writes)();
+        let writes_before = (election.writes)();
         let until = Instant::now() + FIRST_WRITE_TIMEOUT;
-        while is_elected && (election.writes)() == writes && Instant::now() < until {
+        while is_elected && (election.writes)() == writes_before && Instant::now() < until {
             if self.wait_to_poll() {
                 break;
             }

@@ -19,20 +19,25 @@ impl<'a> Injection<'a> {
     pub(super) fn watched_nodes(&self) -> BTreeSet<Node> {
         let fault = &self.planned.fault;
         let topology = &self.driver.model.topology;
-        let named = Some(fault.named()).filter(|named| !named.is_empty());
-        named.unwrap_or_else(|| BTreeSet::from_iter(topology.members(fault.scope.as_deref())))
+        let named = fault.named();
+        if named.is_empty() {
+            BTreeSet::from_iter(topology.members(fault.scope.as_deref()))
+        } else {
+            named
+        }
     }
 
-    /// Waits for the fault's duration, or an election's if that is what it waits for. Returns true
-    /// if the event happened, and then restarts the duration.
+    /// Waits for the `nth` occurrence of `wanted`. Returns true if it happened, and then restarts
+    /// the fault's duration. The wait ends with that duration, except that a new leader gets at
+    /// least the leader timeout.
     pub(crate) fn await_event(&mut self, wanted: &Occurrence, nth: u32) -> Result<bool, Abort> {
         let nodes = self.watched_nodes();
         let armed = self.events()?.arm(self.planned.id, wanted, nth, &nodes);
-        let mut until = self.heal_at;
+        let mut deadline = self.heal_at;
         if *wanted == Occurrence::NewLeader {
-            until = until.max(Instant::now() + self.driver.timeouts.leader);
+            deadline = deadline.max(Instant::now() + self.driver.timeouts.leader);
         }
-        let fired = self.await_trap(&armed, until);
+        let fired = self.await_trap(&armed, deadline);
         if let Some((node, time)) = fired {
             self.source = Some(node);
             self.noticed = Some(time);
@@ -41,16 +46,16 @@ impl<'a> Injection<'a> {
         Ok(fired.is_some())
     }
 
-    /// Waits until `armed` fires, until `until`, or until a stop is requested.
+    /// Waits until `armed` fires, `deadline` passes, or a stop is requested.
     pub(crate) fn await_trap(
         &self,
         armed: &ArmedTrap<'_>,
-        until: Instant,
+        deadline: Instant,
     ) -> Option<(Node, Instant)> {
         // Asking for the leader makes an observer that polls at rest start to poll quickly.
         drop(self.current_leaders());
         let mut fired = None;
-        while fired.is_none() && Instant::now() < until && !self.driver.stop.is_requested() {
+        while fired.is_none() && Instant::now() < deadline && !self.driver.stop.is_requested() {
             fired = armed.wait(POLL_INTERVAL);
         }
         fired

@@ -67,7 +67,8 @@ impl Abort {
 type NodeResults<T, E = ProcessError> = (Vec<T>, Vec<E>);
 
 /// Aborts the fault unless the action succeeded on at least one node.
-pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
+pub(crate) fn at_least_one<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
+    let (done, errors) = results;
     if done.is_empty() {
         Err(Abort::nothing_done(&errors))
     } else {
@@ -78,7 +79,8 @@ pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>,
 /// Aborts the fault unless at least one process was terminated. A termination that timed out leaves
 /// the fault unhealed (see [`is_timeout`]).
 pub(crate) fn at_least_one_ended<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
-    let healed = !results.1.iter().any(is_timeout);
+    let (_, errors) = &results;
+    let healed = !errors.iter().any(is_timeout);
     let (ended, mut failures) = at_least_one(results).map_err(|abort| Abort { healed, ..abort })?;
     failures.note_healed(healed);
     Ok((ended, failures))

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The time for which the first node is held, so that the fault's other nodes can reach the point.
-const STRAGGLERS: Duration = Duration::from_millis(300);
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A crash point, and the nodes that were held at it, each with the path of its operation.
 pub(super) type Reached = (CrashPoint, Vec<(Node, String)>);
@@ -54,10 +54,11 @@ impl<'a> Injection<'a> {
         let fault = &self.planned.fault;
         let start = Instant::now();
         let is_first_start = fault.is_in_first_start();
+        let holds_several = self.held_count(nodes) > 1;
         let trap = Trap {
             trigger: trigger.clone(),
             nodes: nodes.iter().map(|node| (*node, 0)).collect(),
-            variety: format!("{} {}", fault.class().name(), self.held_count(nodes) > 1),
+            variety: format!("{} {holds_several}", fault.class().name()),
             seed: if is_first_start {
                 self.driver.seed
             } else {
@@ -76,7 +77,7 @@ impl<'a> Injection<'a> {
         let result = waited.and_then(|waited| match waited {
             Waited::Reached((point, mut paths)) => {
                 paths.truncate(self.held_count(nodes));
-                let source = paths[0].0;
+                let (source, _) = paths[0];
                 self.reached = Some((point, paths));
                 self.inject_triggered(nodes, source)
             }
@@ -94,9 +95,10 @@ impl<'a> Injection<'a> {
         }
     }
 
+    /// Waits briefly for one node to reach the point. If one does, gives the others time to follow.
     fn poll_point(&self, points: &CrashPoints, nodes: &BTreeSet<Node>) -> Option<Reached> {
         points.await_held(self.planned.id, 1, POLL_INTERVAL)?;
-        points.await_held(self.planned.id, self.held_count(nodes), STRAGGLERS)
+        points.await_held(self.planned.id, self.held_count(nodes), STRAGGLER_TIMEOUT)
     }
 
     /// Waits for the point until `nodes`, which were started at `since`, serve or have exited.
@@ -142,6 +144,8 @@ impl<'a> Injection<'a> {
         Ok(reached.map_or(Waited::Missed((missed, true)), Waited::Reached))
     }
 
+    /// Waits for the point for the fault's duration. If it is not reached, restarts the nodes and
+    /// waits for it during their startup.
     fn await_point(
         &mut self,
         points: &CrashPoints,
@@ -158,7 +162,7 @@ impl<'a> Injection<'a> {
             PointTrigger::New => "no new crash point was reached".to_owned(),
             PointTrigger::Nth(..) => format!("the point {trigger} was not reached"),
         };
-        // The target need not survive a kill in order to be tested with disk errors.
+        // A disk fault skips the restart, so that it can test targets that do not survive a kill.
         if self.driver.stop.is_requested() || self.planned.fault.class() == FaultKind::Disk {
             return Ok(Waited::Missed((FaultEffect::NoEffect(missed), true)));
         }

@@ -134,7 +134,8 @@ impl Injection<'_> {
         while sent.is_none() && !self.is_over() {
             sent = tap.wait(POLL_INTERVAL);
         }
-        let result = match sent.and_then(|sent| Some((sent, sent.0.from.node()?))) {
+        let sender = sent.and_then(|(edge, _)| edge.from.node());
+        let result = match sent.zip(sender) {
             Some(((edge, bytes), sender)) => {
                 self.cause = Some(Cause::Sent { edge, bytes });
                 self.inject_triggered(nodes, sender)

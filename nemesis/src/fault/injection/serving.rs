@@ -76,8 +76,8 @@ impl Injection<'_> {
         let timeout = self.driver.timeouts.serving;
         loop {
             let state = processes.state(node);
-            if let State::Running { pid: now } | State::Paused { pid: now } = state {
-                pid = now;
+            if let State::Running { pid: current } | State::Paused { pid: current } = state {
+                pid = current;
             }
             if self.driver.observer.serves_since(node, pid, started) {
                 let serving_after_ms = millis(started.elapsed());
@@ -87,9 +87,11 @@ impl Injection<'_> {
                 });
             }
             if let State::Died(exit) = state {
-                let last = exit.exit_message().map(|line| format!(": {line}"));
-                let last = last.unwrap_or_default();
-                return Err(format!("{node} (pid {pid}) exited after its restart{last}"));
+                let exit_message = exit.exit_message().map(|line| format!(": {line}"));
+                let exit_message = exit_message.unwrap_or_default();
+                return Err(format!(
+                    "{node} (pid {pid}) exited after its restart{exit_message}"
+                ));
             }
             if self.driver.is_overdue(started, timeout) {
                 let waited = timeout.as_millis();
@@ -129,14 +131,14 @@ impl Injection<'_> {
         processes: &dyn Lifecycle,
         node: Node,
     ) -> Result<Successor, String> {
-        let first = self.start_one(processes, node);
+        let first_start = self.start_one(processes, node);
         let fails_writes = self.planned.fault.disk_fault_kind() == Some(DiskFaultKind::WriteError);
         match processes.state(node) {
-            State::Died(exit) if first.is_err() && fails_writes => {
+            State::Died(exit) if first_start.is_err() && fails_writes => {
                 self.record_hit(node, exit.pid);
                 self.start_one(processes, node)
             }
-            _ => first,
+            _ => first_start,
         }
     }
 

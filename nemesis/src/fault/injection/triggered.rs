@@ -30,6 +30,7 @@ impl Injection<'_> {
         if fault.selector != Some(Selector::That) {
             return self.inject(nodes);
         }
+        // The action stores `that` as `leader`, so the source takes the place of the leader.
         self.leaders = vec![source];
         self.role_holders = self.find_role_holders();
         self.inject(&(nodes & &BTreeSet::from([source])))

@@ -53,6 +53,7 @@ impl Injection<'_> {
             Scope::Around(targets) => &Scope::Around(Targets::Nodes(self.resolve(targets))),
             between @ Scope::Between { .. } => between,
         };
+        // The scope now lists its nodes, so it needs neither a leader nor a seed.
         let edges = scope.edges(self.node_count(), None, 0);
         if edges.is_empty() {
             return Err(Abort::skipped("the fault matches no edge in this cluster"));
@@ -64,7 +65,7 @@ impl Injection<'_> {
     /// packet.
     fn await_effects(&mut self, network: &dyn Network, id: PacketFaultId, edges: &BTreeSet<Edge>) {
         let senders = senders(edges);
-        while !self.is_due_unhit(&senders) {
+        while !self.is_over_unless_postponed(&senders) {
             let shaped = network.shaped(id);
             if let Ok(shaped) = &shaped
                 && missing_effects(shaped).is_none()

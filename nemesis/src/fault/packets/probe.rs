@@ -237,35 +237,37 @@ fn refuse(sockets: &ProbeSockets) -> ProbeResult {
 }
 
 /// The number of datagrams in the rate test. Each takes 8 ms at 1 Mbit/s, 200 ms in total.
-const PACED: u32 = 25;
+const RATE_DATAGRAMS: u32 = 25;
 /// The shortest acceptable transfer time. The first datagram does not wait, and the token bucket
 /// lets at most three more through early.
-const PACED_MIN: Duration = Duration::from_millis(168);
+const TRANSFER_TIME_MIN: Duration = Duration::from_millis(168);
 /// The longest acceptable transfer time. Half the configured rate would take 400 ms.
-const PACED_MAX: Duration = Duration::from_millis(300);
+const TRANSFER_TIME_MAX: Duration = Duration::from_millis(300);
+
 fn rate(sockets: &ProbeSockets) -> ProbeResult {
     // 1000 bytes including the 28 bytes of IP and UDP headers.
     let datagram = [0; 972];
-    let pace = || {
+    let time_transfer = || {
         let began = Instant::now();
-        (0..PACED).try_for_each(|_| sockets.send(&datagram))?;
-        (0..PACED).try_for_each(|_| sockets.receive().map(drop))?;
+        (0..RATE_DATAGRAMS).try_for_each(|_| sockets.send(&datagram))?;
+        (0..RATE_DATAGRAMS).try_for_each(|_| sockets.receive().map(drop))?;
         Ok(began.elapsed())
     };
     let mut shortest = Duration::MAX;
     // Load on the machine can only lengthen the transfer, so the shortest time is the most
     // accurate.
     for _ in 0..sockets.budget.times {
-        shortest = shortest.min(with_shaping(sockets, "rate 1mbit", pace)?);
-        if shortest <= PACED_MAX {
+        shortest = shortest.min(with_shaping(sockets, "rate 1mbit", time_transfer)?);
+        if shortest <= TRANSFER_TIME_MAX {
             break;
         }
     }
-    let reason = format!("expected {PACED} datagrams to take 200 ms, measured {shortest:?}");
-    if shortest < PACED_MIN {
+    let reason =
+        format!("expected {RATE_DATAGRAMS} datagrams to take 200 ms, measured {shortest:?}");
+    if shortest < TRANSFER_TIME_MIN {
         return probe_failure(reason);
     }
-    if shortest > PACED_MAX {
+    if shortest > TRANSFER_TIME_MAX {
         return Err(ProbeError::TimedOut(reason));
     }
     Ok(format!(

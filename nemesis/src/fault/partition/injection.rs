@@ -127,7 +127,7 @@ impl Injection<'_> {
     fn await_first_drop(&mut self, network: &dyn Network, cut: PartitionId, grudge: &Grudge) {
         let edges: BTreeSet<Edge> = grudge.edges().collect();
         let senders = senders(&edges);
-        while !self.is_due_unhit(&senders) {
+        while !self.is_over_unless_postponed(&senders) {
             match network.dropped(cut) {
                 Ok(dropped) if dropped.total() > 0 => {
                     self.installed(&Confirmation::Cut(dropped));
@@ -155,6 +155,7 @@ impl Injection<'_> {
         let followers: Vec<Node> = followers
             .filter(|node| self.can_order(*node, AdminCommandKind::Campaign))
             .collect();
+        // Each follower is asked at most twice.
         if followers.is_empty() || round >= 2 * followers.len() {
             return;
         }

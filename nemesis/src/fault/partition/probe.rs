@@ -19,16 +19,20 @@ pub(crate) const PARTITION: Probe = Probe {
 };
 
 /// Runs the partition probe on any network backend.
-pub(crate) fn cut(switch: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
-    let sockets = ProbeSockets::open(switch, budget)?;
+pub(crate) fn cut(network: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
+    let sockets = ProbeSockets::open(network, budget)?;
     sockets.expect(b"before", 1)?;
     let grudge = [sockets.edge()].into_iter().collect();
-    let cut = switch.cut(&grudge)?;
+    let cut = network.cut(&grudge)?;
     sockets.send(b"during")?;
-    let has_dropped = || switch.dropped(cut).is_ok_and(|dropped| dropped.total() > 0);
-    let stopped = budget.until("the partition did not drop a datagram", has_dropped);
-    let _ = switch.heal(cut)?;
-    stopped?;
+    let has_dropped = || {
+        network
+            .dropped(cut)
+            .is_ok_and(|dropped| dropped.total() > 0)
+    };
+    let drop_result = budget.until("the partition did not drop a datagram", has_dropped);
+    let _ = network.heal(cut)?;
+    drop_result?;
     sockets.expect(b"after", 1)?;
     Ok("a datagram was dropped during the partition, and one arrived after healing".to_owned())
 }
@@ -44,10 +48,10 @@ pub(crate) fn cut_stream(network: &dyn Network, budget: &ProbeBudget) -> ProbeRe
             .dropped(cut)
             .is_ok_and(|dropped| dropped.total() > 0)
     };
-    let stopped = budget.until(
+    let drop_result = budget.until(
         "the partition did not drop a connection attempt",
         has_dropped,
     );
     drop((attempt, network.heal(cut)?));
-    stopped.map(|()| String::new())
+    drop_result.map(|()| String::new())
 }

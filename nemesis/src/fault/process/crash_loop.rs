@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Instant};
 
-use super::{notation, small, some, some_or_leader};
+use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
@@ -32,10 +32,10 @@ notation! {
 
 pub(crate) const SOME: Generator = Generator {
     duration: DurationRule::UntilServing,
-    ..some(FaultKind::CrashLoop, |draw| {
+    ..on_available_nodes(FaultKind::CrashLoop, |draw| {
         FaultAction::CrashLoop(CrashLoop {
             targets: some_or_leader(draw),
-            kills: small(draw.strength(StrengthStream(1), &[3, 5, 10])).into(),
+            kills: to_u8(draw.strength(StrengthStream(1), &[3, 5, 10])).into(),
         })
     })
 };
@@ -48,11 +48,11 @@ impl Injection<'_> {
         let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_active();
         let mut looped = Vec::new();
-        let first = killed
+        let first_kills = killed
             .iter()
             .map(|process| (process.node, process.pid))
             .collect();
-        let loops = in_parallel(&first, |(node, pid)| {
+        let loops = in_parallel(&first_kills, |(node, pid)| {
             let mut pids = vec![pid];
             let result = self.kill_again(processes, node, fault.kills, &mut pids);
             (pids, result)

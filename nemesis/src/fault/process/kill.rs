@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{any_nodes, some};
+use super::{on_any_node, on_available_nodes};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
@@ -14,12 +14,13 @@ use crate::{
     text::spaced,
 };
 
-pub(crate) const SOME: Generator = some(FaultKind::Kill, |draw| FaultAction::Kill(draw.some()));
+pub(crate) const SOME: Generator =
+    on_available_nodes(FaultKind::Kill, |draw| FaultAction::Kill(draw.some()));
 
 pub(crate) const LEADER: Generator =
-    any_nodes(FaultKind::Kill, |_| FaultAction::Kill(Targets::Leader));
+    on_any_node(FaultKind::Kill, |_| FaultAction::Kill(Targets::Leader));
 
-pub(crate) const ALL: Generator = any_nodes(FaultKind::Kill, |_| FaultAction::Kill(Targets::All));
+pub(crate) const ALL: Generator = on_any_node(FaultKind::Kill, |_| FaultAction::Kill(Targets::All));
 
 impl Injection<'_> {
     pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {

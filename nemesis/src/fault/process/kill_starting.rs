@@ -8,7 +8,7 @@ use std::{
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use super::{notation, some, some_or_leader};
+use super::{notation, on_available_nodes, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
@@ -39,7 +39,7 @@ notation! {
     "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms"
 }
 
-pub(crate) const SOME: Generator = some(FaultKind::StartKill, |draw| {
+pub(crate) const SOME: Generator = on_available_nodes(FaultKind::StartKill, |draw| {
     FaultAction::StartKill(StartKill {
         targets: some_or_leader(draw),
         within: Duration::from_millis(draw.strength(StrengthStream(2), &[2, 10, 50])),
@@ -59,27 +59,32 @@ impl Injection<'_> {
             at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_active();
         let hit: BTreeSet<Node> = killed.iter().map(|process| process.node).collect();
-        let (mut done, errors) =
+        let (mut startup_kills, errors) =
             each_in_parallel(&hit, |node| self.kill_one_starting(processes, node, fault));
         errors
             .iter()
             .for_each(|error| failures.push_kill_error(error));
-        let was_hit = done.iter().any(|process| !process.was_up);
+        let was_hit = startup_kills.iter().any(|process| !process.was_up);
         if was_hit {
             self.installed(&Confirmation::StartKilled {
-                processes: done.clone(),
+                processes: startup_kills.clone(),
             });
         }
         self.await_healing();
         self.restart_all(processes, &mut killed, &mut failures);
-        for process in &mut done {
-            let first = killed.iter().find(|first| first.node == process.node);
-            process.successor = first.and_then(|first| first.successor.clone());
+        for process in &mut startup_kills {
+            let initial_kill = killed
+                .iter()
+                .find(|initial_kill| initial_kill.node == process.node);
+            process.successor =
+                initial_kill.and_then(|initial_kill| initial_kill.successor.clone());
         }
         let otherwise = "startup finished before every attempt to kill the node";
         Ok(failures.confirm_if(
             was_hit,
-            Confirmation::StartKilled { processes: done },
+            Confirmation::StartKilled {
+                processes: startup_kills,
+            },
             otherwise,
         ))
     }
@@ -93,13 +98,15 @@ impl Injection<'_> {
         fault: &StartKill,
     ) -> Result<StartKilled, ProcessError> {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(node));
-        let mut after = fault.within.mul_f64(rng.random_range(0.0..=1.0));
+        let mut delay = fault.within.mul_f64(rng.random_range(0.0..=1.0));
         let mut tries = 1;
         loop {
             let since = Instant::now();
             let pid = processes.start(node)?;
             let started = Instant::now();
-            thread::sleep(after);
+            thread::sleep(delay);
+            // Freeze the process, so that its startup cannot advance between the check and the
+            // kill.
             let _ = processes.pause(node)?;
             let killed_after = started.elapsed();
             let serves = self.driver.observer.serves_since(node, pid, since);
@@ -115,7 +122,7 @@ impl Injection<'_> {
                 });
             }
             tries += 1;
-            after /= 2;
+            delay /= 2;
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{notation, small, some, some_or_leader};
+use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
@@ -18,6 +18,9 @@ use crate::{
 /// is used as a stimulus only if the headroom is at most this.
 const STARTUP_HEADROOM_MAX: u64 = 64 << 20;
 
+/// The number of times that a restart is tried as a stimulus.
+const RESTART_ROUNDS: usize = 2;
+
 /// A fault that limits a node's memory to slightly more than its current usage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemoryLimit {
@@ -32,10 +35,10 @@ notation! {
     "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb"
 }
 
-pub(crate) const SOME: Generator = some(FaultKind::Memory, |draw| {
+pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Memory, |draw| {
     FaultAction::Memory(MemoryLimit {
         targets: some_or_leader(draw),
-        room_mb: small(draw.strength(StrengthStream(4), &[0, 0, 1])).into(),
+        room_mb: to_u8(draw.strength(StrengthStream(4), &[0, 0, 1])).into(),
     })
 });
 
@@ -68,8 +71,12 @@ impl Injection<'_> {
                     processes: limited.clone(),
                 });
             }
-            if !self.is_installed && self.next_stimulus().is_some_and(|round| round < 2) {
-                self.restart_within(processes, &mut limited);
+            if !self.is_installed
+                && self
+                    .next_stimulus()
+                    .is_some_and(|round| round < RESTART_ROUNDS)
+            {
+                self.restart_under_limit(processes, &mut limited);
             }
             self.wait_to_poll();
         }
@@ -145,7 +152,7 @@ impl Injection<'_> {
 
     /// Restarts the nodes that have little headroom and applies the same limit again, because
     /// startup may need more memory than steady operation.
-    fn restart_within(&mut self, processes: &dyn Lifecycle, limited: &mut [Starved]) {
+    fn restart_under_limit(&mut self, processes: &dyn Lifecycle, limited: &mut [Starved]) {
         let is_tight = |process: &&mut Starved| {
             process.limit.saturating_sub(process.had) <= STARTUP_HEADROOM_MAX
         };
@@ -160,12 +167,12 @@ impl Injection<'_> {
                 }
                 let had = processes.memory(process.node).unwrap_or(0);
                 let headroom = process.limit.saturating_sub(had);
-                let Ok(again) = processes.limit_memory(process.node, headroom) else {
+                let Ok(replacement) = processes.limit_memory(process.node, headroom) else {
                     break;
                 };
-                self.record_hit(process.node, again.pid);
-                if again.limit <= process.limit {
-                    *process = again;
+                self.record_hit(process.node, replacement.pid);
+                if replacement.limit <= process.limit {
+                    *process = replacement;
                     break;
                 }
             }
@@ -187,10 +194,12 @@ pub(crate) const PROBE: Probe = Probe {
         let limited = processes.limit_memory(N1, 8 << 20)?;
         processes.resume(N1)?;
         let usage = || processes.memory(N1).unwrap_or_default();
-        let died = || matches!(processes.state(N1), State::Died(_)) || usage() > limited.limit;
-        context
-            .budget
-            .until("the process did not reach its memory limit", died)?;
+        let has_reached_limit =
+            || matches!(processes.state(N1), State::Died(_)) || usage() > limited.limit;
+        context.budget.until(
+            "the process did not reach its memory limit",
+            has_reached_limit,
+        )?;
         let kib = limited.limit >> 10;
         match processes.state(N1) {
             State::Died(_) => Ok(format!(

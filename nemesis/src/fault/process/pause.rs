@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{any_nodes, some};
+use super::{on_any_node, on_available_nodes};
 use crate::{
     fault::generator::Generator,
     fault::injection::{Abort, Failures, FaultResult, Injection, each},
@@ -14,12 +14,14 @@ use crate::{
     text::spaced,
 };
 
-pub(crate) const SOME: Generator = some(FaultKind::Pause, |draw| FaultAction::Pause(draw.some()));
+pub(crate) const SOME: Generator =
+    on_available_nodes(FaultKind::Pause, |draw| FaultAction::Pause(draw.some()));
 
 pub(crate) const LEADER: Generator =
-    any_nodes(FaultKind::Pause, |_| FaultAction::Pause(Targets::Leader));
+    on_any_node(FaultKind::Pause, |_| FaultAction::Pause(Targets::Leader));
 
-pub(crate) const ALL: Generator = any_nodes(FaultKind::Pause, |_| FaultAction::Pause(Targets::All));
+pub(crate) const ALL: Generator =
+    on_any_node(FaultKind::Pause, |_| FaultAction::Pause(Targets::All));
 
 impl Injection<'_> {
     pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
@@ -34,13 +36,13 @@ impl Injection<'_> {
             self.await_healing();
         }
         // Resume by current state, which includes a node that stopped but was not confirmed in
-        // time. A node that was already paused rejected the request and is not in `owned`.
+        // time. A node that was already paused rejected the request, and stays paused.
         let refused = |node: &Node| errors.iter().any(|error| is_rejection(error, *node));
-        let owned = nodes.iter().copied().filter(|node| !refused(node));
-        let owned: BTreeSet<Node> = owned
+        let to_resume = nodes.iter().copied().filter(|node| !refused(node));
+        let to_resume: BTreeSet<Node> = to_resume
             .filter(|node| matches!(processes.state(*node), State::Paused { .. }))
             .collect();
-        let (_, stuck) = each(&owned, |node| processes.resume(node));
+        let (_, stuck) = each(&to_resume, |node| processes.resume(node));
         let proof = proof.ok_or_else(|| Abort::nothing_done(&errors))?;
         let mut failures = Failures::of(&errors);
         for error in stuck {

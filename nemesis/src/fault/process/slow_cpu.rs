@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{notation, small, some, some_or_leader};
+use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one, each},
@@ -29,10 +29,10 @@ notation! {
     "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%"
 }
 
-pub(crate) const SOME: Generator = some(FaultKind::SlowCpu, |draw| {
+pub(crate) const SOME: Generator = on_available_nodes(FaultKind::SlowCpu, |draw| {
     FaultAction::SlowCpu(SlowCpu {
         targets: some_or_leader(draw),
-        percent: small(draw.strength(StrengthStream(3), &[5, 20, 50])),
+        percent: to_u8(draw.strength(StrengthStream(3), &[5, 20, 50])),
     })
 });
 
@@ -80,13 +80,14 @@ pub(crate) const PROBE: Probe = Probe {
     attempt: |context| {
         let processes = context.start("sh", &["-c", "while :; do :; done"])?;
         processes.slow(N1, 20)?;
-        let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
-        let seen = context
-            .budget
-            .until("the process was not observed to stop and resume", seen);
+        let has_cycled = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
+        let wait_result = context.budget.until(
+            "the process was not observed to stop and resume",
+            has_cycled,
+        );
         let slowed = processes.hasten(N1)?;
         let _ = processes.kill(N1)?;
-        seen?;
+        wait_result?;
         let ms = |us: u64| us / 1000;
         let cpu_ms = ms(slowed.cpu_us);
         let total_ms = ms(slowed.lasted_us);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{any_nodes, some, some_or_leader};
+use super::{on_any_node, on_available_nodes, some_or_leader};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each_in_parallel},
@@ -15,16 +15,16 @@ use crate::{
     text::spaced,
 };
 
-pub(crate) const SOME: Generator = some(FaultKind::Stop, |draw| {
+pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Stop, |draw| {
     FaultAction::Stop(some_or_leader(draw))
 });
 
-pub(crate) const RESTART: Generator = some(FaultKind::Stop, |draw| {
+pub(crate) const RESTART: Generator = on_available_nodes(FaultKind::Stop, |draw| {
     FaultAction::Restart(some_or_leader(draw))
 });
 
 pub(crate) const RESTART_ALL: Generator =
-    any_nodes(FaultKind::Stop, |_| FaultAction::Restart(Targets::All));
+    on_any_node(FaultKind::Stop, |_| FaultAction::Restart(Targets::All));
 
 impl Injection<'_> {
     /// Sends SIGTERM to `nodes`. A `restart` starts them again immediately, and a `stop` when it is

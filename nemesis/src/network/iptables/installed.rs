@@ -19,7 +19,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) struct IptablesFaults {
     pub(super) installed: BTreeMap<u64, InstalledFault>,
-    pub(super) next: u64,
+    pub(super) last_id: u64,
 }
 
 /// A partition or packet fault, with the location of its rules and the counters of removed rules.
@@ -97,6 +97,7 @@ impl IptablesFaults {
 impl InstalledFault {
     pub(super) fn new(id: u64, edges: BTreeSet<Edge>, shaping: Option<Shaping>) -> Self {
         let sites = match shaping {
+            // A partition drops packets at their receiver.
             None => edges.iter().map(|edge| edge.to).collect(),
             Some(_) => ends_of(&edges),
         };
@@ -113,8 +114,8 @@ impl InstalledFault {
     /// Returns the `iptables-restore` batch that installs the fault's rules at `site`.
     pub(super) fn rules(&self, site: Endpoint, queues: &QueueChanges) -> String {
         let Some(shaping) = &self.shaping else {
-            let into = self.edges.iter().filter(|edge| edge.to == site);
-            return rules::cut(self.id, &into.copied().collect::<Vec<_>>());
+            let inbound = self.edges.iter().filter(|edge| edge.to == site);
+            return rules::cut(self.id, &inbound.copied().collect::<Vec<_>>());
         };
         let shape = rules::shape(self.id, site, &self.edges, shaping);
         rules::batch(&(shape + &rules::classify(&queues[&site].with)))

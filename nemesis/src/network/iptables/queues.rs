@@ -107,6 +107,7 @@ impl EgressLink {
         if leaf.marks & HELD != 0 {
             delay_us += HELD_BACK_US;
         }
+        // The queue holds the delayed packets and another half second of traffic.
         let buffer_us = 500_000 + delay_us + self.jitter_us;
         let bytes = |rate: u64| (rate / 8).saturating_mul(buffer_us) / 1_000_000;
         let is_corrupt = leaf.marks & CORRUPTED != 0;
@@ -116,6 +117,7 @@ impl EgressLink {
         }
         // The netem limit counts packets; assume 1500 bytes each.
         let limit = self.rate.map_or(100_000, |rate| bytes(rate) / 1500).max(2);
+        // The high bit gives netem a different handle from the same leaf's bfifo.
         let mut text = format!("handle {:x}: netem limit {limit}", leaf.class | 0x8000);
         if delay_us > 0 {
             text.push_str(&format!(" delay {delay_us}us {}us", self.jitter_us));
@@ -127,19 +129,19 @@ impl EgressLink {
     }
 
     fn install(&self, text: &mut String) {
-        let line = self.class();
+        let link_class = self.class();
         let rate = self.rate.unwrap_or(UNLIMITED);
         text.push_str(&format!(
-            "class replace dev {INTERFACE} parent 1: classid 1:{line:x} \
+            "class replace dev {INTERFACE} parent 1: classid 1:{link_class:x} \
              htb rate {rate}bit ceil {rate}bit quantum 1514\n"
         ));
         for leaf in self.leaves() {
             let class = leaf.class;
-            let own = rate.min(8_000);
+            let guaranteed = rate.min(8_000);
             // Leaves have a negligible guaranteed rate and borrow from their parent class.
             text.push_str(&format!(
-                "class replace dev {INTERFACE} parent 1:{line:x} classid 1:{class:x} \
-                 htb rate {own}bit ceil {rate}bit quantum 1514\n\
+                "class replace dev {INTERFACE} parent 1:{link_class:x} classid 1:{class:x} \
+                 htb rate {guaranteed}bit ceil {rate}bit quantum 1514\n\
                  qdisc replace dev {INTERFACE} parent 1:{class:x} {}\n",
                 self.qdisc(leaf)
             ));
@@ -156,9 +158,9 @@ pub(super) fn prepare(old: &Egress, new: &Egress) -> String {
             "qdisc add dev {INTERFACE} root handle 1: htb default 0\n"
         ));
     }
-    for (to, line) in new {
-        if old.get(to) != Some(line) {
-            line.install(&mut text);
+    for (to, link) in new {
+        if old.get(to) != Some(link) {
+            link.install(&mut text);
         }
     }
     text
@@ -171,15 +173,15 @@ pub(super) fn clear(old: &Egress, new: &Egress) -> String {
         return format!("qdisc del dev {INTERFACE} root\n");
     }
     let mut obsolete = Vec::new();
-    for (to, line) in old {
+    for (to, link) in old {
         let kept = new.get(to).map(EgressLink::leaves).unwrap_or_default();
-        let leaves = line
+        let leaves = link
             .leaves()
             .into_iter()
             .filter(|leaf| !kept.contains(leaf));
         obsolete.extend(leaves.map(|leaf| leaf.class));
         if !new.contains_key(to) {
-            obsolete.push(line.class());
+            obsolete.push(link.class());
         }
     }
     let delete = |class| format!("class del dev {INTERFACE} classid 1:{class:x}\n");
@@ -201,7 +203,8 @@ pub(super) fn matches_listing(egress: &Egress, shown: &str) -> bool {
     });
     let is_htb_root = |line: &str| line.starts_with("qdisc htb 1: root ");
     let has_root = shown.lines().any(is_htb_root);
-    has_root != egress.is_empty() && parents.collect::<BTreeSet<_>>() == wanted
+    let needs_root = !egress.is_empty();
+    has_root == needs_root && parents.collect::<BTreeSet<_>>() == wanted
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(super) struct Removed {
 }
 
 /// The prefix of the first line of a rule listing.
-const LIST: &str = "-P INPUT ";
+const LISTING_START: &str = "-P INPUT ";
 
 impl Removal {
     /// Returns the input for `iptables-restore`. [`Removal::read`] parses its output.
@@ -54,18 +54,18 @@ impl Removal {
 
     /// Parses the output of the batch. Returns `None` if it is incomplete or malformed.
     pub(super) fn read(&self, output: &str) -> Option<Removed> {
-        let [_, listing_offsets, ends] = listing_offsets(output)?;
-        let before = &output[..listing_offsets];
-        let after = &output[listing_offsets..ends];
+        let [_, after_start, after_end] = listing_offsets(output)?;
+        let before = &output[..after_start];
+        let after = &output[after_start..after_end];
         let counts: Vec<RuleCount> = before.lines().filter_map(|line| self.count(line)).collect();
-        let is_left = |line: &str| {
+        let declares_own_chain = |line: &str| {
             let name = line.strip_prefix("-N ");
             name.is_some_and(|name| self.chains.iter().any(|chain| chain == name))
         };
         let repair = rules::repair(after);
         Some(Removed {
             was_intact: counts.len() == self.counting && repair.is_none(),
-            is_removed: !after.lines().any(is_left),
+            is_removed: !after.lines().any(declares_own_chain),
             counts,
             repair,
         })
@@ -112,7 +112,7 @@ pub(super) fn is_complete(output: &str) -> bool {
 
 /// Returns the offsets of the three listings: before the removal, after it, and the end marker.
 fn listing_offsets(output: &str) -> Option<[usize; 3]> {
-    let lines = output.match_indices(LIST).map(|(at, _)| at);
+    let lines = output.match_indices(LISTING_START).map(|(at, _)| at);
     let mut starts = lines.filter(|at| *at == 0 || output[..*at].ends_with('\n'));
     Some([starts.next()?, starts.next()?, starts.next()?])
 }

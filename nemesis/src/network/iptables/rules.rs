@@ -38,15 +38,17 @@ pub(super) fn chain_out(id: u64) -> String {
     format!("ORDEAL-{id}-OUT")
 }
 
-/// The base chains that every namespace has. They are followed here by the inbound rules and the
-/// jumps from the built-in chains, each in order.
+/// The base chains that every namespace has, without their `ORDEAL-` prefix.
 const CHAINS: [&str; 5] = ["IN", "CUT", "SHAPE", "OUT", "CLASS"];
-const STEPS: [&str; 3] = [
+/// The rules of `ORDEAL-IN`, in order.
+const INBOUND_RULES: [&str; 3] = [
     "ORDEAL-IN -j ORDEAL-CUT",
     "ORDEAL-IN -m mark --mark 0x1/0x1 -j DROP",
     "ORDEAL-IN -j ORDEAL-SHAPE",
 ];
+/// The jump from the built-in `INPUT` chain.
 const HOOK_IN: &str = "-j ORDEAL-IN";
+/// The jumps from the built-in `OUTPUT` chain, in order.
 const HOOKS_OUT: [&str; 2] = ["-j ORDEAL-OUT", "-j ORDEAL-CLASS"];
 
 /// Returns the batch that creates the base chains.
@@ -64,7 +66,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
             text.push_str(&format!(":ORDEAL-{chain} - [0:0]\n"));
         }
     }
-    let steps = STEPS.map(|step| format!("-A {step}\n"));
+    let steps = INBOUND_RULES.map(|step| format!("-A {step}\n"));
     if !steps.iter().all(|step| has(step.trim_end())) {
         if has("-N ORDEAL-IN") {
             text += "-F ORDEAL-IN\n";
@@ -151,10 +153,10 @@ pub(super) fn unshape(id: u64) -> String {
 /// Returns the lines that assign marked packets to queues, replacing all previous assignments.
 pub(super) fn classify(egress: &Egress) -> String {
     let mut text = String::from("-F ORDEAL-CLASS\n");
-    for (to, line) in egress {
+    for (to, link) in egress {
         let to = address_of(*to);
         let mask = QUEUED | HELD | CORRUPTED;
-        for leaf in line.leaves() {
+        for leaf in link.leaves() {
             let mark = leaf.marks;
             let class = leaf.class;
             text.push_str(&format!(

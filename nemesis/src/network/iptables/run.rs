@@ -20,7 +20,7 @@ use rustix::{
 use crate::network::NetworkError;
 
 /// The timeout for one iptables or tc command, far longer than any of them should take.
-const DEADLINE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs `command` with `input` on stdin. Returns its stdout as soon as `is_complete` accepts it, or
 /// else when the command exits.
@@ -58,7 +58,7 @@ impl ToolProcess {
         let _ = stdin.write_all(input.as_bytes());
         Ok(Self {
             child,
-            until: Instant::now() + DEADLINE,
+            until: Instant::now() + TIMEOUT,
             stderr,
         })
     }
@@ -88,7 +88,7 @@ impl ToolProcess {
     /// end of file.
     fn read(&mut self, into: &mut Vec<u8>) -> io::Result<usize> {
         let stdout = self.child.stdout.as_mut().expect("stdout is piped");
-        wait(&*stdout, self.until)?;
+        await_readable(&*stdout, self.until)?;
         let mut bytes = [0; 4096];
         let count = stdout.read(&mut bytes)?;
         into.extend_from_slice(&bytes[..count]);
@@ -99,7 +99,7 @@ impl ToolProcess {
     fn wait_for_exit(&mut self) -> io::Result<ExitStatus> {
         let ended = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty())
             .map_err(io::Error::from)
-            .and_then(|pidfd| wait(&pidfd, self.until));
+            .and_then(|pidfd| await_readable(&pidfd, self.until));
         ended.inspect_err(|_| self.stop())?;
         self.child.wait()
     }
@@ -122,13 +122,13 @@ impl ToolProcess {
 }
 
 /// Waits until `watched` is readable, and fails at the deadline `until`.
-fn wait(watched: &impl AsFd, until: Instant) -> io::Result<()> {
+fn await_readable(watched: &impl AsFd, until: Instant) -> io::Result<()> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let left = Timespec::try_from(left).map_err(io::Error::other)?;
         match poll(&mut [PollFd::new(watched, PollFlags::IN)], Some(&left)) {
             Ok(0) => {
-                let message = format!("timed out after {DEADLINE:?}");
+                let message = format!("timed out after {TIMEOUT:?}");
                 return Err(io::Error::new(io::ErrorKind::TimedOut, message));
             }
             Ok(_) => return Ok(()),

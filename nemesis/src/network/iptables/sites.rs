@@ -58,7 +58,7 @@ impl Iptables {
         let removed = self.at_each(&fault.sites, |namespace, site| {
             self.remove_at(namespace, site, fault.id, &fault.removal(site, queues))
         });
-        let mut unhooked = BTreeSet::new();
+        let mut repaired_sites = BTreeSet::new();
         let mut last_error = None;
         for (site, removed) in removed {
             match removed {
@@ -69,13 +69,13 @@ impl Iptables {
                         fault.disturbed.insert(site);
                     }
                     if removed.repair.is_some() {
-                        unhooked.insert(site);
+                        repaired_sites.insert(site);
                     }
                 }
                 Err(error) => last_error = Some(error),
             }
         }
-        (unhooked, last_error.map_or(Ok(()), Err))
+        (repaired_sites, last_error.map_or(Ok(()), Err))
     }
 
     /// Removes the fault at one site, normally with a single command.
@@ -93,14 +93,14 @@ impl Iptables {
         };
         let removed = run(removal).or_else(|error| {
             // The batch fails if another process has deleted some of the rules. Retry without them.
-            let left = self
+            let remaining = self
                 .tools
                 .save(namespace)
                 .map(|saved| removal.remaining(&saved));
-            match left {
-                Ok(left) if left != *removal => Ok(Removed {
+            match remaining {
+                Ok(remaining) if remaining != *removal => Ok(Removed {
                     was_intact: false,
-                    ..run(&left)?
+                    ..run(&remaining)?
                 }),
                 _ => Err(error),
             }
@@ -122,8 +122,8 @@ impl Iptables {
         fault: &mut InstalledFault,
         queues: &QueueChanges,
     ) -> Result<(), NetworkError> {
-        let (queued, made) = self.add_queues(queues);
-        let (sites, added) = match made {
+        let (queue_sites, created) = self.add_queues(queues);
+        let (sites, added) = match created {
             Ok(()) => self.add_rules(fault, queues),
             Err(error) => (BTreeSet::new(), Err(error)),
         };
@@ -132,13 +132,13 @@ impl Iptables {
             return Ok(());
         };
         // Roll back a copy, so that its counters and disturbances do not affect a later heal.
-        let mut left = fault.clone();
-        let (_, removed) = self.remove_rules(&mut left, queues);
-        fault.sites = left.sites;
+        let mut remaining = fault.clone();
+        let (_, removed) = self.remove_rules(&mut remaining, queues);
+        fault.sites = remaining.sites;
         let (why, at) = match removed {
             Err(why) => (why, &fault.sites),
-            Ok(()) => match self.remove_queues(fault.id, &queued, queues) {
-                Err(why) => (why, &queued),
+            Ok(()) => match self.remove_queues(fault.id, &queue_sites, queues) {
+                Err(why) => (why, &queue_sites),
                 Ok(()) => return Err(error),
             },
         };
@@ -180,13 +180,13 @@ impl Iptables {
     /// error, if any.
     fn add_queues(&self, queues: &QueueChanges) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
         let mut sites = queues.keys().copied().collect();
-        let made = self.at_each(&sites, |namespace, site| {
+        let created = self.at_each(&sites, |namespace, site| {
             let QueueChange { without, with } = &queues[&site];
-            let made = self.tools.tc(namespace, &queues::prepare(without, with));
-            made.map(drop)
+            let created = self.tools.tc(namespace, &queues::prepare(without, with));
+            created.map(drop)
         });
-        sites.retain(|site| !matches!(made[site], Err(NetworkError::NotStarted { .. })));
-        (sites, made.into_values().collect())
+        sites.retain(|site| !matches!(created[site], Err(NetworkError::NotStarted { .. })));
+        (sites, created.into_values().collect())
     }
 
     /// Reverts the queues at `sites` to their state without fault `id`, and verifies the result.

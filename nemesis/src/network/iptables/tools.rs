@@ -43,7 +43,7 @@ impl Tools {
 
     /// Applies the batch `rules` as one transaction, keeping the existing rules.
     pub(super) fn restore(&self, namespace: &Namespace, rules: &str) -> Result<(), NetworkError> {
-        run(self.restore_command(), namespace, rules, never).map(drop)
+        run(self.restore_command(), namespace, rules, until_exit).map(drop)
     }
 
     /// Runs the batch of a [`removal::Removal`] and returns its output.
@@ -81,7 +81,7 @@ impl Tools {
     pub(super) fn save(&self, namespace: &Namespace) -> Result<String, NetworkError> {
         let mut command = Command::new(&self.save);
         command.args(["-c", "-t", "filter"]);
-        run(command, namespace, "", never)
+        run(command, namespace, "", until_exit)
     }
 
     /// Runs a batch of `tc` commands, stopping at the first failure. Returns their output.
@@ -91,7 +91,7 @@ impl Tools {
         }
         let mut command = Command::new(&self.tc);
         command.args(["-batch", "-"]);
-        run(command, namespace, commands, never)
+        run(command, namespace, commands, until_exit)
     }
 
     /// Runs all `commands`, ignoring failures, and then runs `query` and returns its output.
@@ -104,7 +104,7 @@ impl Tools {
         let mut command = Command::new(&self.tc);
         command.args(["-force", "-batch", "-"]);
         // The result of the query shows whether the commands had the intended effect.
-        let _ = run(command, namespace, commands, never);
+        let _ = run(command, namespace, commands, until_exit);
         self.tc(namespace, query)
     }
 }
@@ -130,6 +130,6 @@ fn run(
 }
 
 /// A completion test that waits for the command to exit.
-fn never(_: &str) -> bool {
+fn until_exit(_: &str) -> bool {
     false
 }
