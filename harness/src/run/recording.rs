@@ -73,11 +73,12 @@ impl Recordings {
         record.events = self.history.finish()?;
         let history = HistoryFile::of(&self.directory, record.events);
         let clocks = self.clocks.map(Recording::finish).transpose()?;
+        let (_, steps) = FaultLine::split(self.faults.finish()?);
         Ok(Evidence {
             plan,
             record,
             history,
-            steps: FaultLine::split(self.faults.finish()?).1,
+            steps,
             cluster: self.cluster.finish()?,
             events: self
                 .events

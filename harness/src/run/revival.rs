@@ -91,6 +91,7 @@ impl Revival {
                     self.restart_waiting(nodes, announce);
                 }
             });
+            // Dropped inside the scope, which would otherwise wait for the thread forever.
             let _stop = stop;
             inject()
         })
@@ -99,10 +100,10 @@ impl Revival {
     /// Restarts the waiting nodes that no fault controls. Returns true if there were any.
     pub(super) fn restart_waiting(&self, nodes: &dyn Lifecycle, announce: &dyn Fn(Node)) -> bool {
         let controlled = self.controlled.lock();
-        let mut free = self.waiting.lock().clone();
-        free.retain(|node| !controlled.values().flatten().any(|other| other == node));
+        let mut uncontrolled = self.waiting.lock().clone();
+        uncontrolled.retain(|node| !controlled.values().flatten().any(|other| other == node));
         let mut has_restarted = false;
-        for node in free {
+        for node in uncontrolled {
             // A fault's heal may have started the node already.
             if matches!(nodes.state(node), State::Died(_)) {
                 announce(node);

@@ -72,6 +72,7 @@ pub(super) struct Runner<'a> {
     /// The harness's own client sessions, one per node that serves clients. Their process ids
     /// differ from the workers'.
     probers: Vec<ClientSession>,
+    /// The number of probes so far; see [`next_probe`].
     probes: Arc<AtomicU64>,
     episodes: Arc<parking_lot::Mutex<Vec<ordeal_nemesis::internal::EpisodeRecord>>>,
     /// The record of the run so far.
@@ -99,8 +100,11 @@ impl<'a> Runner<'a> {
         live.lists_faults = plan.faults.policy().lists_each_fault;
         let live = Arc::new(live);
         let (is_set_up, setup) = setup_watcher();
-        let stopper = stopper(&plan, setting, cluster.clone());
-        let stream = EventStream::new(setting.clock, vec![recordings.subscriber(), stopper, setup]);
+        let violations = violation_watcher(&plan, setting, cluster.clone());
+        let stream = EventStream::new(
+            setting.clock,
+            vec![recordings.subscriber(), violations, setup],
+        );
         // The nodes' assertion files must be in place before the first process starts.
         let output = OutputMonitor::is_needed(&plan)
             .then(|| OutputMonitor::start(&plan, setting, stream.clone(), &cluster, &live))
@@ -108,7 +112,7 @@ impl<'a> Runner<'a> {
         let log_times = LogTimes::start(&plan, setting)?;
         let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
         let audit = Audit::start(setting, &plan, stream.clone());
-        let record = first_record(&plan, setting, &deployed);
+        let record = initial_record(&plan, setting, &deployed);
         let observers =
             ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
         if plan.phases.stop_on_violation
@@ -120,8 +124,9 @@ impl<'a> Runner<'a> {
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
         let context = context(&plan, setting, &deployed, history);
-        let first = u64::from(plan.workers());
-        let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
+        let first_process = u64::from(plan.workers());
+        let prober =
+            |node| ClientSession::new(context.clone(), Process(first_process + node as u64), node);
         Ok(Runner {
             probers: (0..usize::from(plan.topology().serving_count()))
                 .map(prober)
@@ -206,11 +211,11 @@ impl<'a> Runner<'a> {
         record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
-            let earlier = deployed.deaths().len();
+            let earlier_deaths = deployed.deaths().len();
             let stopped = deployed.stop();
             drop((self.output, self.log_times));
             let mut deaths = deployed.deaths();
-            for late in &mut deaths[earlier..] {
+            for late in &mut deaths[earlier_deaths..] {
                 late.death.status.push_str(", during the final shutdown");
             }
             stopped.map(|()| (deaths, digests))
@@ -221,7 +226,7 @@ impl<'a> Runner<'a> {
 }
 
 /// Returns the record of a run whose nodes are about to start.
-fn first_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -> RunRecord {
+fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -> RunRecord {
     RunRecord {
         facts: deployed.facts(plan, setting),
         commit: setting.build.commit.clone(),
@@ -236,7 +241,7 @@ fn first_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -
 }
 
 /// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
-fn stopper(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
+fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
     let stops = plan.phases.stop_on_violation;
     let violation = setting.violation.clone();
     let known = setting.known.clone();
@@ -246,8 +251,9 @@ fn stopper(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subs
             return;
         }
         let error = Symptom::Error(event.node);
-        let may_be_excused = || cluster.mortality.lock().may_excuse(error, event.time);
-        if stops && event.kind.is_violation() && !(event.kind.is_excusable() && may_be_excused()) {
+        let may_be_excused =
+            || event.kind.is_excusable() && cluster.mortality.lock().may_excuse(error, event.time);
+        if stops && event.kind.is_violation() && !may_be_excused() {
             drop(violation.set(event.to_string()));
         }
     })

@@ -18,7 +18,7 @@ use ordeal_nemesis::network::Network;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// The longest packet delay under which a cluster must still serve: that of a continent.
+/// The longest packet delay under which a cluster must still serve, as across a continent.
 const DELAY_MAX: Duration = Duration::from_millis(50);
 /// The number of requests that each worker gets to send before a cluster is considered silent.
 const ATTEMPTS: u32 = 10;

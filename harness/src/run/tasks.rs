@@ -72,11 +72,13 @@ impl Tasks {
     /// declare it. The message of a broken task starts with its key.
     pub(super) fn run(&self, node: Node, task: &Task) -> Option<Result<String, TaskError>> {
         let key = self.driver.declares(node, task)?;
-        let before = self.calm(node);
+        let faults_before = self.fault_count_if_calm(node);
         let driver = self.driver.clone();
         let ip = self.network.address(node);
-        let own = task.clone();
-        let result = self.inside(node, async move || driver.perform((node, ip), &own).await);
+        let owned_task = task.clone();
+        let result = self.inside(node, async move || {
+            driver.perform((node, ip), &owned_task).await
+        });
         let result = result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)));
         let Err(TaskError::Broken(reason)) = result else {
             if result.is_ok() {
@@ -89,11 +91,13 @@ impl Tasks {
             return Some(result);
         };
         let message = format!("{key} failed for {node}: {reason}");
-        // The command may have ended its node, as a failpoint does.
+        // No fault explains the failure if the node was calm before and after the task, and none
+        // began in between. That takes a new poll, because the command may have ended its node, as
+        // a failpoint does.
         let is_unexplained = || {
-            before.is_some()
+            faults_before.is_some()
                 && self.cluster.await_poll(node, Instant::now())
-                && self.calm(node) == before
+                && self.fault_count_if_calm(node) == faults_before
         };
         match task {
             Task::Ready => drop(self.state.lock().unready.insert(node, message.clone())),
@@ -112,7 +116,7 @@ impl Tasks {
     }
 
     /// Returns the number of faults so far if `node` is serving and at most one fault is active.
-    fn calm(&self, node: Node) -> Option<u64> {
+    fn fault_count_if_calm(&self, node: Node) -> Option<u64> {
         let state = self.state.lock();
         (state.active.len() <= 1 && self.cluster.view(node).is_some()).then_some(state.started)
     }
@@ -140,6 +144,7 @@ impl Tasks {
         status.unwrap_or_else(|reason| Some(Err(reason)))
     }
 
+    /// Runs `work` on a thread in the network namespace of `node`, and waits for its result.
     fn inside<T: Send + 'static>(
         &self,
         node: Node,

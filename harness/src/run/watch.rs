@@ -14,20 +14,20 @@ use tokio::sync::SetOnce;
 /// The description of the first definite violation, which tasks can wait for.
 pub(crate) type FirstViolation = Arc<SetOnce<String>>;
 
-/// Starts a thread that feeds events to `watch`, and returns the sender for those events. The
+/// Starts a thread that feeds events to `monitor`, and returns the sender for those events. The
 /// thread exits at the first error or violation that is not `known`, or when the sender is dropped.
 ///
 /// # Errors
 /// If the thread cannot be started.
 pub(super) fn watch(
-    mut watch: Box<dyn Monitor>,
+    mut monitor: Box<dyn Monitor>,
     known: Vec<KnownEntry>,
     live: Arc<Live>,
     first_violation: FirstViolation,
 ) -> io::Result<Sender<Event>> {
     let (sender, events) = channel();
     let check_all = move || {
-        let mut results = events.iter().map(|event| watch.observe(&event));
+        let mut results = events.iter().map(|event| monitor.observe(&event));
         let new_violation = |result: Result<Option<Finding>, _>| {
             let new = result.map(|found| found.filter(|finding| !may_be_known(finding, &known)));
             new.transpose()
@@ -57,8 +57,10 @@ fn may_be_known(finding: &Finding, known: &[KnownEntry]) -> bool {
     finding.anomalies.iter().all(|anomaly| {
         let kind = AnomalyKind::named(&anomaly.kind);
         let may_cover = |entry: &KnownEntry| {
-            let is_own = |workload| entry.workload.is_empty() || entry.workload.contains(workload);
-            finding.workload.as_ref().is_none_or(is_own) && may_turn_out_to_be(&kind, &entry.kind)
+            let applies_to =
+                |workload| entry.workload.is_empty() || entry.workload.contains(workload);
+            finding.workload.as_ref().is_none_or(applies_to)
+                && may_turn_out_to_be(&kind, &entry.kind)
         };
         known.iter().any(may_cover)
     })
@@ -66,9 +68,10 @@ fn may_be_known(finding: &Finding, known: &[KnownEntry]) -> bool {
 
 /// Returns true if an anomaly that a monitor calls `reported` may be `known` in the verdict.
 fn may_turn_out_to_be(reported: &AnomalyKind, known: &AnomalyKind) -> bool {
-    let is_write = |kind: &AnomalyKind| kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite;
+    let is_write_anomaly =
+        |kind: &AnomalyKind| kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite;
     reported == known
         || side_effects(known).contains(reported)
         // Any other anomaly can be a consequence of a lost or duplicated write.
-        || is_write(known) && !is_write(reported)
+        || is_write_anomaly(known) && !is_write_anomaly(reported)
 }

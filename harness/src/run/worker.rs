@@ -219,20 +219,24 @@ impl ClientSession {
         let deadline = self.context.deadline(request);
         let mut client = self.client_for(request).await?;
         self.record(request, clock.now(), phase, self.node, None);
-        let grace = TAKEN_GRACE * request.takes_one().into();
+        let grace = if request.takes_one() {
+            TAKEN_GRACE
+        } else {
+            Duration::ZERO
+        };
         let wait = self.context.within_limit(deadline + grace);
         let reply = timeout(wait, client.invoke_request(request)).await;
-        let at = clock.now();
+        let completed_at = clock.now();
         let responder = reply.as_ref().ok().and_then(|_| client.answered_by());
         let responder = responder
             .map(|ip| self.context.node_index(ip))
             .transpose()?;
-        let late = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
+        let timed_out = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
         let is_read = self.context.kinds.kind(request.f, &request.value) == Kind::Read;
-        let reply = reply.unwrap_or_else(late).harmless_if(is_read);
+        let reply = reply.unwrap_or_else(timed_out).harmless_if(is_read);
         self.record(
             request,
-            at,
+            completed_at,
             phase,
             responder.unwrap_or(self.node),
             Some(&reply),
@@ -253,6 +257,7 @@ impl ClientSession {
         Ok(reply.outcome)
     }
 
+    /// Records the completion of `request`, or its invocation if there is no `reply`.
     fn record(
         &self,
         request: &Request,

@@ -29,7 +29,7 @@ pub(super) fn last_lines(path: &Path, lines_max: usize) -> String {
 /// Returns the last `lines_max` lines of `bytes`, truncating long ones. `is_cut` is true if `bytes`
 /// does not start at the beginning of the log.
 fn excerpt(bytes: &[u8], is_cut: bool, lines_max: usize) -> String {
-    // The cut may fall inside a UTF-8 sequence.
+    // The cut may fall inside a UTF-8 sequence, which has up to three continuation bytes.
     let is_continuation = |byte: &&u8| is_cut && **byte & 0xc0 == 0x80;
     let from = bytes.iter().take(3).take_while(is_continuation).count();
     let text = String::from_utf8_lossy(&bytes[from..]);

@@ -76,7 +76,7 @@ impl NodeLogs {
                     let marks = recorded.entry(node).or_default();
                     // A node may truncate its output.
                     while marks
-                        .pop_if(|last| last.0 > time || last.1 >= bytes)
+                        .pop_if(|&mut (old_time, old_bytes)| old_time > time || old_bytes >= bytes)
                         .is_some()
                     {}
                     marks.push((time, bytes));
@@ -88,10 +88,12 @@ impl NodeLogs {
                 continue;
             };
             let mut marks = recorded.remove(&node).unwrap_or_default();
-            let before = marks.partition_point(|mark| mark.1 < length);
-            let last = marks.get(before).or(marks.last()).map(|mark| mark.0);
-            marks.truncate(before);
-            marks.push((last.unwrap_or_default(), length));
+            // Make the marks end at the file's actual length, which may differ from the recorded
+            // one.
+            let shorter_marks = marks.partition_point(|mark| mark.1 < length);
+            let end_time = marks.get(shorter_marks).or(marks.last()).map(|mark| mark.0);
+            marks.truncate(shorter_marks);
+            marks.push((end_time.unwrap_or_default(), length));
             logs.marks.insert(node, marks);
         }
         logs
@@ -177,11 +179,11 @@ impl NodeLogs {
 
 /// Returns the positions of the bytes that arrived `during` an interval.
 fn offsets(marks: &[(Time, u64)], during: &Range<Time>) -> Range<u64> {
-    let before = |time| {
+    let length_before = |time| {
         let earlier = &marks[..marks.partition_point(|mark| mark.0 < time)];
         earlier.last().map_or(0, |mark| mark.1)
     };
-    before(during.start)..before(during.end.max(during.start))
+    length_before(during.start)..length_before(during.end.max(during.start))
 }
 
 /// Passes the end and the text of each line of `log` that ends in `range` to `visit`, until it
@@ -195,11 +197,11 @@ fn read_lines(
         return Ok(());
     }
     // The first line may have begun earlier.
-    let back = range.start.min(LINE_BYTES_MAX);
-    let mut line = vec![0; usize::try_from(back).unwrap_or_default()];
-    log.read_exact_at(&mut line, range.start - back)?;
-    let begun = line.iter().rev().take_while(|byte| **byte != b'\n').count();
-    let mut end = log.seek(SeekFrom::Start(range.start - begun as u64))?;
+    let lookback = range.start.min(LINE_BYTES_MAX);
+    let mut line = vec![0; usize::try_from(lookback).unwrap_or_default()];
+    log.read_exact_at(&mut line, range.start - lookback)?;
+    let earlier_bytes = line.iter().rev().take_while(|byte| **byte != b'\n').count();
+    let mut end = log.seek(SeekFrom::Start(range.start - earlier_bytes as u64))?;
     let is_end_of_log = range.end >= log.metadata()?.len();
     let mut reader = BufReader::new(log.take(range.end - end));
     while end < range.end {
@@ -209,13 +211,14 @@ fn read_lines(
             .read_until(b'\n', &mut line)?;
         let mut is_complete = line.ends_with(b"\n");
         if !is_complete {
+            // The line is too long, or `range` ends inside it. Its last byte tells which.
             count += reader.skip_until(b'\n')?;
-            let mut last = [0];
+            let mut last_byte = [0];
             reader
                 .get_ref()
                 .get_ref()
-                .read_exact_at(&mut last, (end + count as u64).max(1) - 1)?;
-            is_complete = last == *b"\n" || is_end_of_log;
+                .read_exact_at(&mut last_byte, (end + count as u64).max(1) - 1)?;
+            is_complete = last_byte == *b"\n" || is_end_of_log;
         }
         end += count as u64;
         let mut text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();

@@ -92,8 +92,8 @@ impl Digest {
     }
 }
 
-/// Returns the length and the CRC-32 of a regular file. Every run reads servers of hundreds of
-/// megabytes, for which a cryptographic hash would take seconds.
+/// Returns the length of a regular file in the upper 32 bits, and its CRC-32 in the lower. Every
+/// run reads hundreds of megabytes, for which a cryptographic hash would take seconds.
 ///
 /// # Errors
 /// If the file cannot be read, or is not a regular file.

@@ -199,11 +199,8 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
     let mut declared = BTreeSet::new();
     for (name, mut value) in mapping("services", all)? {
         let key = format!("services.{name}");
-        if name.is_empty()
-            || !name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-        {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if name.is_empty() || !name.chars().all(is_allowed) {
             let problem = "must consist of letters, digits, `-`, `_` and `.`";
             return Err(format!("services: the name {} {problem}", quote(name)));
         }

@@ -86,17 +86,22 @@ impl Runner<'_> {
             let faults = self.record.faults.clone();
             let topology = self.plan.topology();
             let nodes = topology.members(Some(topology.admin_group()));
-            let all = Node::first(self.plan.processes());
-            let all = all.filter(move |node| topology.contains(topology.admin_group(), *node));
-            let statuses = move || all.filter_map(|node| admin.standing(node).ok()).collect();
+            let with_spares = Node::first(self.plan.processes())
+                .filter(move |node| topology.contains(topology.admin_group(), *node));
+            let statuses = move || {
+                with_spares
+                    .filter_map(|node| admin.standing(node).ok())
+                    .collect()
+            };
             let doubt = spawn_blocking(move || member_doubt(&faults, &nodes, statuses));
             self.record.member_doubt = doubt.await?;
         }
         Ok(())
     }
 
-    /// Waits until every node and group serves, or until the bound has passed on the clock for
-    /// deadlines. The probe gets the full bound even if the last heal was long ago.
+    /// Waits until every node and group serves, or until the recovery bound has passed, which takes
+    /// longer on an overloaded machine. The probe gets the full bound even if the last heal was
+    /// long ago.
     async fn await_recovery(&mut self) -> Result<(), RunError> {
         let clock = self.load_monitor.clock.clone();
         let bound = self.plan.phases.recovery_bound.0;
@@ -172,13 +177,13 @@ impl Runner<'_> {
         let clock = self.load_monitor.clock.clone();
         let workload = self.setting.workload.clone();
         let probes = self.probes.clone();
-        self.on_every_node(move |mut session, has_died| {
+        self.on_every_node(move |mut session, is_futile| {
             let clock = clock.clone();
             let workload = workload.clone();
             let probes = probes.clone();
             async move {
                 let probe = || workload.probes(next_probe(&probes));
-                let should_give_up = || has_died() || deadline.has_passed(&clock);
+                let should_give_up = || is_futile() || deadline.has_passed(&clock);
                 let served =
                     probe_until_served(&mut session, probe, clock.real, should_give_up).await;
                 (session, served)
@@ -190,6 +195,7 @@ impl Runner<'_> {
     /// Sends the workload's final reads to every node, then the cleanup requests that the workers
     /// left, such as lock releases.
     pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
+        // The timer starts here, so the wait for convergence counts toward the settle time.
         let settled = sleep(self.setting.parts.target.times().settle);
         let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
         if self.plan.checks.guarantees.needs_convergence() {
@@ -203,14 +209,14 @@ impl Runner<'_> {
         let silence_max = self.plan.phases.recovery_bound.0;
         let clock = self.load_monitor.clock.clone();
         let deadline = Deadline::new(clock.now_ns(), silence_max + self.plan.phases.time.0);
-        let is_done = self.on_every_node(move |mut session, has_died| {
+        let is_done = self.on_every_node(move |mut session, is_futile| {
             let reads = reads.clone();
             let cleanup = cleanup.clone();
             let clock = clock.clone();
             async move {
-                let should_give_up = |served: Instant| {
-                    has_died()
-                        || clock.is_overdue(served, silence_max)
+                let should_give_up = |last_success: Instant| {
+                    is_futile()
+                        || clock.is_overdue(last_success, silence_max)
                         || deadline.has_passed(&clock)
                 };
                 let next_cleanup = || cleanup.lock().pop_front();
@@ -219,7 +225,7 @@ impl Runner<'_> {
                 while let Ok(true) = done
                     && let Some(requests) = next_cleanup()
                 {
-                    done = settle(&mut session, &requests, should_give_up).await;
+                    done = send_cleanup(&mut session, &requests, should_give_up).await;
                 }
                 (session, done)
             }
@@ -251,9 +257,9 @@ impl Runner<'_> {
     }
 
     /// Runs `work` concurrently on the probe session of every node, and returns the results in node
-    /// order. The second argument of `work` reports whether the node has exited, or so many
-    /// others that it cannot serve, or the run's limit has come. Nodes are not restarted after the
-    /// last heal.
+    /// order. The second argument of `work` reports whether further requests are futile: the node
+    /// has exited, too few others remain, or the run's time limit is reached. Nodes are not
+    /// restarted after the last heal.
     pub(super) async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,
@@ -268,9 +274,9 @@ impl Runner<'_> {
                 let processes = processes.clone();
                 let cluster = self.cluster.clone();
                 let is_out_of_time = self.setting.is_out_of_time();
-                let has_died =
+                let is_futile =
                     move || processes.has_died(node) || cluster.is_dead() || is_out_of_time();
-                tokio::spawn(work(session, Box::new(has_died)))
+                tokio::spawn(work(session, Box::new(is_futile)))
             })
             .collect();
         let mut results = Vec::new();
@@ -294,13 +300,13 @@ async fn probe_until_served(
     clock: RunClock,
     should_give_up: impl Fn() -> bool,
 ) -> Result<Option<Time>, ClientError> {
-    let mut written = false;
+    let mut has_written = false;
     while !should_give_up() {
         let [write, read] = probe();
-        let op = if written { read } else { write };
+        let op = if has_written { read } else { write };
         match session.invoke(&op, RunPhase::Recovery).await? {
-            Outcome::Ok(_) if written => return Ok(Some(clock.now())),
-            Outcome::Ok(_) => written = true,
+            Outcome::Ok(_) if has_written => return Ok(Some(clock.now())),
+            Outcome::Ok(_) => has_written = true,
             Outcome::Fail(_) | Outcome::Info(_) => sleep(PROBE_RETRY_DELAY).await,
         }
     }
@@ -316,16 +322,16 @@ async fn read_all(
     phase: RunPhase,
     should_give_up: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
-    let mut served = Instant::now();
+    let mut last_success = Instant::now();
     let mut pending: VecDeque<&Request> = reads.iter().collect();
     while let Some(read) = pending.pop_front() {
         if session.invoke(read, phase).await?.ok().is_some() {
-            served = Instant::now();
+            last_success = Instant::now();
             continue;
         }
         pending.push_back(read);
         sleep(FINAL_READ_RETRY_DELAY).await;
-        if should_give_up(served) {
+        if should_give_up(last_success) {
             return Ok(false);
         }
     }
@@ -338,7 +344,7 @@ const RELEASES_MAX: usize = 20;
 /// Sends a worker's cleanup `requests` until `should_give_up` returns true for the time of the last
 /// response. Returns true if all were sent. Each is sent once, because a rejection is a valid
 /// result, except that a failed lock release is retried.
-async fn settle(
+async fn send_cleanup(
     session: &mut ClientSession,
     requests: &[Request],
     should_give_up: impl Fn(Instant) -> bool,

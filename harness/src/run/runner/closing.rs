@@ -63,10 +63,11 @@ impl Runner<'_> {
         !is_late && !self.setting.interrupt.is_requested()
     }
 
-    /// Repeats the recovery probe after the faults `reports`. The first probe stays on record, and
-    /// the faults stay off it, unless they matter for the verdict.
+    /// Repeats the recovery probe after the closing steps, whose faults are `reports`. If it
+    /// passes, the record of the first probe is restored. It then gains these faults only if the
+    /// guarantees have a loss window.
     async fn recover_again(&mut self, reports: Vec<FaultReport>) -> Result<(), RunError> {
-        let first = self.record.clone();
+        let record_before = self.record.clone();
         let active = self.deployed.active_faults();
         if has_remaining_fault(&reports, &active) {
             let unhealed = Unhealed::new(&reports, active);
@@ -81,9 +82,9 @@ impl Runner<'_> {
             || record.served.contains(&None)
             || !record.stalled_groups.is_empty();
         if !has_failed {
-            let second = std::mem::replace(&mut self.record, first);
+            let record_after = std::mem::replace(&mut self.record, record_before);
             if self.plan.checks.guarantees.loss_window.is_some() {
-                self.record.faults = second.faults;
+                self.record.faults = record_after.faults;
             }
         }
         Ok(())
@@ -123,16 +124,17 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Waits for the election timeout until new polls show that exactly one of `members` leads.
+    /// Waits until new polls show that exactly one of `members` leads, and returns it. After the
+    /// election timeout, returns any of them that claims to lead.
     async fn await_leader(&self, members: &[Node]) -> Option<Node> {
         let since = Instant::now();
         let until = since + self.plan.election_timeout();
         loop {
             let mut leaders = self.cluster.leaders();
             leaders.retain(|node| members.contains(node));
-            if leaders.len() == 1 && self.cluster.is_from_after(since.into_std())
-                || Instant::now() >= until
-            {
+            let has_sole_leader =
+                leaders.len() == 1 && self.cluster.is_from_after(since.into_std());
+            if has_sole_leader || Instant::now() >= until {
                 return leaders.first().copied();
             }
             sleep(POLL_INTERVAL).await;

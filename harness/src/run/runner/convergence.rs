@@ -42,13 +42,13 @@ impl Runner<'_> {
         let clock = self.load_monitor.clock.clone();
         let bound = self.plan.phases.recovery_bound.0;
         let deadline = Deadline::new(clock.now_ns(), bound + self.plan.phases.time.0);
-        let mut progress = Instant::now();
+        let mut last_progress = Instant::now();
         loop {
-            let results = self.on_every_node(|mut session, has_died| {
+            let results = self.on_every_node(|mut session, is_futile| {
                 let reads = pending.clone();
                 let clock = clock.clone();
                 let index = usize::from(session.node().0) - 1;
-                let is_asked = serving.get(index) == Some(&true) && !has_died();
+                let is_asked = serving.get(index) == Some(&true) && !is_futile();
                 async move {
                     if !is_asked {
                         return (session, Ok(None));
@@ -62,10 +62,10 @@ impl Runner<'_> {
             let differing = (0..pending.len()).filter(|index| !agree(&results, *index));
             let differing = Vec::from_iter(differing.map(|index| pending[index].clone()));
             if differing.len() < pending.len() {
-                progress = Instant::now();
+                last_progress = Instant::now();
             }
             pending = Arc::new(differing);
-            let is_stuck = clock.is_overdue(progress, bound);
+            let is_stuck = clock.is_overdue(last_progress, bound);
             let is_late = deadline.has_passed(&clock) || self.setting.is_out_of_time()();
             if pending.is_empty() || is_stuck || is_late {
                 break;
@@ -107,7 +107,8 @@ async fn read_until_failure(
 
 /// Returns true if every node that was asked gave the same result for the read number `index`.
 fn agree(results: &[Results], index: usize) -> bool {
-    let mut each = results.iter().flatten().map(|results| results.get(index));
-    each.next()
-        .is_none_or(|first| first.is_some() && each.all(|other| other == first))
+    let mut answers = results.iter().flatten().map(|results| results.get(index));
+    answers
+        .next()
+        .is_none_or(|first| first.is_some() && answers.all(|other| other == first))
 }

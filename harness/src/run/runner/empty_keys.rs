@@ -43,9 +43,9 @@ impl Runner<'_> {
             };
             let workload = &self.setting.workload;
             if !is_blank(&read, &result) && !workload.allows(&mut Value::Null, &read, &result) {
-                // A dequeued element now exists nowhere else.
-                let most = if read.is_read() { 80 } else { usize::MAX };
-                let shown: String = result.to_string().chars().take(most).collect();
+                // A dequeued element now exists nowhere else, so it is shown in full.
+                let chars_max = if read.is_read() { 80 } else { usize::MAX };
+                let shown: String = result.to_string().chars().take(chars_max).collect();
                 return Err(RunError::Declaration(format!(
                     "the run's keys are not empty: `{read}` returned {shown} before the first \
                      write; the client must put {{prefix}} before every key, table and queue name"
@@ -80,6 +80,7 @@ fn is_blank(read: &Request, result: &Value) -> bool {
         value.is_null() || *value == 0 || value.as_array().is_some_and(Vec::is_empty)
     };
     match result.as_array() {
+        // Each step is `[function, key, value]`.
         Some(steps) if read.f == "txn" => steps.iter().all(|step| is_absent(&step[2])),
         _ => is_absent(result),
     }

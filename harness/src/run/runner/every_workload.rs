@@ -1,4 +1,5 @@
-//! Gives the checks of every workload of a mix something to examine, which no episode guarantees.
+//! Extends the warm-up until each workload of a mix has enough operations to be checked. The
+//! episodes that follow do not guarantee that.
 
 use super::Runner;
 use crate::finding::details;
@@ -9,10 +10,10 @@ use ordeal_workloads::check::{Axis, DEFAULT_BUDGET};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 
-/// The answered writes per workload between two looks at the history.
+/// The answered writes per workload in one round, after which the history is checked.
 const WRITES_PER_WORKLOAD: usize = 15;
-/// The limit on these looks, because more requests do not help a check that needs the final reads.
-const LOOKS_MAX: usize = 5;
+/// The limit on rounds, because more requests do not help a check that needs the final reads.
+const ROUNDS_MAX: usize = 5;
 
 impl Runner<'_> {
     /// Runs the workloads of a mix until their consistency checks are conclusive.
@@ -22,21 +23,21 @@ impl Runner<'_> {
         if !plan.is_paced_by_faults() {
             return;
         }
-        let mut count = plan.clients.mix.iter().flat_map(Mix::parts).count();
-        let mut answers = 0;
-        let use_them = async {
-            for _ in 0..LOOKS_MAX {
-                if count == 0 {
+        let mut pending_workloads = plan.clients.mix.iter().flat_map(Mix::parts).count();
+        let mut answers_wanted = 0;
+        let run_until_conclusive = async {
+            for _ in 0..ROUNDS_MAX {
+                if pending_workloads == 0 {
                     break;
                 }
-                answers += (count * WRITES_PER_WORKLOAD) as u64;
-                traffic.await_answers(answers).await;
+                answers_wanted += (pending_workloads * WRITES_PER_WORKLOAD) as u64;
+                traffic.await_answers(answers_wanted).await;
                 let lacking = inconclusive(&*self.setting.workload, &self.history_so_far());
-                count = lacking.len();
+                pending_workloads = lacking.len();
                 traffic.focus(lacking, false);
             }
         };
-        let _ = tokio::time::timeout(plan.phases.recovery_bound.0, use_them).await;
+        let _ = tokio::time::timeout(plan.phases.recovery_bound.0, run_until_conclusive).await;
         traffic.focus(Vec::new(), false);
         traffic.set_awaited(false);
     }

@@ -14,7 +14,8 @@ impl Runner<'_> {
             }
             let report = self.inject_alone(planned).await?;
             let is_reached = report.effect.is_installed();
-            // A sweep plans more crashes than a first start has points.
+            // A sweep plans more crashes than a first start has crash points, so a crash that was
+            // not reached is recorded only if there is no other.
             if is_reached || self.record.faults.is_empty() {
                 self.record.faults.push(report);
             }
@@ -37,22 +38,21 @@ impl Runner<'_> {
             .faults
             .iter()
             .any(|fault| fault.effect.is_installed());
-        if !has_crashed
-            || !matches!(
-                error,
-                DiedAtStart { .. } | NeverServed { .. } | NotSetUp { .. }
-            )
-        {
+        let is_failed_start = matches!(
+            error,
+            DiedAtStart { .. } | NeverServed { .. } | NotSetUp { .. }
+        );
+        if !has_crashed || !is_failed_start {
             return Err(error);
         }
         let reason = "the cluster did not serve after crashes during its first start";
         self.live.log("warning", reason);
         self.record.interrupted = Some(reason.to_owned());
         let now = self.setting.clock.now();
-        let at = &mut self.record.phases;
-        at.stopped = now;
-        at.healed = now;
-        at.last_heal = now;
+        let phases = &mut self.record.phases;
+        phases.stopped = now;
+        phases.healed = now;
+        phases.last_heal = now;
         self.recover().await
     }
 }

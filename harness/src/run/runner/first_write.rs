@@ -27,9 +27,9 @@ impl Runner<'_> {
         self.start_roles(start).await?;
         self.set_up(start, within).await?;
         self.require_empty_keys(start).await?;
-        let mut last = "no node reported itself as leader".to_owned();
+        let mut last_failure = "no node reported itself as leader".to_owned();
         if self.plan.capabilities().has_client_programs {
-            last += "; the client's stderr is in clients.log";
+            last_failure += "; the client's stderr is in clients.log";
         }
         let has_one_leader = self.cluster.reports_leader() && self.plan.topology().roles.len() == 1;
         for attempt in 0.. {
@@ -37,14 +37,14 @@ impl Runner<'_> {
             if self.is_start_overdue(start) {
                 break;
             }
-            let leader = if has_one_leader {
+            let recipient = if has_one_leader {
                 self.cluster
                     .leader()
                     .map(|(leader, _)| leader % self.probers.len())
             } else {
                 Some(attempt % self.probers.len())
             };
-            let Some(node) = leader else {
+            let Some(node) = recipient else {
                 sleep(RETRY_DELAY).await;
                 continue;
             };
@@ -57,11 +57,15 @@ impl Runner<'_> {
             };
             let number = u16::try_from(node + 1).expect("nodes have 16-bit numbers");
             let name = self.plan.node_names().of(Node(number));
-            last = format!("{write} failed on {name}: {}", error.0);
+            last_failure = format!("{write} failed on {name}: {}", error.0);
             sleep(RETRY_DELAY).await;
         }
         let logs = self.logs();
-        Err(RunError::NeverServed { within, last, logs })
+        Err(RunError::NeverServed {
+            within,
+            last: last_failure,
+            logs,
+        })
     }
 
     /// Waits until every node answers status polls and has acknowledged a write, so that faults hit
@@ -82,7 +86,7 @@ impl Runner<'_> {
         let count = self.plan.cluster.nodes;
         let joined = self.on_every_node(move |mut session, _| {
             let nodes = nodes.clone();
-            let has_died = move || Node::first(count).any(|node| nodes.has_died(node));
+            let has_any_died = move || Node::first(count).any(|node| nodes.has_died(node));
             let workload = workload.clone();
             let probes = probes.clone();
             let cluster = cluster.clone();
@@ -91,7 +95,9 @@ impl Runner<'_> {
             async move {
                 let mut joined = Ok(false);
                 while matches!(joined, Ok(false))
-                    && !(has_died() || interrupt.is_requested() || clock.is_overdue(start, timeout))
+                    && !(has_any_died()
+                        || interrupt.is_requested()
+                        || clock.is_overdue(start, timeout))
                 {
                     if cluster.view(session.node()).is_some() {
                         let [write, _] = workload.probes(next_probe(&probes));
@@ -120,12 +126,16 @@ impl Runner<'_> {
         let deadline = self.plan.clients.op_timeout.0;
         for node in self.context.nodes[..self.probers.len()].iter().cycle() {
             self.check_startup()?;
-            let Err(last) = target.set_up(*node, deadline).await else {
+            let Err(last_failure) = target.set_up(*node, deadline).await else {
                 break;
             };
             if self.is_start_overdue(start) {
                 let logs = self.logs();
-                return Err(RunError::NotSetUp { within, last, logs });
+                return Err(RunError::NotSetUp {
+                    within,
+                    last: last_failure,
+                    logs,
+                });
             }
             sleep(SETUP_RETRY_DELAY).await;
         }
@@ -138,6 +148,7 @@ impl Runner<'_> {
         Deadline::new(start.0, timeout).has_passed(&self.load_monitor.clock)
     }
 
+    /// Returns the directory of the nodes' logs, for error messages.
     pub(super) fn logs(&self) -> String {
         self.setting.directory.file("nodes").display().to_string()
     }

@@ -50,8 +50,8 @@ impl Runner<'_> {
         }
         // Faults would only obscure a crash that needed none.
         let mut crashes = self.deployed.deaths().into_iter();
-        if let Some(first) = crashes.find(|crash| !self.cluster.revival.is_known(&crash.death)) {
-            let reason = format!("{} crashed during the warm-up", first.death.node);
+        if let Some(crash) = crashes.find(|crash| !self.cluster.revival.is_known(&crash.death)) {
+            let reason = format!("{} crashed during the warm-up", crash.death.node);
             drop(self.setting.violation.set(reason));
         }
         // A real cluster's installation is durable long before its first crash.
@@ -73,9 +73,9 @@ impl Runner<'_> {
             let [ok, fail, info] = counters.read();
             let was_waiting = counters.in_flight() > 0;
             sleep(WARM_UP_STALL).await;
-            let now = counters.read();
-            let has_tried = was_waiting || now != [ok, fail, info];
-            if has_tried && now[0] == ok {
+            let [ok_after, fail_after, info_after] = counters.read();
+            let has_tried = was_waiting || fail_after != fail || info_after != info;
+            if has_tried && ok_after == ok {
                 let warning = format!(
                     "no operation has succeeded for {WARM_UP_STALL:?} of the warm-up, before any \
                      fault; see the nodes' logs"
@@ -266,8 +266,8 @@ fn last_heal(records: &[FaultReport], now: Time) -> Option<Time> {
     let ends = records.iter().filter_map(|record| {
         let (_, to) = record.window_ns?;
         let backoff_ns = backoff_ms(record).unwrap_or(0) * 1_000_000;
-        let awake_ns = record.backward_step_end_ns().unwrap_or(0).min(now.0);
-        Some(Time(to.saturating_add(backoff_ns).max(awake_ns)))
+        let step_end_ns = record.backward_step_end_ns().unwrap_or(0).min(now.0);
+        Some(Time(to.saturating_add(backoff_ns).max(step_end_ns)))
     });
     ends.max()
 }

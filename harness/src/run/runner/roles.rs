@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl Runner<'_> {
-    /// Starts each role once those that it comes after are bootstrapped, and then bootstraps the
+    /// Starts each role once the roles in its `after` are bootstrapped, and then bootstraps the
     /// cluster. The startup timeout runs from `start`.
     pub(super) async fn start_roles(&self, start: Time) -> Result<(), RunError> {
         let topology = self.plan.topology();
@@ -34,16 +34,18 @@ impl Runner<'_> {
             (role.name.clone(), members.collect::<Vec<Node>>())
         });
         let mut waiting: Vec<(String, Vec<Node>)> = roles.collect();
-        let after = |members: &[Node]| nodes.lifecycle(members[0]).after;
+        let predecessors = |members: &[Node]| nodes.lifecycle(members[0]).after;
         let awaited: BTreeSet<String> = waiting
             .iter()
-            .flat_map(|(_, members)| after(members))
+            .flat_map(|(_, members)| predecessors(members))
             .collect();
         let mut started = Vec::new();
-        let mut done = BTreeSet::new();
+        let mut bootstrapped = BTreeSet::new();
         loop {
             let can_start = |(_, members): &mut (_, Vec<Node>)| {
-                after(members).iter().all(|role| done.contains(role))
+                predecessors(members)
+                    .iter()
+                    .all(|role| bootstrapped.contains(role))
             };
             for (name, members) in waiting.extract_if(.., can_start) {
                 self.start_members(&members)?;
@@ -57,22 +59,24 @@ impl Runner<'_> {
                 Task::BootstrapRole(0),
                 Task::BootstrapCluster(0),
             ];
-            let is_awaited = |(name, members): &(String, Vec<Node>)| {
+            let must_become_ready = |(name, members): &(String, Vec<Node>)| {
                 awaited.contains(name)
                     || nodes.lifecycle(members[0]).starts_in_order
                     || steps.iter().any(|step| nodes.tasks.has(members[0], step))
             };
-            let index = match started.iter().position(|role| !is_awaited(role)) {
+            // Each round completes one role, preferably one that needs no waiting.
+            let index = match started.iter().position(|role| !must_become_ready(role)) {
                 Some(index) => index,
                 None => {
                     let index = self.await_any_ready(&started, start).await?;
-                    self.bootstrap(started[index].1[0], Task::BootstrapRole, start)
+                    let (_, members) = &started[index];
+                    self.bootstrap(members[0], Task::BootstrapRole, start)
                         .await?;
                     index
                 }
             };
             let (name, _) = started.remove(index);
-            done.insert(name);
+            bootstrapped.insert(name);
         }
         self.bootstrap(Node(1), Task::BootstrapCluster, start).await
     }
@@ -176,18 +180,22 @@ impl Runner<'_> {
                 lacks_leader,
             })
         };
+        let is_covered_by_probes =
+            topology.roles.len() <= 1 && self.plan.capabilities().has_history;
         let mut groups = topology.groups();
-        groups.retain(|_| topology.roles.len() > 1 || !self.plan.capabilities().has_history);
+        if is_covered_by_probes {
+            groups.clear();
+        }
         loop {
-            let found: Vec<StalledGroup> =
+            let stalls: Vec<StalledGroup> =
                 groups.iter().filter_map(|group| stalled(group)).collect();
-            groups.retain(|group| found.iter().any(|stall| stall.group == *group));
+            groups.retain(|group| stalls.iter().any(|stall| stall.group == *group));
             let has_died = |node: &Node| self.deployed.nodes.has_died(*node);
-            let is_final = |stall: &StalledGroup| stall.silent.iter().any(has_died);
+            let is_permanent = |stall: &StalledGroup| stall.silent.iter().any(has_died);
             let is_late =
                 deadline.has_passed(&self.load_monitor.clock) || self.setting.is_out_of_time()();
-            if found.iter().all(is_final) || self.cluster.is_dead() || is_late {
-                return found;
+            if stalls.iter().all(is_permanent) || self.cluster.is_dead() || is_late {
+                return stalls;
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -48,25 +48,25 @@ impl Runner<'_> {
         let programs = setting.parts.programs.clone();
         let log = setting.directory.file("commands.log");
         let mut composer = Composer::new(template, programs, self.stream.clone(), log);
-        let failed = async {
+        let startup_failure = async {
             while self.check_startup().is_ok() {
                 sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
             result = composer.run_one(&[CommandKind::First], timeout) => {
-                result.map_err(|error| failure(&error))?;
+                result.map_err(|error| command_error(&error))?;
             }
-            () = failed => {}
+            () = startup_failure => {}
         }
         self.check_startup()?;
         self.warm_up().await?;
         let parallel = usize::try_from(self.plan.clients.concurrency).unwrap_or(usize::MAX);
         let drivers = tokio::spawn(composer.drive(parallel, self.control.stop.clone()));
-        let driven = self.main_phase().await;
+        let main_result = self.main_phase().await;
         self.control.stop.cancel();
-        let mut composer = drivers.await?.map_err(|error| failure(&error))?;
-        driven?;
+        let mut composer = drivers.await?.map_err(|error| command_error(&error))?;
+        main_result?;
         self.recover().await?;
         self.live.phase("final commands");
         let record = &self.record;
@@ -83,7 +83,7 @@ impl Runner<'_> {
         composer
             .finish(Duration::ZERO)
             .await
-            .map_err(|error| failure(&error))
+            .map_err(|error| command_error(&error))
     }
 
     /// Starts the roles, and waits until all `containers` run and one has sent `setup_complete`.
@@ -116,13 +116,13 @@ impl Runner<'_> {
         commands: impl Future<Output = io::Result<()>>,
     ) -> Result<(), RunError> {
         tokio::select! {
-            result = commands => result.map_err(|error| failure(&error)),
+            result = commands => result.map_err(|error| command_error(&error)),
             () = self.setting.interrupt.requested() => Ok(()),
         }
     }
 }
 
-fn failure(error: &io::Error) -> RunError {
+fn command_error(error: &io::Error) -> RunError {
     RunError::Client(crate::target::ClientError::new(format!(
         "cannot run a test command: {error}"
     )))

@@ -168,6 +168,7 @@ impl Drop for Attachment {
     }
 }
 
+/// Blocks until no other run uses `nodes`, and reserves them.
 fn reserve(
     nodes: &[SocketAddr],
     setting: &RunSetting,
@@ -179,7 +180,8 @@ fn reserve(
         if let Some(reservation) = Reservation::try_new(nodes).map_err(failed)? {
             return Ok(reservation);
         }
-        if !std::mem::replace(&mut has_waited, true) {
+        if !has_waited {
+            has_waited = true;
             live.log("waiting", "another run is using these nodes");
         }
         std::thread::sleep(RESERVE_INTERVAL);

@@ -62,7 +62,7 @@ impl Site for LocalSite {
         watchers: Watchers,
     ) -> Result<Box<dyn Deployment>, RunError> {
         let nodes = plan.processes();
-        let kind = self.disks;
+        let disk_kind = self.disks;
         let directory = setting.directory.clone();
         // Without clock faults, no code is injected into the nodes.
         let clocks = || Arc::new(VdsoClocks::new(Node::first(nodes)));
@@ -75,7 +75,7 @@ impl Site for LocalSite {
                 .create(sandbox, nodes, plan.backends.tcp_backoff)?
                 .into(),
             Isolation::Unprivileged(mark) => {
-                let seccomp = kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
+                let seccomp = disk_kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
                 let seccomp = seccomp.transpose()?;
                 disks = seccomp.clone().map(|seccomp| seccomp as Arc<dyn Disks>);
                 let created = create_relay(*mark, nodes, seccomp, clocks.clone())?;
@@ -87,7 +87,7 @@ impl Site for LocalSite {
         let mut commands = commands(plan, setting, &addresses)?;
         if let Isolation::Namespaces(sandbox, _) = &self.isolation {
             let create = |kind: DiskKind| kind.create(plan, sandbox, &directory, clocks.clone());
-            (disks, prepare) = kind.map(create).transpose()?.unzip();
+            (disks, prepare) = disk_kind.map(create).transpose()?.unzip();
         } else {
             for (command, ip) in commands.values_mut().zip(addresses) {
                 check_port(setting.parts.driver.address(ip)).map_err(RunError::Unfit)?;
@@ -104,7 +104,7 @@ impl Site for LocalSite {
                 .as_ref()
                 .and_then(|relay| relay.denial())
                 .or(exit.panic);
-            if let Some(full) = disk_full_error(&exit, kind, &directory) {
+            if let Some(full) = disk_full_error(&exit, disk_kind, &directory) {
                 directory.alarm().raise(full);
             }
             (watchers.on_exit)(exit);
@@ -112,7 +112,7 @@ impl Site for LocalSite {
         let processes = Processes::with_options(&*network, commands, on_exit, &options);
         let processes = processes.with_machines(machines);
         Ok(Box::new(LocalMachines {
-            facts: facts(plan, &*network, kind),
+            facts: facts(plan, &*network, disk_kind),
             processes: Arc::new(processes),
             network,
             disks,

@@ -120,6 +120,7 @@ impl Site for ProvidedSite {
     }
 }
 
+/// A target whose declarations come from `planned`, and whose nodes and clients from `provided`.
 struct ProvidedParts {
     planned: Parts,
     provided: Parts,

@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 
 /// The interval at which conditions are checked.
 const TICK: Duration = Duration::from_millis(10);
-/// The time that counts as one answered write on a target that drives itself and reports none.
+/// Without a history, no writes are reported. A responsive node is then credited with one answered
+/// write per this interval.
 const SELF_DRIVEN_WRITE: Duration = Duration::from_millis(50);
 
 /// The nodes, the workers and the faults of a run.
@@ -109,7 +110,8 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         observed
     }
 
-    /// Restarts `node` if it has exited because of a fault. Returns false if it has crashed.
+    /// Restarts `node` if it has exited because of a fault. Returns false if it stays down, because
+    /// nothing explains its exit or it cannot start.
     fn revive_node(&self, node: Node) -> bool {
         let InjectionContext {
             nodes,

@@ -86,13 +86,13 @@ impl WorkerPace {
     pub(crate) fn new(plan: &Plan, worker: Worker) -> Self {
         let mean = worker.mean_gap(plan);
         let mut rng = seed::derive(plan.seed, "pace", u64::from(worker.number));
-        let first = mean.mul_f64(rng.random_range(0.0..1.0));
+        let first_gap = mean.mul_f64(rng.random_range(0.0..1.0));
         let now = Instant::now();
         let initial_offset = seed::derive(plan.seed, "bursts", 0).random_range(0.0..1.0);
         WorkerPace {
             rng,
             mean,
-            next: now + first,
+            next: now + first_gap,
             bursts: (now, BURST_INTERVAL.mul_f64(initial_offset)),
             rests: worker.pauses_between_bursts().then_some(now),
             skips: worker.is_reader(),
@@ -110,23 +110,24 @@ impl WorkerPace {
         }
         sleep_until(self.next).await;
         let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
-        let (since, initial_offset) = self.bursts;
+        let (burst_origin, initial_offset) = self.bursts;
         let speedup = match self.rests {
             Some(_) => (ACTIVE + REST).as_secs_f64() / ACTIVE.as_secs_f64(),
             None if self.is_steady => 1.0,
-            None => speedup(self.next.saturating_duration_since(since) + initial_offset),
+            None => speedup(self.next.saturating_duration_since(burst_origin) + initial_offset),
         };
         self.next = (self.next + gap.div_f64(speedup)).max(Instant::now());
         if self.sprints {
             self.next = self
                 .next
-                .min(Instant::now() + until_sprint(since.elapsed() + initial_offset));
+                .min(Instant::now() + until_sprint(burst_origin.elapsed() + initial_offset));
         }
         if let Some(origin) = self.rests {
             self.next += rest(self.next.saturating_duration_since(origin));
         }
     }
 
+    /// Waits for a short gap while the traffic is urgent, and for a long one otherwise.
     async fn turn_in_episode(&mut self, traffic: &Traffic) {
         let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
         let is_reader = self.skips;

@@ -53,11 +53,11 @@ pub(super) fn select<'a>(
         chosen.push((group.ok_or_else(unclear)?, None, None));
     }
     let mut entrances = Entrances::new();
-    for (group, service, port) in chosen {
+    for (group, service, requested_port) in chosen {
         let ports = Ports::of(group, service, all);
         let names = group.services.iter().map(|service| &*service.name);
-        let number = match port.or_else(|| ports.for_clients(request.client_port)) {
-            Some(number) if port.is_some() || !import.has_test_commands => number,
+        let number = match requested_port.or_else(|| ports.for_clients(request.client_port)) {
+            Some(number) if requested_port.is_some() || !import.has_test_commands => number,
             _ if import.has_test_commands || ports.candidates().is_empty() => {
                 let members = group.members();
                 let note =
@@ -73,6 +73,7 @@ pub(super) fn select<'a>(
         entrances.extend(names.zip(ports.corresponding(number).into_iter().map(Some)));
         import.notes.extend(notes(group, &ports, number));
     }
+    // A port that the user gave for a service overrides the one inferred from its group.
     for serves in request.serves.iter().filter(|serves| serves.port.is_some()) {
         if let Some(port) = entrances.get_mut(&*serves.service) {
             *port = serves.port;
@@ -104,14 +105,14 @@ fn front<'a, 'b>(
     all: &[Service],
     usual: Option<u16>,
 ) -> Option<&'b Group<'a>> {
-    let has_usual = |group: &&&Group<'_>| {
+    let has_usual_port = |group: &&&Group<'_>| {
         let is_usual = |candidate: &Candidate| Some(candidate.port.number) == usual;
         Ports::of(group, None, all)
             .candidates()
             .iter()
             .any(is_usual)
     };
-    let matching = Vec::from_iter(servers.iter().filter(has_usual).copied());
+    let matching = Vec::from_iter(servers.iter().filter(has_usual_port).copied());
     let servers = if matching.is_empty() {
         servers
     } else {
@@ -124,8 +125,8 @@ fn front<'a, 'b>(
         let ports = group.services.iter().flat_map(|service| &service.ports);
         ports.map(|port| port.exposure).max()
     };
-    let best = servers.iter().map(|group| exposure(group)).max()?;
-    let is_open = |group: &Group<'_>| exposure(group) == best;
+    let best_exposure = servers.iter().map(|group| exposure(group)).max()?;
+    let is_most_exposed = |group: &Group<'_>| exposure(group) == best_exposure;
     let uses = |a: &Group<'_>, b: &Group<'_>| {
         let mut pairs = a
             .services
@@ -137,28 +138,29 @@ fn front<'a, 'b>(
     let is_back_end = |group: &Group<'_>| {
         servers
             .iter()
-            .any(|other| uses(other, group) && (is_open(other) || other.size() > 1))
+            .any(|other| uses(other, group) && (is_most_exposed(other) || other.size() > 1))
     };
     let fronts = Vec::from_iter(
         servers
             .iter()
-            .filter(|group| is_open(group) && !is_back_end(group)),
+            .filter(|group| is_most_exposed(group) && !is_back_end(group)),
     );
     let [&front] = fronts[..] else {
         return None;
     };
-    let first = front.services[0];
+    // One candidate remains. It is accepted only if no other group is as plausible.
+    let representative = front.services[0];
     let mut others = servers.iter().filter(|group| !std::ptr::eq(**group, front));
-    let is_clear = if is_follower(first) {
+    let is_clear = if is_follower(representative) {
         false
     } else if front.size() > 1 {
         let is_lesser = |group: &Group<'_>| {
-            group.size() <= front.size() && group.services[0].origin != first.origin
+            group.size() <= front.size() && group.services[0].origin != representative.origin
         };
-        others.all(|group| !is_open(group) || is_lesser(group) && uses(front, group))
+        others.all(|group| !is_most_exposed(group) || is_lesser(group) && uses(front, group))
     } else {
-        best == Some(Exposure::Fixed)
-            && !others.any(|group| is_open(group) || is_rival(group, first, all))
+        best_exposure == Some(Exposure::Fixed)
+            && !others.any(|group| is_most_exposed(group) || is_rival(group, representative, all))
     };
     is_clear.then_some(front)
 }
@@ -168,7 +170,7 @@ fn is_follower(service: &Service) -> bool {
 }
 
 /// Returns true if clients may use `group` instead of `front`, the only service with a fixed port.
-/// That may be a web page, an application or a tool next to a cluster.
+/// `front` may be just a web page, an application or a tool next to the real cluster.
 fn is_rival(group: &Group<'_>, front: &Service, all: &[Service]) -> bool {
     let members = || group.services.iter();
     let is_web = front
@@ -215,10 +217,10 @@ fn notes(group: &Group<'_>, ports: &Ports, number: u16) -> Vec<String> {
     for candidate in ports.candidates() {
         let other = candidate.port.number;
         if other != number && !(has_major && is_minor(candidate)) {
-            let passed = describe(group, ports, other);
+            let alternative = describe(group, ports, other);
             let evidence = candidate.evidence();
             notes.push(format!(
-                "passed over: {passed} ({evidence}); --serves {name}:{other} selects that"
+                "passed over: {alternative} ({evidence}); --serves {name}:{other} selects that"
             ));
         } else if other == number && candidate.is_loopback {
             notes.push(format!(

@@ -12,8 +12,8 @@ const SELECTORS: &str = "role roles mode type target kind component services";
 /// Words for the set of nodes to which a node belongs.
 const SETS: &str = "shard cluster replset set group scope";
 /// Words for settings that are expected to differ between replicas.
-const PERSONAL: &str = "zone rack region dc datacenter locality az priority weight heap memory mem \
-    opts log debug verbose ui password user";
+const PER_REPLICA: &str = "zone rack region dc datacenter locality az priority weight heap memory \
+    mem opts log debug verbose ui password user";
 /// Words for settings that identify a node.
 const IDENTITIES: &str = "id name host hostname node addr address dir path file key token uuid";
 
@@ -51,7 +51,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
                 && service.kind == Kind::Server
                 && other.origin == service.origin
         };
-        let mut home = None;
+        let mut matching_group = None;
         let mut reason = None;
         for group in groups
             .iter_mut()
@@ -64,7 +64,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
             };
             reason = group.services.iter().find_map(differs);
             if reason.is_none() {
-                home = Some(group);
+                matching_group = Some(group);
                 break;
             }
         }
@@ -72,7 +72,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
         import
             .notes
             .extend(reason.map(|reason| format!("{reason}, {advice}")));
-        match home {
+        match matching_group {
             Some(group) => group.services.push(service),
             None => groups.push(Group {
                 services: vec![service],
@@ -97,7 +97,7 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
     if let Some(name) = names.find(|name| defines_role(name, [a, b], is_numbered, all)) {
         return Some(format!("the setting {name}"));
     }
-    let needs = |service: &Service| {
+    let needed_images = |service: &Service| {
         let needed = all
             .iter()
             .filter(|other| service.ancestors.contains(&other.name));
@@ -106,11 +106,12 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
         BTreeSet::from_iter(foreign.map(|other| &other.origin))
     };
     let is_ordered = a.ancestors.contains(&b.name) || b.ancestors.contains(&a.name);
-    if needs(a) != needs(b) || is_ordered && !is_numbered && !are_peers(a, b) {
+    let is_layered = is_ordered && !is_numbered && !are_peers(a, b);
+    if needed_images(a) != needed_images(b) || is_layered {
         return Some("their dependencies".to_owned());
     }
-    let circles = circle(a, all).zip(circle(b, all));
-    let is_apart = circles.is_some_and(|(a, b)| a.is_disjoint(&b));
+    let peer_sets = linked_peers(a, all).zip(linked_peers(b, all));
+    let is_apart = peer_sets.is_some_and(|(a, b)| a.is_disjoint(&b));
     is_apart.then(|| "the peers that they name".to_owned())
 }
 
@@ -121,11 +122,11 @@ fn are_peers(a: &Service, b: &Service) -> bool {
     };
     let mut names = a.settings.values.keys().chain(b.settings.values.keys());
     let joins = names.any(|name| has_word(name, JOINING));
-    name_one_set(a, b) || joins && roles(a) == roles(b)
+    name_same_set(a, b) || joins && roles(a) == roles(b)
 }
 
 /// Returns true if two services name the same shard or cluster.
-fn name_one_set(a: &Service, b: &Service) -> bool {
+fn name_same_set(a: &Service, b: &Service) -> bool {
     let mut own = a.settings.values.iter();
     own.any(|(name, value)| names_set(name) && b.settings.values.get(name) == Some(value))
 }
@@ -135,24 +136,27 @@ fn names_set(name: &str) -> bool {
     ends_with_word(name, SETS) || has_word(name, SETS) && ends_with_word(name, "name id")
 }
 
-/// Returns `service` and those with its image that it refers to, if it refers to a replica.
-fn circle(service: &Service, all: &[Service]) -> Option<BTreeSet<String>> {
+/// Returns the servers of the same image that are linked to `service` by references in either
+/// direction, also indirectly. Returns `None` unless one of them is named like a replica of it.
+fn linked_peers(service: &Service, all: &[Service]) -> Option<BTreeSet<String>> {
     let is_linked = |a: &Service, b: &Service| {
         a.origin == b.origin && b.kind == Kind::Server && (a.uses(b) || b.uses(a))
     };
-    let circle = reachable(service, all, is_linked);
+    let linked_peers = reachable(service, all, is_linked);
     let is_replica = |name: &String| *name != service.name && stem(name) == stem(&service.name);
-    circle.iter().any(is_replica).then_some(circle)
+    linked_peers.iter().any(is_replica).then_some(linked_peers)
 }
 
-/// Returns true if the setting `name` gives the two services different roles. `is_numbered` says
+/// Returns true if the setting `name` gives the two services different roles, as `MODE=primary`,
+/// `--shard=2` or a `--replicaof db1` on one side does, but not `NODE_ID=2`. `is_numbered` says
 /// that their names differ only in a counter.
 fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Service]) -> bool {
     let values = pair.map(|service| service.settings.values.get(name));
     let is_host = |host: &str| all.iter().any(|service| service.has_host(host));
     // A line of a configuration file may be an element of a list of peers.
     let is_peer = || is_host(name) && !is_among(name, ROLES);
-    if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PERSONAL) || is_peer() {
+    if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PER_REPLICA) || is_peer()
+    {
         return false;
     }
     let texts = values.map(|value| value.map_or("", String::as_str));
@@ -164,9 +168,9 @@ fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Servi
         addresses(texts[index])
             .any(|address| is_host(address.host) && !pair[index].has_host(address.host))
     };
-    let has_both = !values.contains(&None);
-    let has_peer = names_other(0) || names_other(1);
-    let is_repeated = values.map(|value| {
+    let is_set_in_both = !values.contains(&None);
+    let names_peer = names_other(0) || names_other(1);
+    let is_value_shared = values.map(|value| {
         let similar = all
             .iter()
             .filter(|service| service.origin == pair[0].origin);
@@ -174,8 +178,8 @@ fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Servi
         holders.map(|service| service.count).sum::<u32>() > 1
     });
     // A value that no two services share may identify a node instead, but never a shard's.
-    let is_set = is_repeated.contains(&true) || has_word(name, "shard");
-    if names_set(name) && has_both && !has_peer && is_set {
+    let is_set_name = is_value_shared.contains(&true) || has_word(name, "shard");
+    if names_set(name) && is_set_in_both && !names_peer && is_set_name {
         return true;
     }
     let is_identity = has_word(name, IDENTITIES);
@@ -184,22 +188,25 @@ fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Servi
         let kept = parts.filter(|part| !is_host(part) || !is_identity && is_among(part, ROLES));
         BTreeSet::from_iter(kept.flat_map(words))
     });
-    if has_both && words_a == words_b {
+    if is_set_in_both && words_a == words_b {
         return false;
     }
+    // The leading space admits the empty text of a bare flag or an absent setting.
     let is_switch = |text: &&str| is_among(&text.to_lowercase(), " true false yes no on off 0 1");
-    let has_role = texts.iter().all(is_switch) && ends_with_word(name, ROLES)
-        || has_peer && !has_both && has_word(name, ROLES)
-        || !is_identity
-            && words_a
-                .symmetric_difference(&words_b)
-                .any(|word| is_among(word, ROLES));
+    let switches_role = texts.iter().all(is_switch) && ends_with_word(name, ROLES);
+    let follows_peer = names_peer && !is_set_in_both && has_word(name, ROLES);
+    let mut differing_words = words_a.symmetric_difference(&words_b);
+    let names_role = !is_identity && differing_words.any(|word| is_among(word, ROLES));
+    if switches_role || follows_peer || names_role {
+        return true;
+    }
     let names_itself = |index: usize| {
         addresses(texts[index]).any(|address| address.port.is_some() && is_host(address.host))
     };
-    let is_unique = has_both && is_identity && !is_repeated.contains(&true)
-        || !has_both && (names_itself(0) || names_itself(1));
-    let is_extra = || !has_both && name_one_set(pair[0], pair[1]);
-    let forms_classes = || !is_repeated.contains(&false) && !is_extra();
-    has_role || !has_peer && !is_unique && (!is_numbered || forms_classes())
+    let identifies_node = is_set_in_both && is_identity && !is_value_shared.contains(&true)
+        || !is_set_in_both && (names_itself(0) || names_itself(1));
+    let is_extra = || !is_set_in_both && name_same_set(pair[0], pair[1]);
+    // Numbered services count as replicas, unless each of the two values has several nodes.
+    let forms_classes = || !is_value_shared.contains(&false) && !is_extra();
+    !names_peer && !identifies_node && (!is_numbered || forms_classes())
 }

@@ -168,7 +168,7 @@ impl Keys<'_, '_> {
         });
         let own = self.rest.get("restart").and_then(Value::as_str);
         let policy = policy.or(own).map(str::to_owned);
-        // Otherwise it is ignored, because only ordeal restarts nodes.
+        // Any other policy is reported as ignored, because only ordeal restarts nodes.
         if own == Some("no") {
             self.rest.remove("restart");
         }
@@ -179,7 +179,7 @@ impl Keys<'_, '_> {
         match self.take(name) {
             (_, None | Some(Value::Null)) => Ok(None),
             (key, Some(Value::String(line))) => {
-                // Compose has no comments in commands.
+                // Compose has no comments in commands, so hide each `#` from shlex.
                 let words = shlex::split(&line.replace('#', "\0"));
                 let words =
                     words.ok_or_else(|| format!("{key}: {} has an unclosed quote", quote(line)))?;
@@ -339,13 +339,14 @@ impl Keys<'_, '_> {
                 continue;
             }
             let number = |field: &str| field.split(['-', '/']).next()?.parse::<u16>().ok();
+            // The short syntax is `[[IP:]HOST_PORT:]CONTAINER_PORT[/PROTOCOL]`.
             let mut fields = short.rsplit(':');
             let invalid = || format!("{key}: {} is not a port", quote(entry.clone()));
-            let inside = fields.next().and_then(number).ok_or_else(invalid)?;
+            let in_container = fields.next().and_then(number).ok_or_else(invalid)?;
             let on_host = entry["published"].as_str().or(fields.next());
             let on_host = on_host.and_then(number).filter(|port| *port != 0);
             ports.push(Port {
-                number: inside,
+                number: in_container,
                 on_host,
                 exposure: match on_host {
                     _ if name == "expose" => Exposure::Exposed,

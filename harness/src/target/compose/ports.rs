@@ -21,18 +21,20 @@ pub(super) struct Candidate {
     labels: Vec<String>,
     /// Whether the service tells clients to reach it at the address of the Docker host.
     pub(super) is_loopback: bool,
-    /// Whether a health check or another service uses it, and whether that is not through HTTP,
-    /// which also serves status pages.
+    /// Whether a health check or another service uses it.
     is_used: bool,
+    /// Whether such a use is not through HTTP, which may be only a status page.
     is_used_natively: bool,
 }
 
 impl Candidate {
+    /// Returns false if the port is advertised as localhost, or only internal settings name it.
     fn is_usable(&self) -> bool {
         let is_internal = |label: &String| has_word(label, INTERNAL);
         !self.is_loopback && (self.labels.is_empty() || !self.labels.iter().all(is_internal))
     }
 
+    /// Returns true if its use, or a setting such as `port` or `client-url`, points to clients.
     fn is_favored(&self) -> bool {
         let is_main = |label: &String| {
             let is_plain = words(label).all(|word| is_among(&word, "port listen"));
@@ -64,14 +66,15 @@ impl Candidate {
 
 /// Returns the ports of `service`, which is in `group`, the best declared ones first.
 fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Candidate> {
-    let is_own = |host: &str| {
+    let is_own_host = |host: &str| {
+        // The leading space admits the empty host of `:8080`.
         is_among(host, " 0.0.0.0 HOSTNAME") || is_among(host, LOOPBACK) || service.has_host(host)
     };
     let mut labels = Vec::new();
     let mut loopbacks = BTreeSet::new();
     for (name, value) in &service.settings.values {
         for Address { scheme, host, port } in addresses(value) {
-            let number = if port.is_some() && is_own(host) {
+            let number = if port.is_some() && is_own_host(host) {
                 port
             } else if has_word(name, "port") {
                 // A bare number looks like a host without a port.
@@ -99,6 +102,7 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
     let named = named.map(|number| Port::new(number, Exposure::Setting));
     let mut ports = Vec::from_iter(service.ports.iter().copied().chain(exposed).chain(named));
     ports.sort_by_key(|port| std::cmp::Reverse(port.exposure));
+    // Keep the best declaration of each port, and drop port 0.
     let mut seen = BTreeSet::from([0]);
     ports.retain(|port| seen.insert(port.number));
     let candidate = |port: Port| {
@@ -187,18 +191,18 @@ impl Ports {
         else {
             return vec![number; self.members.len()];
         };
-        let alike = |all: &[Candidate]| {
-            let alike = all
+        let equally_exposed = |all: &[Candidate]| {
+            let equally_exposed = all
                 .iter()
                 .filter(|candidate| candidate.port.exposure == own.port.exposure);
-            Vec::from_iter(alike.map(|candidate| candidate.port.number))
+            Vec::from_iter(equally_exposed.map(|candidate| candidate.port.number))
         };
-        let own_list = alike(self.candidates());
+        let own_list = equally_exposed(self.candidates());
         let of_member = |member: &Vec<Candidate>| {
             let is_labeled =
                 |candidate: &&Candidate| !own.labels.is_empty() && candidate.labels == own.labels;
             let labeled = Vec::from_iter(member.iter().filter(is_labeled));
-            let list = alike(member);
+            let list = equally_exposed(member);
             match (
                 &labeled[..],
                 own_list.iter().position(|port| *port == number),
@@ -221,26 +225,25 @@ impl Ports {
                 .iter()
                 .filter(|candidate| candidate.is_usable()),
         );
-        let is_numbered = |number| {
+        let varies_by_member = |number| {
             self.corresponding(number)
                 .iter()
                 .any(|port| *port != number)
         };
-        let is_moved =
-            |candidate: &&Candidate| candidate.is_favored() || is_numbered(candidate.port.number);
-        let is_usual =
-            |candidate: &&Candidate| Some(candidate.port.number) == usual && candidate.is_favored();
-        let is_declared = |candidate: &&Candidate| {
-            Some(candidate.port.number) == usual && candidate.port.is_declared()
+        let suggests_other_port = |candidate: &&Candidate| {
+            candidate.is_favored() || varies_by_member(candidate.port.number)
         };
-        let confirms = usable
-            .iter()
-            .any(|candidate| is_usual(candidate) || is_declared(candidate));
-        if usual.is_some() && (confirms || !usable.iter().any(is_moved)) {
+        let confirms_usual = |candidate: &&Candidate| {
+            Some(candidate.port.number) == usual
+                && (candidate.is_favored() || candidate.port.is_declared())
+        };
+        let is_usual_plausible =
+            usable.iter().any(confirms_usual) || !usable.iter().any(suggests_other_port);
+        if usual.is_some() && is_usual_plausible {
             return usual;
         }
         let best = usable.first()?.port;
-        let top = Vec::from_iter(
+        let most_exposed = Vec::from_iter(
             usable
                 .iter()
                 .filter(|candidate| candidate.port.exposure == best.exposure),
@@ -248,7 +251,7 @@ impl Ports {
         let mut favored = Vec::from_iter(usable.iter().filter(|candidate| candidate.is_favored()));
         let has_favorite = !favored.is_empty();
         favored.retain(|candidate| !best.is_declared() || candidate.port.exposure == best.exposure);
-        let is_chosen = match (&favored[..], &top[..]) {
+        let is_chosen = match (&favored[..], &most_exposed[..]) {
             ([only], _) => return Some(only.port.number),
             _ if has_favorite => false,
             (_, [only]) if best.exposure == Exposure::Setting => only.is_used,
@@ -258,21 +261,22 @@ impl Ports {
             // lower number. The defaults of a program follow no such convention.
             (_, [_, other]) => {
                 let is_first = best.is_declared() && best.number < other.port.number;
-                is_first && is_numbered(best.number) && !other.is_used
+                is_first && varies_by_member(best.number) && !other.is_used
             }
             _ => false,
         };
         is_chosen.then_some(best.number)
     }
 
-    /// Returns true if every service is likely to listen on `candidate`, one of `count`.
-    fn is_common(&self, candidate: &Candidate, count: usize) -> bool {
+    /// Returns true if every service is likely to listen on `candidate`, which is one of the
+    /// `usable_count` usable ports of the reference.
+    fn is_common(&self, candidate: &Candidate, usable_count: usize) -> bool {
         self.members.iter().all(|member| {
             let is_named = member.iter().any(|other| other.labels == candidate.labels);
             let is_declared = member
                 .iter()
                 .any(|other| other.port.exposure == candidate.port.exposure);
-            is_declared || count == 1 && (is_named || candidate.labels.is_empty())
+            is_declared || usable_count == 1 && (is_named || candidate.labels.is_empty())
         })
     }
 }

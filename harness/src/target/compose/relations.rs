@@ -121,8 +121,8 @@ fn is_viewer(service: &Service) -> bool {
 
 /// Returns true if the command of `service` ends with one that only keeps its container running.
 fn is_idle(service: &Service) -> bool {
-    let last = service.settings.last_command.first();
-    last.is_some_and(|program| has_word(program, "sleep tail"))
+    let last_program = service.settings.last_command.first();
+    last_program.is_some_and(|program| has_word(program, "sleep tail"))
 }
 
 /// Returns the kind of a service that keeps running.
@@ -132,9 +132,9 @@ fn lasting_kind(service: &Service, all: &[Service]) -> Kind {
     let is_unused = !others(service, all).any(|other| other.uses(service));
     let is_tool = has_word(&service.name, CLIENTS) || is_idle(service) && is_unused;
     let is_optional = !is_replicated(service, all) && !is_needed(service, all);
-    if is_optional && is_viewer(service)
-        || service.ports.is_empty() && (has_tests || is_optional && is_tool)
-    {
+    let only_observes = is_optional && is_viewer(service);
+    let only_sends = service.ports.is_empty() && (has_tests || is_optional && is_tool);
+    if only_observes || only_sends {
         Kind::Client
     } else {
         Kind::Server
@@ -150,35 +150,50 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     let others = || others(service, all);
     let lasting = lasting_kind(service, all);
     let is_awaited =
-        |how| others().any(|other| other.dependencies.get(&service.name) == Some(&how));
-    let must_last = matches!(
+        |condition| others().any(|other| other.dependencies.get(&service.name) == Some(&condition));
+    let always_restarts = matches!(
         service.restart.as_deref(),
         Some("always" | "unless-stopped")
-    ) || others().any(|other| other.mentions.contains(&service.name))
+    );
+    let must_last = always_restarts
+        || others().any(|other| other.mentions.contains(&service.name))
         || is_idle(service)
         || service.has_test_commands
         || !service.ports.is_empty();
-    let is_named =
+    let has_job_name =
         has_word(&service.name, JOBS) && others().any(|other| !has_word(&other.name, JOBS));
     let has_twin = others().any(|other| service.is_like(other) && !has_word(&other.name, JOBS));
     let is_leaf = !is_needed(service, all) && others().any(|other| service.uses(other));
-    let is_possible = is_named || is_leaf && !has_twin && !is_replicated(service, all);
-    let is_likely = if is_named {
+    let may_be_job = has_job_name || is_leaf && !has_twin && !is_replicated(service, all);
+    let is_likely_job = if has_job_name {
         !has_twin || !service.has_command()
     } else {
         seems_to_end(service, all)
     };
     if is_awaited(Condition::Completed) {
         (Kind::Job, None)
-    } else if must_last || !is_possible {
+    } else if must_last || !may_be_job {
         (lasting, None)
     } else if is_awaited(Condition::Healthy) {
         (lasting, Some(IS_AWAITED))
-    } else if is_likely {
+    } else if is_likely_job {
         (Kind::Job, Some(IS_JOB))
     } else {
         (lasting, Some(MAY_BE_JOB))
     }
+}
+
+/// Returns true if another service of the same image runs the program of `service`, apart from the
+/// last subcommand, as with `db meta` and `db store`.
+fn shares_program(service: &Service, all: &[Service]) -> bool {
+    let Some((_, own_prefix)) = service.settings.main_program().split_last() else {
+        return false;
+    };
+    others(service, all).any(|peer| {
+        let program = peer.settings.main_program().split_last();
+        let has_same_prefix = program.is_some_and(|(_, prefix)| prefix == own_prefix);
+        peer.origin == service.origin && peer.has_command() && has_same_prefix
+    })
 }
 
 /// Returns true unless something suggests that `service` keeps running, although it is not
@@ -186,31 +201,18 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
 fn seems_to_end(service: &Service, all: &[Service]) -> bool {
     let program = service.settings.main_program().join(" ");
     let title = format!("{} {program}", service.name);
+    // An endless loop, such as `while true`.
     let is_loop = |command: &Vec<String>| {
         command.len() <= 2 && command.first().is_some_and(|word| word == "while")
     };
-    let mut unnamed = others(service, all).filter(|other| !has_word(&other.name, JOBS));
-    let is_marked =
-        service.restart.is_some() && unnamed.all(|other| other.restart != service.restart);
-    let mut last = service.settings.last_command.iter();
-    if is_marked || last.any(|word| is_among(word, JOBS)) {
+    let mut non_jobs = others(service, all).filter(|other| !has_word(&other.name, JOBS));
+    let has_own_restart_policy =
+        service.restart.is_some() && non_jobs.all(|other| other.restart != service.restart);
+    let mut last_words = service.settings.last_command.iter();
+    if has_own_restart_policy || last_words.any(|word| is_among(word, JOBS)) {
         return true;
     }
-    // Another service runs the same program with another subcommand.
-    let own = service
-        .settings
-        .main_program()
-        .split_last()
-        .map(|(_, start)| start);
-    let is_role = others(service, all).any(|peer| {
-        let other = peer
-            .settings
-            .main_program()
-            .split_last()
-            .map(|(_, start)| start);
-        peer.origin == service.origin && peer.has_command() && own.is_some() && other == own
-    });
-    let is_daemon = is_role
+    let is_daemon = shares_program(service, all)
         || has_word(&title, ROLES)
         || has_word(&title, DAEMONS)
         || is_viewer(service)

@@ -16,12 +16,13 @@ struct Writer<'a> {
     services: &'a [Service],
     /// The name of each service's role.
     names: BTreeMap<&'a str, String>,
-    /// The list that replaces each fixed IP address, and the role that it selects.
+    /// For each fixed IP address, the name of the `[lists]` entry that replaces it, and the role
+    /// whose real address that entry expands to.
     addresses: BTreeMap<&'a str, (String, String)>,
 }
 
 /// Returns a name like `wanted` that is valid for a role and is not yet `taken`.
-fn claim(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
+fn claim_name(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
     let name = wanted.to_lowercase();
     let mut name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     if !name.starts_with(|c: char| c.is_ascii_lowercase()) {
@@ -46,7 +47,8 @@ pub(super) fn write(
     let storage = storage::assign(services, import);
     let mut text = writer.lists(import);
     for group in groups {
-        let name = (group.services.len() > 1).then(|| claim(&prefix(group), "group", &mut taken));
+        let name =
+            (group.services.len() > 1).then(|| claim_name(&prefix(group), "group", &mut taken));
         import.notes.extend(name.as_ref().map(|name| {
             let members = group.members();
             format!("{members} are alike, so they form the group {name}, which needs a majority")
@@ -135,7 +137,7 @@ impl<'a> Writer<'a> {
         let mut names = BTreeMap::new();
         let mut addresses = BTreeMap::new();
         for service in services {
-            let role = claim(&service.name, "service", taken);
+            let role = claim_name(&service.name, "service", taken);
             let list = (format!("ip_{}", role.replace('-', "_")), role.clone());
             addresses.extend(
                 service
@@ -205,9 +207,9 @@ impl<'a> Writer<'a> {
         let mut after = Vec::new();
         for (name, condition) in &service.dependencies {
             let other = self.services.iter().find(|other| other.name == *name);
-            if other
-                .is_some_and(|other| *condition != Condition::Started || !may_wait_for_us(other))
-            {
+            let is_enforced =
+                |other: &Service| *condition != Condition::Started || !may_wait_for_us(other);
+            if other.is_some_and(is_enforced) {
                 after.push(self.names[&**name].clone());
             } else {
                 let key = format!("services.{}.depends_on.{name}", service.name);
@@ -244,9 +246,9 @@ impl<'a> Writer<'a> {
         let entrypoint =
             entrypoint.map(|words| self.templates(words).unwrap_or(Value::Array(Vec::new())));
         // A role's empty `command` would select the image's.
-        let nothing = || entrypoint.is_none().then(|| vec!["{flags}"].into());
+        let no_arguments = || entrypoint.is_none().then(|| vec!["{flags}"].into());
         let command = service.command.as_deref();
-        let command = command.and_then(|words| self.templates(words).or_else(nothing));
+        let command = command.and_then(|words| self.templates(words).or_else(no_arguments));
         let volumes = (!storage.volumes.is_empty()).then(|| storage.volumes.clone());
         let own = [
             ("hostnames", Some(self.hostnames(service).into())),

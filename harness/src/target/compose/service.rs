@@ -130,6 +130,7 @@ impl Service {
         let is_named = |name: &String| {
             let rest = host.strip_prefix(name.as_str());
             rest.is_some_and(|rest| {
+                // A domain needs two labels: `db.example.com` names `db`, but `db.conf` does not.
                 rest.is_empty() || rest.starts_with('.') && rest.rfind('.') > Some(0)
             })
         };

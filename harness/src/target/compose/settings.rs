@@ -60,9 +60,12 @@ impl Settings {
         }
     }
 
+    /// Splits one command into its program and its settings. For example, `exec /bin/db start
+    /// --port 80 --id=1` has the program `db start`, and the settings `port` and `id`.
     fn add_command(&mut self, command: &[&str]) {
         let mut program = Vec::new();
-        let mut flag = None;
+        // The last flag without `=`, whose value is in the words that follow it.
+        let mut open_flag = None;
         let mut is_wrapped = false;
         self.last_command.clear();
         for &word in command {
@@ -75,11 +78,11 @@ impl Settings {
                 continue;
             }
             self.last_command.push(word.to_owned());
-            if word.starts_with('-') || word.contains('=') && flag.is_none() {
+            if word.starts_with('-') || word.contains('=') && open_flag.is_none() {
                 let (name, value) = word.split_once('=').unwrap_or((word, ""));
-                flag = (name == word).then(|| name.trim_start_matches('-'));
+                open_flag = (name == word).then(|| name.trim_start_matches('-'));
                 self.add(name.trim_start_matches('-'), value);
-            } else if let Some(name) = flag {
+            } else if let Some(name) = open_flag {
                 self.add(name, word);
             } else if is_first && !word.contains(':') {
                 program.push(file.replace(|c: char| c.is_ascii_digit(), ""));
@@ -142,14 +145,14 @@ impl Settings {
     /// Returns true if both services run the same program and subcommand. A script may also run
     /// others.
     pub(super) fn runs_same_program(&self, other: &Settings) -> bool {
-        let plain = |program: &[String]| {
+        let without_joining = |program: &[String]| {
             let kept = program.iter().filter(|word| !is_among(word, JOINING));
             Vec::from_iter(kept.cloned())
         };
         let is_run_by = |own: &Settings, other: &Settings| {
-            let main = plain(own.main_program());
+            let main = without_joining(own.main_program());
             let mut programs = other.programs.iter();
-            programs.any(|program| plain(program) == main)
+            programs.any(|program| without_joining(program) == main)
                 || main.is_empty() && other.programs.is_empty()
         };
         is_run_by(self, other) || is_run_by(other, self)
@@ -169,7 +172,7 @@ pub(super) fn commands(script: &str) -> Vec<String> {
     commands.map(str::to_owned).collect()
 }
 
-/// Splits `text` into lowercase words, at every other character and within `camelCase`.
+/// Splits `text` into lowercase words, at each non-letter and within `camelCase`.
 pub(super) fn words(text: &str) -> impl Iterator<Item = String> {
     let parts = text.split(|c: char| !c.is_ascii_alphabetic());
     let is_joined = |a: &u8, b: &u8| a.is_ascii_uppercase() || b.is_ascii_lowercase();

@@ -37,10 +37,10 @@ pub(super) fn assign<'a>(
     // The number keeps the names of different sources apart.
     for (number, (source, mounts)) in (1..).zip(users) {
         let (owner, others) = match source.volume() {
-            Some(volume) => split(volume, mounts, import),
+            Some(volume) => split_owner(volume, mounts, import),
             None => (None, mounts),
         };
-        let template = template(number, source, count(&others), import);
+        let template = template(number, source, node_count(&others), import);
         for &(service, attachment) in owner.iter().chain(&others) {
             let own = storage.entry(&service.name).or_default();
             let target = &attachment.target;
@@ -51,6 +51,7 @@ pub(super) fn assign<'a>(
                 }
                 _ => own.volumes.push(target.clone()),
             }
+            // The volume starts as a copy from the last service that used it before this one.
             let writers = if is_owner { &others } else { owner.as_slice() };
             let earlier = writers
                 .iter()
@@ -64,12 +65,12 @@ pub(super) fn assign<'a>(
 }
 
 /// Returns the number of nodes that have one of `mounts`.
-fn count(mounts: &[Mount<'_>]) -> u32 {
+fn node_count(mounts: &[Mount<'_>]) -> u32 {
     mounts.iter().map(|(service, _)| service.count).sum()
 }
 
 /// Separates the mount of the only server that uses `volume` from those of jobs and clients.
-fn split<'a>(
+fn split_owner<'a>(
     volume: &Path,
     mounts: Vec<Mount<'a>>,
     import: &mut Import,
@@ -77,9 +78,9 @@ fn split<'a>(
     let is_server = |(service, _): &Mount<'_>| service.kind == Kind::Server;
     let (servers, others): (Vec<_>, Vec<_>) = mounts.iter().copied().partition(is_server);
     let volume = volume.display();
-    if count(&mounts) == 1 {
+    if node_count(&mounts) == 1 {
         (None, mounts)
-    } else if count(&servers) == 1 && servers[0].1.is_storage() {
+    } else if node_count(&servers) == 1 && servers[0].1.is_storage() {
         let names = Vec::from_iter(others.iter().map(|(service, _)| &*service.name)).join(", ");
         import.notes.push(format!(
             "the volume {volume} is on the disk of {}; it is copied to or from {names} only at \

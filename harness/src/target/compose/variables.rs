@@ -96,6 +96,7 @@ impl Variables {
                     continue;
                 }
             };
+            // A quoted value may span lines, so it is read from `rest` instead of `line`.
             let value = rest[before.len() + 1..].trim_start_matches([' ', '\t']);
             let template = if value.starts_with(['"', '\'']) {
                 let unclosed = || format!("the value of {name} has no closing quote");
@@ -190,6 +191,7 @@ impl Variables {
             }
             return Ok(value.unwrap_or_default());
         }
+        // With a colon, as in `${A:-x}`, an empty variable counts as unset.
         let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
         let modifier = modifier.strip_prefix(':').unwrap_or(modifier);
         match (modifier.split_at_checked(1).ok_or_else(invalid)?, value) {
@@ -211,7 +213,7 @@ fn name_length(text: &str) -> usize {
     text.find(|c| !is_part(c)).unwrap_or(text.len())
 }
 
-/// Splits `text` around the brace that closes the one before it.
+/// Splits `text`, which follows a `{`, into the parts before and after the matching `}`.
 fn braced(text: &str) -> Option<(&str, &str)> {
     let mut open = 1;
     let end = text.find(|c| {

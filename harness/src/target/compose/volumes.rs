@@ -150,10 +150,12 @@ impl Attachment {
                 "{target} is a new volume, because {} does not exist",
                 path.display()
             )),
-            Source::Unused(path) if self.is_read_only || !is_empty(path) => Some(format!(
-                "{target} is a new volume, and gets nothing from {}",
-                path.display()
-            )),
+            Source::Unused(path) if self.is_read_only || !is_missing_or_empty(path) => {
+                Some(format!(
+                    "{target} is a new volume, and gets nothing from {}",
+                    path.display()
+                ))
+            }
             _ => None,
         }
     }
@@ -200,8 +202,13 @@ impl Attachment {
             "tmpfs" => Source::Memory,
             _ if source.is_empty() => Source::Anonymous,
             _ if kind != "bind" && !source.starts_with(['.', '/', '~']) => Source::Named(source),
-            _ if !path.exists() && is_file(&path) && is_file(target.as_ref()) => Source::File(path),
-            _ if is_empty(&path) && !target.ends_with(".sock") => Source::Unused(path),
+            _ if !path.exists()
+                && has_file_extension(&path)
+                && has_file_extension(target.as_ref()) =>
+            {
+                Source::File(path)
+            }
+            _ if is_missing_or_empty(&path) && !target.ends_with(".sock") => Source::Unused(path),
             _ if path.is_file() => Source::File(path),
             _ if path.is_dir() => Source::Directory(path),
             _ => {
@@ -232,13 +239,13 @@ fn extension(path: &Path) -> Option<&str> {
 }
 
 /// Returns true if the name of `path` suggests a regular file.
-fn is_file(path: &Path) -> bool {
+fn has_file_extension(path: &Path) -> bool {
     let is_format =
         |suffix: &str| suffix.starts_with(char::is_alphabetic) && !["d", "sock"].contains(&suffix);
     extension(path).is_some_and(is_format)
 }
 
-fn is_empty(path: &Path) -> bool {
+fn is_missing_or_empty(path: &Path) -> bool {
     !path.exists()
         || path
             .read_dir()

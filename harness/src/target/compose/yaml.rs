@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 const SIZE_MAX: usize = 4 << 20;
 /// The limit on the nesting of the text, and on that of a value that has an anchor.
 const DEPTH_MAX: usize = 32;
+/// The parser's anchor id for a value that has none.
+const NO_ANCHOR: usize = 0;
 
 struct Reader<'a> {
     parser: Parser<'a, StrInput<'a>>,
@@ -51,7 +53,7 @@ impl Reader<'_> {
             "recursion limit exceeded" => self.too_deep(),
             _ => format!("invalid YAML: {error}"),
         })?;
-        let before = self.size;
+        let size_before = self.size;
         self.line = span.start.line();
         self.size += 1;
         if depth > DEPTH_MAX {
@@ -66,7 +68,7 @@ impl Reader<'_> {
                 let found = self.anchors.get(&anchor).cloned();
                 let (value, size) = found.ok_or_else(|| self.error("an alias contains itself"))?;
                 self.size += size;
-                (value, 0)
+                (value, NO_ANCHOR)
             }
             Event::Scalar(text, style, anchor, _) => {
                 self.size += text.len();
@@ -81,12 +83,12 @@ impl Reader<'_> {
             Event::MappingStart(anchor, _) => (self.mapping(depth + 1)?.into(), anchor),
             _ => return Ok(None),
         };
-        if anchor != 0 {
+        if anchor != NO_ANCHOR {
             if depth_of(&value) > DEPTH_MAX {
                 return Err(self.too_deep());
             }
             self.anchors
-                .insert(anchor, (value.clone(), self.size - before));
+                .insert(anchor, (value.clone(), self.size - size_before));
         }
         Ok(Some(value))
     }

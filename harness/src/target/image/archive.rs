@@ -201,7 +201,7 @@ fn select<T>(
     tags: fn(&T) -> Vec<String>,
     platform: impl Fn(&T) -> Option<Platform>,
 ) -> io::Result<T> {
-    let known = BTreeSet::from_iter(images.iter().flat_map(tags));
+    let known_tags = BTreeSet::from_iter(images.iter().flat_map(tags));
     let is_wanted = |image: &T| {
         let has = |tag| {
             (tags(image).iter()).any(|name| name == tag || name.ends_with(&format!("/{tag}")))
@@ -212,19 +212,28 @@ fn select<T>(
     let mut images = Vec::from_iter(images.map(|image| (platform(&image), image)));
     let check =
         |(platform, _): &(Option<Platform>, T)| platform.as_ref().map_or(Ok(()), Platform::check);
-    let first = images.first().map_or(Ok(()), check);
+    let first_platform_check = images.first().map_or(Ok(()), check);
     images.retain(|image| check(image).is_ok());
     if images.is_empty() {
-        first?;
+        // If the platform ruled out every image, that is the error to report.
+        first_platform_check?;
     }
-    let differ = |pair: &[(Option<Platform>, T)]| {
-        let names = tags(&pair[0].1);
-        names != tags(&pair[1].1) || names.is_empty() && pair[0].0 == pair[1].0
+    let are_distinct_images = |pair: &[(Option<Platform>, T)]| {
+        let (platform_a, image_a) = &pair[0];
+        let (platform_b, image_b) = &pair[1];
+        let names = tags(image_a);
+        // Untagged entries are variants of one image only if their platforms differ.
+        names != tags(image_b) || names.is_empty() && platform_a == platform_b
     };
-    if images.is_empty() || images.windows(2).any(differ) {
-        let advice = match Vec::from_iter(known).join(", ") {
-            known if known.is_empty() => "none has a tag, so save one by its name".to_owned(),
-            known => format!("select one with PATH#TAG (tags: {})", excerpt(&known, 300)),
+    if images.is_empty() || images.windows(2).any(are_distinct_images) {
+        let advice = match Vec::from_iter(known_tags).join(", ") {
+            known_tags if known_tags.is_empty() => {
+                "none has a tag, so save one by its name".to_owned()
+            }
+            known_tags => format!(
+                "select one with PATH#TAG (tags: {})",
+                excerpt(&known_tags, 300)
+            ),
         };
         let count = images.len();
         let message = format!("{count} images in the archive match; {advice}");

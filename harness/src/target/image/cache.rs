@@ -101,6 +101,7 @@ impl Cache {
         let lock = File::open(&directory).ok()?;
         // On a file system without locks, `ordeal clean` cannot tell that the image is in use.
         let _ = lock.lock_shared();
+        // Hold the lock until this process exits.
         std::mem::forget(lock);
         let digest = digest.to_owned();
         (directory.join(CONFIG).is_file()).then_some(Image { digest, directory })
@@ -109,8 +110,8 @@ impl Cache {
     /// Returns the image that [`Cache::remember`] recorded for `identity`.
     pub(super) fn recall(&self, identity: &[u8]) -> Option<Image> {
         let name = digest::of(identity);
-        let mut digests = self.entries().into_iter();
-        digests.find_map(|entry| self.get(&fs::read_to_string(entry.join(&name)).ok()?))
+        let mut entries = self.entries().into_iter();
+        entries.find_map(|entry| self.get(&fs::read_to_string(entry.join(&name)).ok()?))
     }
 
     /// Records that an engine describes `image` as `identity`.

@@ -137,6 +137,7 @@ impl Account {
     pub(super) fn find(root: &Path, user: &str) -> io::Result<Self> {
         let (user, group) = user.split_once(':').unwrap_or((user, ""));
         let user = if user.is_empty() { "0" } else { user };
+        // The rows are `name:password:uid:gid:comment:home` and `name:password:gid:members`.
         let users = table(root, "etc/passwd");
         let groups = table(root, "etc/group");
         let is_named = |row: &&Vec<String>, name: &str| row[0] == name || row[2] == name;
@@ -194,6 +195,7 @@ pub(super) fn has_many_ids() -> bool {
     let status = read("status");
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
     let effective = effective.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    // The third field of a line of `uid_map` is the number of ids that it maps.
     let is_range = |line: &str| line.split_whitespace().nth(2) != Some("1");
     effective.unwrap_or(0) & CAP_SYS_ADMIN != 0 && read("uid_map").lines().any(is_range)
 }

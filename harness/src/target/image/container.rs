@@ -95,6 +95,7 @@ impl Running {
     /// Returns the container of the node whose directory is `home`, if it is running.
     pub(crate) fn of(home: &Path) -> Option<Self> {
         let file = File::open(home.join(PID_FILE)).ok()?;
+        // The container runs only if its launcher still holds the lock.
         file.try_lock_shared().err()?;
         io::read_to_string(file).ok()?.parse().ok().map(Running)
     }
@@ -130,29 +131,30 @@ impl Container {
         // Programs reopen and truncate `/dev/stdout`, so it must be a pipe and not the log.
         let (mut output, writer) = io::pipe()?;
         let (mut outer, mut inner) = UnixStream::pair()?;
-        let own_pids = File::open("/proc/self/ns/pid")?;
+        let own_pid_namespace = File::open("/proc/self/ns/pid")?;
         unshare(CloneFlags::CLONE_NEWPID)?;
         let ForkResult::Parent { child } = fork()? else {
-            drop((pid_file, own_pids, output, outer));
+            drop((pid_file, own_pid_namespace, output, outer));
             std::os::unix::fs::fchown(&writer, owner.map(|(uid, _)| uid), None)?;
             unistd::dup2_stdout(&writer)?;
             unistd::dup2_stderr(&writer)?;
             unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS | CloneFlags::CLONE_NEWIPC)?;
             unistd::sethostname(&self.hostname).map_err(context("cannot set the host name"))?;
             files::enter_root(self, &root, config, owner)?;
-            // The directory must exist before the user may lack the permission to create it.
+            // Create the working directory now, because the user may lack the permission.
             let process = self.process(config, &account);
             fs::create_dir_all(&process.workdir).map_err(context("cannot create `workdir`"))?;
             unshare(CloneFlags::CLONE_NEWUSER)
                 .map_err(context("cannot create a user namespace"))?;
+            // Ask the parent to write the id maps, and wait until it has.
             inner.write_all(&[0])?;
             inner.read_exact(&mut [0])?;
-            assume(&account, has_many_ids)?;
+            become_user(&account, has_many_ids)?;
             return Ok(Entered::Inside(process));
         };
         drop((writer, inner));
         // A process cannot start threads while its children would be in another pid namespace.
-        setns(own_pids, CloneFlags::CLONE_NEWPID)?;
+        setns(own_pid_namespace, CloneFlags::CLONE_NEWPID)?;
         let mut log = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let relay = std::thread::spawn(move || {
             // If the log cannot be written, the program must not block or get SIGPIPE.
@@ -198,6 +200,7 @@ impl Container {
         };
         let account = self.account(config)?;
         let has_many_ids = has_many_ids();
+        // Joining a pid namespace affects only children, so it precedes the fork.
         setns(&namespaces[0], CloneFlags::empty())?;
         match fork() {
             // The first process of the pid namespace has exited in the meantime.
@@ -210,7 +213,7 @@ impl Container {
                 for namespace in &namespaces[1..] {
                     setns(namespace, CloneFlags::empty())?;
                 }
-                assume(&account, has_many_ids)?;
+                become_user(&account, has_many_ids)?;
                 Ok(Entered::Inside(self.process(config, &account)))
             }
         }
@@ -265,7 +268,7 @@ fn map_ids(child: Pid, file: &str, single: Option<String>) -> io::Result<()> {
 }
 
 /// Becomes the user `account`. With a single id, the map has already done so.
-fn assume(account: &Account, has_many_ids: bool) -> io::Result<()> {
+fn become_user(account: &Account, has_many_ids: bool) -> io::Result<()> {
     if has_many_ids {
         let groups = Vec::from_iter(account.groups.iter().copied().map(Gid::from_raw));
         unistd::setgroups(&groups)

@@ -17,9 +17,11 @@ const ARCHIVE: &str = "image.tar";
 
 /// Returns the image `name` from the first installed engine that provides it.
 pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
-    let (name, engines) = name
-        .strip_prefix(LOCAL)
-        .map_or((name, &ENGINES[..]), |local| (local, &ENGINES[..2]));
+    let (name, engines, may_pull) = match name.strip_prefix(LOCAL) {
+        // skopeo is used only for registries.
+        Some(local) => (local, &ENGINES[..2], false),
+        None => (name, &ENGINES[..], true),
+    };
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c);
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(is_plain) {
         let message = "it is not a valid name; start the path of an archive with ./";
@@ -27,7 +29,7 @@ pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
     }
     let mut failures = Vec::new();
     for engine in engines {
-        match identify(engine, name, engines == ENGINES) {
+        match identify(engine, name, may_pull) {
             Ok(identity) => return export(engine, name, &identity, cache),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => failures.push(error.to_string()),

@@ -65,6 +65,7 @@ impl<'a> Unpacker<'a> {
             _ => Box::new(layer),
         };
         let mut hashing = Hashing::new(&mut *plain);
+        // The tar reader buffers headers, so it gets a small allowance between entries.
         let allowance = Cell::new(HEADER_BYTES_MAX);
         let mut archive = tar::Archive::new(Metered(&mut hashing, &allowance));
         for entry in archive.entries()? {
@@ -121,6 +122,7 @@ impl<'a> Unpacker<'a> {
         self.create(&path, entry)
     }
 
+    /// Adds to the image's totals, and fails if one exceeds its limit.
     fn count(&mut self, entries: u64, bytes: u64) -> io::Result<()> {
         self.entries += entries;
         self.bytes = self.bytes.saturating_add(bytes);

@@ -16,7 +16,8 @@ pub(crate) const VOIDSTAR: &str = "/usr/lib/libvoidstar.so";
 /// The directory to which it moves.
 const VOIDSTAR_DIR: &str = "/usr/lib/ordeal";
 
-/// Moves the library of the file system at `root`, if it has one, and marks it as `modified`.
+/// Moves the library of the file system at `root`, if it has one, and sets its modification time to
+/// `modified`.
 pub(super) fn hide(root: &Path, modified: SystemTime) -> io::Result<()> {
     let resolve = |path: &str| root::resolve(root, path.as_ref());
     let Some(library) = resolve(VOIDSTAR).ok().filter(|path| path.is_file()) else {
@@ -35,10 +36,13 @@ pub(super) fn hide(root: &Path, modified: SystemTime) -> io::Result<()> {
 /// Lets `command`, which runs in this process's container, load the library if it was moved.
 pub(crate) fn link_voidstar(command: &mut Command) {
     if Path::new(VOIDSTAR_DIR).is_dir() {
-        let own = command
+        let search_path = command
             .get_envs()
             .find(|&(name, _)| name == "LD_LIBRARY_PATH");
-        let own = own.and_then(|(_, value)| Some(format!("{}:", value?.display())));
-        command.env("LD_LIBRARY_PATH", own.unwrap_or_default() + VOIDSTAR_DIR);
+        let search_path = search_path.and_then(|(_, value)| Some(format!("{}:", value?.display())));
+        command.env(
+            "LD_LIBRARY_PATH",
+            search_path.unwrap_or_default() + VOIDSTAR_DIR,
+        );
     }
 }

@@ -35,6 +35,7 @@ fn large_value_number(name: &str) -> Value {
 impl RaftClient {
     /// Enqueues an integer, or the large value that represents one.
     pub(super) async fn enqueue(&self, element: Value) -> Result<Reply, Reply> {
+        // The name of a large value is the part before its last colon.
         let name = element.as_str().and_then(|text| text.rsplit_once(':'));
         if let Some((name, _)) = name {
             let append = MicroOp::Append {
@@ -58,8 +59,8 @@ impl RaftClient {
     pub(super) async fn take(&self, limit: usize) -> Reply {
         let mut foreign = ForeignValues::default();
         let mut taken = Vec::new();
-        let mut attempts = 0;
-        while attempts < ATTEMPTS_MAX {
+        let mut conflicts = 0;
+        while conflicts < ATTEMPTS_MAX {
             let seen: GetResponse = match self.post("kv/get", &get(QUEUE)).await {
                 Ok(seen) => seen,
                 Err(reply) => return interrupted(reply.harmless_if(true), taken, limit),
@@ -79,17 +80,17 @@ impl RaftClient {
                 value: Value::Array(rest),
             };
             let keys = list.iter().filter_map(Value::as_str).map(large_value_key);
-            let values = keys.flat_map(|key| [read(key.clone()), MicroOp::Delete { key }]);
-            let steps = [write].into_iter().chain(values).collect();
+            let read_and_delete = keys.flat_map(|key| [read(key.clone()), MicroOp::Delete { key }]);
+            let steps = [write].into_iter().chain(read_and_delete).collect();
             match self.transact(vec![unchanged], steps).await {
                 Ok(response) if response.succeeded => {
                     taken.extend(resolve_large_values(list, &response.ops, &mut foreign));
                     if is_complete {
                         return foreign.annotate(ok(to_result(taken, limit), &response.meta));
                     }
-                    attempts = 0;
+                    conflicts = 0;
                 }
-                Ok(_) => attempts += 1,
+                Ok(_) => conflicts += 1,
                 Err(reply) => {
                     if reply.outcome.is_info() {
                         taken.extend(list.into_iter().map(|element| match element {

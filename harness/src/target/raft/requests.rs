@@ -182,11 +182,13 @@ impl RaftClient {
 
     async fn transaction(&self, steps: &Value) -> Result<Reply, Reply> {
         let steps = steps.as_array().into_iter().flatten();
-        let name = |step: &Value| json!([step[0], format!("txn/{}", step[1]), step[2]]);
-        let ops = serde_json::from_value(steps.clone().map(name).collect()).map_err(|error| {
-            let reason = format!("the bundled node does not support this transaction: {error}");
-            Reply::fail("UNSERVED", reason)
-        })?;
+        let with_node_key = |step: &Value| json!([step[0], format!("txn/{}", step[1]), step[2]]);
+        let ops = serde_json::from_value(steps.clone().map(with_node_key).collect()).map_err(
+            |error| {
+                let reason = format!("the bundled node does not support this transaction: {error}");
+                Reply::fail("UNSERVED", reason)
+            },
+        )?;
         let response = self.transact(Vec::new(), ops).await?;
         let seen = response.ops.iter().map(value_read);
         let done = steps.zip(seen).map(|(step, seen)| match seen {
@@ -264,6 +266,7 @@ impl RaftClient {
         let response = self
             .transact(vec![is_holder], vec![MicroOp::Delete { key }])
             .await?;
+        // The result is null on success, and false if `holder` did not hold the lock.
         Ok(ok((!response.succeeded).then_some(false), &response.meta))
     }
 }

@@ -17,10 +17,10 @@ const ANOMALIES_MAX: usize = 100;
 /// Returns the flag that makes `node` write a trace. Returns `None` for a custom binary, which may
 /// not support the flag, for replication modes other than Raft, and if the user passed `--trace`.
 pub(super) fn flag(node: &NodeSpec<'_>) -> Option<String> {
-    let is_other = |flag: &String| {
+    let prevents_audit = |flag: &String| {
         flag.starts_with("--trace") || flag.starts_with("--replication") && !flag.ends_with("=raft")
     };
-    let is_audited = node.binary.is_none() && !node.flags.iter().any(is_other);
+    let is_audited = node.binary.is_none() && !node.flags.iter().any(prevents_audit);
     let path = node.data_dir.parent()?.join(FILE);
     is_audited.then(|| format!("--trace={}", path.display()))
 }

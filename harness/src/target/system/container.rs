@@ -14,19 +14,20 @@ use std::path::PathBuf;
 /// directory as the container sees it.
 pub(super) const FINISHED: &str = "finished";
 
-/// Returns the container in which a task of a node runs, if the node has one.
+/// Returns the container in which a task of a node runs, if the node has one. `joins` is true to
+/// enter the running container instead of starting it.
 pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let site = values.site;
     let home = values.home();
     let role = site.role(values.node);
     let image = values.description.unpacked_image(role)?.to_owned();
     let shared = site.run_dir.join(SHARED);
-    let own = [site.dir.clone(), shared.clone(), home.join(ASSERTIONS_DIR)];
+    let run_directories = [site.dir.clone(), shared.clone(), home.join(ASSERTIONS_DIR)];
     let (tmpfs, declared): (Vec<_>, Vec<_>) =
         role.mounts.iter().partition(|(_, source)| *source == TMPFS);
     let declared = declared.into_iter();
     let declared = declared.map(|(target, source)| (target.into(), values.fill(source).into()));
-    let all = own
+    let all = run_directories
         .into_iter()
         .map(|path| (path.clone(), path))
         .chain(declared);

@@ -106,7 +106,7 @@ pub(crate) struct Description {
     /// Commands that initialize an empty data directory before the node starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) prepare: Vec<Vec<String>>,
-    /// The keys of a [`Role`] that a description without roles has at the top level.
+    /// From here to `hostnames`: the keys of the only [`Role`] of a description without `[roles]`.
     user: Option<String>,
     available: Option<role::Available>,
     ready: Option<Vec<String>>,

@@ -91,11 +91,11 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
     let mounts = container.mounts.iter();
     for (target, source) in mounts.filter(|(_, source)| !source.is_dir()) {
         directory(&root, target.parent().unwrap_or(target))?;
-        let copied = provide(source, &root::resolve(&root, target)?);
+        let copied = copy_mounted_file(source, &root::resolve(&root, target)?);
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
     }
     voidstar::hide(&root, PROVIDED).map_err(context("cannot move libvoidstar.so"))?;
-    // The run's directories keep their paths, which may lead through one like the image's `/root`.
+    // The run's directories keep their paths, so make ancestors such as `/root` searchable.
     let mounts = container.mounts.iter().chain(&container.writable);
     let unmoved = mounts.filter_map(|(target, source)| (target == source).then_some(target));
     for ancestor in unmoved.flat_map(|path| path.ancestors().skip(1)) {
@@ -109,7 +109,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
 }
 
 /// Copies a mounted file with its mode and owner, which servers check for keys.
-fn provide(source: &Path, copy: &Path) -> io::Result<()> {
+fn copy_mounted_file(source: &Path, copy: &Path) -> io::Result<()> {
     fs::copy(source, copy)?;
     File::open(copy)?.set_modified(PROVIDED)?;
     let metadata = source.metadata()?;
@@ -179,10 +179,8 @@ fn volumes(container: &Container, config: &Config) -> io::Result<BTreeMap<PathBu
 /// Mounts the file that belongs at `path`, if another mount hides its copy.
 fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()> {
     let mounted = container.mounts.keys().chain(container.writable.keys());
-    if !mounted
-        .chain(&container.tmpfs)
-        .any(|other| other != path && path.starts_with(other))
-    {
+    let hides_path = |other: &PathBuf| other != path && path.starts_with(other);
+    if !mounted.chain(&container.tmpfs).any(hides_path) {
         return Ok(());
     }
     let target = root::resolve(root, path)?;
@@ -212,18 +210,18 @@ fn mount_directory(
     if is_new {
         hand_over(&target, owner)?;
     }
-    let copied = container.volumes_from.get(path);
+    let donor = container.volumes_from.get(path);
     // The other container can write to its directory, so the volume may have become a link.
-    let copied = copied.map(|(directory, name)| root::resolve(directory, name));
-    let is_used = |source: &PathBuf| {
+    let donor = donor.map(|(directory, name)| root::resolve(directory, name));
+    let has_entries = |source: &PathBuf| {
         source
             .read_dir()
             .is_ok_and(|mut entries| entries.next().is_some())
     };
-    let copied = copied.transpose()?;
-    let initial = copied
+    let donor = donor.transpose()?;
+    let initial = donor
         .as_ref()
-        .filter(|source| is_used(source))
+        .filter(|source| has_entries(source))
         .unwrap_or(&target);
     if let Some(source) = container.writable.get(path) {
         fs::create_dir_all(source)?;
@@ -249,10 +247,10 @@ fn mount_directory(
             root::remove(&partial)?;
             copy_durably(initial, &partial)?;
             // The image's owner applies, unless the other node has given the volume to a user.
-            let given = copied.and_then(|source| source.metadata().ok());
+            let given = donor.and_then(|source| source.metadata().ok());
             let given = given.filter(|metadata| metadata.uid() != 0);
-            let model = given.map_or_else(|| target.metadata(), Ok)?;
-            hand_over(&partial, owner.map(|_| (model.uid(), model.gid())))?;
+            let ownership = given.map_or_else(|| target.metadata(), Ok)?;
+            hand_over(&partial, owner.map(|_| (ownership.uid(), ownership.gid())))?;
             fs::rename(partial, &volume)?;
             File::open(&data)?.sync_all()?;
         }
@@ -338,6 +336,7 @@ fn directory(root: &Path, path: impl AsRef<Path>) -> io::Result<PathBuf> {
     Ok(directory)
 }
 
+/// Makes `owner` the owner of `path`, if the container has real user ids.
 fn hand_over(path: &Path, owner: Owner) -> io::Result<()> {
     match owner {
         Some((uid, gid)) if path.metadata()?.uid() != uid => lchown(path, Some(uid), Some(gid)),

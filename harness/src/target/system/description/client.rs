@@ -54,6 +54,7 @@ pub(crate) struct ClientProgram {
     pub(super) spellings: Spellings,
 }
 
+// `remote = "Self"` turns the derived code into inherent functions, which these impls wrap.
 impl Serialize for ClientProgram {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         ClientProgram::serialize(self, serializer)

@@ -37,7 +37,7 @@ pub(crate) struct External {
     kill: Option<FaultCommands>,
     pause: Option<FaultCommands>,
     partition: Option<FaultCommands>,
-    /// The commands of each class: its own table, or else those of the ready set.
+    /// The commands of each class: its own table, or else those of `ssh` or `containers`.
     #[serde(skip)]
     commands: BTreeMap<FaultClass, FaultCommands>,
 }
@@ -213,8 +213,8 @@ impl External {
             values.iter().fold(text.to_owned(), replace)
         };
         // The result is still a template, in which `{{` is a literal brace.
-        let expand = |arg: &String| Vec::from_iter(arg.split("{{").map(expand)).join("{{");
-        let command = command.iter().map(expand).collect();
+        let expand_arg = |arg: &String| Vec::from_iter(arg.split("{{").map(expand)).join("{{");
+        let command = command.iter().map(expand_arg).collect();
         Some((key(step.class, step.action), command))
     }
 
@@ -235,7 +235,8 @@ impl External {
     }
 
     fn check(&self) -> Result<(), SystemError> {
-        let (count, (least, most)) = (self.nodes.len(), EXPIRY_LIMITS_S);
+        let count = self.nodes.len();
+        let (least, most) = EXPIRY_LIMITS_S;
         if !(1..=NODES_MAX.into()).contains(&count) {
             bail!("external.nodes: list 1 to {NODES_MAX} nodes, got {count}");
         }
@@ -279,7 +280,8 @@ impl Description {
         u32::try_from(count).unwrap_or(u32::MAX)
     }
 
-    /// Expands the ready set of an external cluster, and lists the classes that it lacks.
+    /// Determines the commands of each fault class of an external cluster, and marks the classes
+    /// without commands as unsupported.
     pub(super) fn complete_external(&mut self) {
         let Some(external) = &mut self.external else {
             return;

@@ -164,14 +164,15 @@ impl Description {
         let mut all: Vec<BTreeMap<&str, &str>> = vec![BTreeMap::new()];
         for (option, definition) in named {
             let values = || definition.values.iter();
-            let assignment = all.iter().flat_map(|assignment| {
+            let extended = all.iter().flat_map(|assignment| {
                 values().map(|value| {
                     let mut assignment = assignment.clone();
                     assignment.insert(option, value);
                     assignment
                 })
             });
-            all = assignment.take(FILES_MAX + 1).collect();
+            // One more than the limit suffices for `load_files` to reject the description.
+            all = extended.take(FILES_MAX + 1).collect();
         }
         all.iter()
             .map(|assignment| fill_known(name, assignment))

@@ -1,5 +1,5 @@
-//! The ready sets of fault commands. Both run the script `ordeal-faults.sh`: one on each node's
-//! host, and the other on this machine.
+//! The two built-in sets of fault commands. Both run the script `ordeal-faults.sh`: [`Ssh`] on each
+//! node's host, and [`Containers`] on this machine.
 
 use super::FaultCommands;
 use crate::target::parts::ExternalAction;
@@ -49,13 +49,14 @@ impl Ssh {
             _ => ("", ""),
         };
         let script = format!("{{dir}}/{}", SCRIPT.0);
+        // The script (`$0`) becomes the input of ssh, from which the remote `sh -s` reads it.
         let mut ssh = words(&["sh", "-c", "exec \"$@\" <\"$0\"", &script]);
         ssh.extend(self.command.clone().unwrap_or_else(|| words(&["ssh"])));
         ssh.extend(SSH_OPTIONS.map(|option| format!("-o{option}")));
         Some(of_each_action(&|action| {
-            let own = words(&["process", pid, start]);
+            let subject = words(&["process", pid, start]);
             let shell = [sudo(self.sudo), words(&["sh", "-s", "--"])].concat();
-            let remote = quoted(&[shell, arguments(class, action), own].concat());
+            let remote = quoted(&[shell, arguments(class, action), subject].concat());
             let remote = format!("{remote} \"$SSH_CONNECTION\"");
             [ssh.clone(), words(&["-T", "--", "{host}", &remote])].concat()
         }))
@@ -66,8 +67,10 @@ impl Containers {
     pub(super) fn commands(&self, class: FaultClass) -> FaultCommands {
         let shell = words(&["sh", &format!("{{dir}}/{}", SCRIPT.0)]);
         let shell = [sudo(self.sudo), shell].concat();
-        let own = words(&["container", "{host}", &quoted(&self.command)]);
-        of_each_action(&|action| [shell.clone(), arguments(class, action), own.clone()].concat())
+        let subject = words(&["container", "{host}", &quoted(&self.command)]);
+        of_each_action(&|action| {
+            [shell.clone(), arguments(class, action), subject.clone()].concat()
+        })
     }
 }
 
