@@ -1,8 +1,8 @@
 //! Released APIs, kept as thin layers over the current ones.
 //!
-//! The first generation of [`Target`](crate::target::Target) and [`Client`] knew only registers and
-//! a set: an [`Op`] went in and a [`Completion`] came out. Rust cannot move a method out of its
-//! trait, so `Target::workloads`, `Target::client` and `Client::invoke` remain there as deprecated
+//! The deprecated methods of [`Target`](crate::target::Target) and [`Client`] know only registers
+//! and a set: an [`Op`] goes in and a [`Completion`] comes out. Rust cannot move a method out of
+//! its trait, so `Target::workloads`, `Target::client` and `Client::invoke` remain there as
 //! provided methods. Only they, and the defaults of their successors, use this module.
 
 #![allow(deprecated, reason = "this module implements the deprecated API")]
@@ -120,6 +120,7 @@ impl From<Completion> for Reply {
 /// Classifies an HTTP request that got no response, as [`http::transport_error`] does.
 #[deprecated(note = "use `transport_error`")]
 pub fn unanswered(error: &reqwest::Error) -> Completion {
+    // A transport error is never ok, so any operation will do.
     completion(http::transport_error(error), &Op::ReadSet)
 }
 

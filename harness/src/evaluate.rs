@@ -81,8 +81,8 @@ pub(crate) fn check_run(
 /// Fills in the distinct findings of `verdict`, and marks those that `known` covers.
 pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, known: &[KnownEntry]) {
     let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
-    let search = |pattern: &str, time| has_line(&logs, pattern, time);
-    checks::identify_findings(verdict, evidence, known, &search);
+    let search_logs = |pattern: &str, time| has_line(&logs, pattern, time);
+    checks::identify_findings(verdict, evidence, known, &search_logs);
 }
 
 /// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`, or

@@ -108,6 +108,7 @@ impl Evidence {
             ))
         };
         let Some(path) = resolve_run(path) else {
+            // If a link that leads elsewhere was left out, report that instead.
             for place in RUN_PLACES {
                 confined::inside(path, place)?;
             }
@@ -168,7 +169,7 @@ fn read_text(path: &Path) -> Result<Option<String>, Failure> {
 
 /// Reads a JSON file. Returns `None` if it does not exist.
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, Failure> {
-    let read = read_text(path)?.map(|read_text| serde_json::from_str(&read_text));
+    let read = read_text(path)?.map(|text| serde_json::from_str(&text));
     read.transpose()
         .map_err(|error| Failure::in_file(path, error))
 }

@@ -20,7 +20,7 @@ pub(crate) struct Failure {
     /// The process's exit code.
     pub(crate) exit: Exit,
     /// The explanation of a run without a verdict, if the cause is not a harness failure.
-    pub(crate) meaning: Option<&'static str>,
+    pub(crate) no_verdict_reason: Option<&'static str>,
 }
 
 impl Failure {
@@ -29,7 +29,7 @@ impl Failure {
         Failure {
             message: message.to_string(),
             exit,
-            meaning: None,
+            no_verdict_reason: None,
         }
     }
 
@@ -77,7 +77,7 @@ impl From<PlanError> for Failure {
 impl From<CustomError> for Failure {
     fn from(error: CustomError) -> Self {
         Failure {
-            meaning: Some("a program of the workload failed, not the target"),
+            no_verdict_reason: Some("a program of the workload failed, not the target"),
             ..Failure::harness(error)
         }
     }

@@ -160,7 +160,7 @@ impl Plan {
                     return parts;
                 };
                 let has_faults = !self.possible_faults().faults.is_empty();
-                maelstrom::with_hub(parts, test, (self.cluster.nodes, self.seed, has_faults))
+                maelstrom::with_hub(parts, test, self.cluster.nodes, self.seed, has_faults)
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod deadline;
 mod dry_run;
+mod requested_plan;
 
 use super::approval::{self, Origin};
 use super::known;
@@ -14,7 +15,7 @@ use crate::evidence::{Evidence, RECORD_FILE};
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print_document, print_error_line};
 use crate::output::printable;
-use crate::plan::{self, Plan, PlanError, ResolvedPlan};
+use crate::plan::{Plan, PlanError, ResolvedPlan};
 use crate::run::{self, Interrupt, Limit, Provider, RunError, RunSetting, on_signals};
 use crate::store::StoreError;
 use crate::target::Targets;
@@ -31,6 +32,7 @@ use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
 use rand::TryRng;
 use rand::rngs::SysRng;
+use requested_plan::{RequestedPlan, make_plan, make_scenario_plan};
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 use std::io;
@@ -45,15 +47,15 @@ impl From<RunError> for Failure {
             RunError::DiedAtStart { .. }
             | RunError::NeverServed { .. }
             | RunError::NotSetUp { .. } => {
-                failure.meaning =
+                failure.no_verdict_reason =
                     Some("the cluster must serve requests before faults can be injected");
             }
             RunError::Declaration(_) => {
-                failure.meaning =
+                failure.no_verdict_reason =
                     Some("the target's own commands or reports are wrong, so it was not tested");
             }
             RunError::Client(_) => {
-                failure.meaning = Some("the client failed, so the target was not tested");
+                failure.no_verdict_reason = Some("the client failed, so the target was not tested");
             }
             _ => {}
         }
@@ -74,7 +76,7 @@ pub(crate) fn run(args: &RunArgs, targets: &Targets, provider: Option<&Arc<dyn P
     {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
-    run_reporting(args, targets, provider, make_plan)
+    run_or_report_failure(args, targets, provider, make_plan)
 }
 
 /// Executes `ordeal scenario` and returns its exit status. Prints a note if the scenario expects a
@@ -91,7 +93,7 @@ pub(crate) fn scenario(
         );
         return Exit::Usage;
     }
-    run_reporting(&args.run, targets, provider, make_scripted_plan)
+    run_or_report_failure(&args.run, targets, provider, make_scenario_plan)
 }
 
 /// Makes the kernel kill this process when `parent` exits. Returns false if it already has.
@@ -100,21 +102,19 @@ fn bind_to_parent(parent: u32) -> bool {
     is_bound && u32::try_from(getppid().as_raw()) == Ok(parent)
 }
 
-/// A function that returns the plan, whether its faults were just generated and so may be generated
-/// again, and the origin of its commands.
-type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool, Origin), PlanError>;
+type PlanBuilder = fn(&RunArgs, &Targets) -> Result<RequestedPlan, PlanError>;
 
-fn run_reporting(
+fn run_or_report_failure(
     args: &RunArgs,
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
     make: PlanBuilder,
 ) -> Exit {
     let clock = RunClock::start();
-    attempt(args, targets, provider, clock, make).unwrap_or_else(|failure| {
-        let meaning = failure.meaning;
+    try_run(args, targets, provider, clock, make).unwrap_or_else(|failure| {
+        let no_verdict_reason = failure.no_verdict_reason;
         let exit = failure.report();
-        if let Some(reason) = meaning {
+        if let Some(reason) = no_verdict_reason {
             print_error_line(format_args!("ordeal: no verdict: {reason}"));
         } else if exit == Exit::Harness {
             print_error_line(
@@ -125,14 +125,18 @@ fn run_reporting(
     })
 }
 
-fn attempt(
+fn try_run(
     args: &RunArgs,
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
     clock: RunClock,
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
-    let (mut plan, is_generated, origin) = make(args, targets)?;
+    let RequestedPlan {
+        mut plan,
+        is_generated,
+        origin,
+    } = make(args, targets)?;
     if args.target_file.is_some()
         && let Some(system) = &mut plan.cluster.system
     {
@@ -140,14 +144,7 @@ fn attempt(
     }
     let known = known::applicable(&plan, args.campaign.known.as_deref())?;
     if args.dry_run {
-        if args.operations > 0 && origin == Origin::Plan {
-            approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
-        }
-        let workload = plan.load();
-        let text = dry_run(&plan, is_generated, &*workload, args.operations);
-        workload_error(&*workload)?;
-        let printed = print_document(&text);
-        return Ok(exit_after_printing(printed, Exit::Valid));
+        return print_dry_run(args, &plan, is_generated, origin);
     }
     approval::permit_faults(&plan, args.allow_faults)?;
     let is_approved = match args.with_parent {
@@ -167,11 +164,9 @@ fn attempt(
     if is_approved {
         approval::approve_stored(setting.directory.path());
     }
-    plan.plan
-        .clients
-        .custom
-        .iter()
-        .try_for_each(custom::try_programs)?;
+    if let Some(definition) = &plan.plan.clients.custom {
+        custom::try_programs(definition)?;
+    }
     setting.rerun = rerun(args, &plan.plan);
     setting.is_verbose = args.verbose;
     let recovery_bound = plan.plan.phases.recovery_bound;
@@ -190,6 +185,22 @@ fn attempt(
     let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
     drop(deadline);
     conclude(&setting, &evidence, &verdict, stored, args.keep_data)
+}
+
+fn print_dry_run(
+    args: &RunArgs,
+    plan: &Plan,
+    is_generated: bool,
+    origin: Origin,
+) -> Result<Exit, Failure> {
+    // Listing operations executes the generator of a custom workload.
+    if args.operations > 0 && origin == Origin::Plan {
+        approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
+    }
+    let workload = plan.load();
+    let text = dry_run(plan, is_generated, &*workload, args.operations);
+    workload_error(&*workload)?;
+    Ok(exit_after_printing(print_document(&text), Exit::Valid))
 }
 
 /// Returns the lines that a run prints before it starts.
@@ -250,54 +261,15 @@ fn note_unexpected_exit(plan: &Plan, verdict: &Verdict) {
     }
 }
 
-fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool, Origin), PlanError> {
-    let file = args.plan.as_deref().map(plan::read).transpose()?;
-    let flags = args.draft()?;
-    let file = file.unwrap_or_default();
-    let origin = Origin::of(&flags, &file);
-    let built = plan::over(flags, file, targets, fresh_seed)?;
-    if let ((plan, false), Some(path)) = (&built, &args.plan)
-        && !plan.faults.scheduled().is_empty()
-        && (args.settings.time.is_some()
-            || args.settings.nodes.is_some()
-            || args.settings.seed.is_some())
-    {
-        print_error_line(format_args!(
-            "ordeal: using the fault schedule in {} unchanged; remove its [[fault]] tables to \
-             generate a new one",
-            path.display()
-        ));
-    }
-    let (plan, is_generated) = built;
-    Ok((plan, is_generated || args.is_generated, origin))
-}
-
-fn make_scripted_plan(
-    args: &RunArgs,
-    targets: &Targets,
-) -> Result<(Plan, bool, Origin), PlanError> {
-    let name = args
-        .plan
-        .as_deref()
-        .expect("clap requires the scenario argument");
-    let flags = args.draft()?;
-    let file = plan::scenario(name)?;
-    let origin = if plan::is_built_in(name) {
-        Origin::User
-    } else {
-        Origin::of(&flags, &file)
-    };
-    let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
-    Ok((plan, is_generated, origin))
-}
-
 /// Returns a random seed of at most six digits, which is easy to read and retype. It is no
 /// multiple of 3, because those seeds select unusual cluster sizes.
 pub(super) fn fresh_seed() -> u64 {
-    let seed = SysRng
+    let random = SysRng
         .try_next_u32()
         .expect("the kernel provides random numbers");
-    u64::from(seed % 333_333 * 3 + 1 + (seed >> 31))
+    let multiple_of_three = random % 333_333 * 3;
+    let one_or_two = 1 + (random >> 31);
+    u64::from(multiple_of_three + one_or_two)
 }
 
 /// Returns an error if the generator of a custom `workload` has failed.
@@ -414,7 +386,9 @@ mod tests {
             let Command::Run(args) = Cli::try_parse_from(arguments).unwrap().command else {
                 unreachable!("the arguments name the `run` command");
             };
-            let (plan, is_generated, _) = make_plan(&args, &Targets::default()).unwrap();
+            let RequestedPlan {
+                plan, is_generated, ..
+            } = make_plan(&args, &Targets::default()).unwrap();
             assert_eq!((plan == generated, is_generated), (true, expected));
         }
     }

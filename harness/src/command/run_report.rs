@@ -35,14 +35,14 @@ pub(crate) fn publish(
     with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
         dir.sparsify_node_data();
-        let alone = verdict
+        let episode_plan = verdict
             .episode
             .as_ref()
             .and_then(|episode| evidence.plan.with_only_episode(episode.number));
-        let alone = alone.map_or(Ok(()), |plan| {
+        let episode_stored = episode_plan.map_or(Ok(()), |plan| {
             dir.write("episode.toml", plan.to_toml().as_bytes())
         });
-        let stored = store(dir, verdict, view).and(alone);
+        let stored = store(dir, verdict, view).and(episode_stored);
         if stored.is_ok() && verdict.status().validity() == Validity::Valid && !keep_data {
             dir.remove_node_data()?;
         }
@@ -89,7 +89,7 @@ pub(super) fn with_report<T>(
         program => program,
     });
     // The stored plan includes the fault schedule.
-    let plan = shell_quote(&format!("{path}/plan.toml"));
+    let plan_path = shell_quote(&format!("{path}/plan.toml"));
     let flags = record.rerun.flags.iter();
     let flags: String = flags
         .map(|flag| format!(" {}", shell_quote(flag)))
@@ -115,7 +115,7 @@ pub(super) fn with_report<T>(
         facts: &record.facts,
         directory: &path,
         program: &program,
-        reproduce: &format!("{program} run {plan}{flags}"),
+        reproduce: &format!("{program} run {plan_path}{flags}"),
         steps: &steps,
     })))
 }
@@ -164,6 +164,7 @@ pub(super) fn shell_quote(word: &str) -> String {
         return word.to_owned();
     }
     if word.contains('\n') || !printable::is_printable(word) {
+        // Only the `$'…'` form of quoting has escapes.
         let chars = word.chars().map(|c| match c {
             '\'' | '\\' => format!("\\{c}"),
             c if c.is_control() || !printable::is_printable(c.encode_utf8(&mut [0; 4])) => {

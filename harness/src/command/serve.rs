@@ -19,7 +19,7 @@ use crate::report::{Filter, comparison, history_page, listing_page, run_list_pag
 use crate::verdict::Exit;
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Path as At, Query, Request, State};
+use axum::extract::{Path as UrlPath, Query, Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
@@ -66,7 +66,7 @@ async fn listen(results: PathBuf, port: u16) -> io::Result<()> {
 }
 
 fn routes(results: PathBuf, port: u16) -> Router {
-    let names = ["127.0.0.1", "localhost"].map(|name| format!("{name}:{port}"));
+    let allowed_hosts = ["127.0.0.1", "localhost"].map(|name| format!("{name}:{port}"));
     Router::new()
         .route("/", get(index))
         .route("/compare", get(compare))
@@ -74,20 +74,23 @@ fn routes(results: PathBuf, port: u16) -> Router {
         .route("/archive/{*run}", get(download_archive))
         .route("/results/{*path}", get(file))
         .with_state(Arc::new(ResultsDir::new(results)))
-        .layer(from_fn_with_state(Arc::new(names), check_host))
+        .layer(from_fn_with_state(Arc::new(allowed_hosts), check_host))
 }
 
 /// Rejects requests whose `Host` is not a loopback name with this server's port, which prevents DNS
 /// rebinding. Adds the security headers to all other responses.
 async fn check_host(
-    State(names): State<Arc<[String; 2]>>,
+    State(allowed_hosts): State<Arc<[String; 2]>>,
     request: Request,
     next: Next,
 ) -> Response {
     let host = request.headers().get(header::HOST);
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
-    if !names.iter().any(|name| name == host) {
-        let why = format!("forbidden: the Host header must be {}", names.join(" or "));
+    if !allowed_hosts.iter().any(|name| name == host) {
+        let why = format!(
+            "forbidden: the Host header must be {}",
+            allowed_hosts.join(" or ")
+        );
         return (StatusCode::FORBIDDEN, why).into_response();
     }
     let mut response = next.run(request).await;
@@ -149,28 +152,28 @@ async fn compare(
 
 async fn history(
     State(results): State<Arc<ResultsDir>>,
-    At(name): At<String>,
+    UrlPath(name): UrlPath<String>,
 ) -> Result<Html<String>, HttpError> {
     run_blocking(move || Ok(Html(history_page(&name, &results.history(&name)?)))).await
 }
 
 async fn download_archive(
     State(results): State<Arc<ResultsDir>>,
-    At(run): At<String>,
+    UrlPath(run): UrlPath<String>,
 ) -> Result<Response, HttpError> {
     let dir = run_blocking(move || results.run_dir(&run)).await?;
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let disposition = format!("attachment; filename=\"{name}.tar.gz\"");
-    let kind = [
+    let headers = [
         (header::CONTENT_TYPE, "application/gzip".to_owned()),
         (header::CONTENT_DISPOSITION, disposition),
     ];
-    Ok((kind, archive::of(dir)).into_response())
+    Ok((headers, archive::of(dir)).into_response())
 }
 
 async fn file(
     State(results): State<Arc<ResultsDir>>,
-    At(path): At<String>,
+    UrlPath(path): UrlPath<String>,
 ) -> Result<Response, HttpError> {
     let listed = results.clone();
     let name = path.clone();
@@ -178,12 +181,12 @@ async fn file(
         return Ok(Html(listing_page(&listing)).into_response());
     }
     let (path, file) = run_blocking(move || results.file(&path)).await?;
-    let kind = match path.extension().and_then(|end| end.to_str()) {
+    let content_type = match path.extension().and_then(|end| end.to_str()) {
         // A page that a node wrote must not run its scripts here.
         Some("html") if !is_below_run(&path) => "text/html; charset=utf-8",
         Some("json") => "application/json",
         _ => "text/plain; charset=utf-8",
     };
     let body: Body = archive::streamed(move |mut out| io::copy(&mut &file, &mut out).map(|_| ()));
-    Ok(([(header::CONTENT_TYPE, kind)], body).into_response())
+    Ok(([(header::CONTENT_TYPE, content_type)], body).into_response())
 }

@@ -25,6 +25,9 @@ use std::sync::Arc;
 
 /// Selects the site and its fault backends, and creates the run directory. Starts no node. If the
 /// nodes run on this machine, it returns in a new process, and `cleanup` runs after they all exit.
+///
+/// If the plan `is_generated`, its faults may be replaced by ones that this machine supports. The
+/// functions below then receive the target as `generated_for`.
 pub(super) fn set_up(
     mut plan: Plan,
     is_generated: bool,
@@ -165,12 +168,15 @@ fn set_up_namespaces(
         rows.extend(disk_rows);
         Ok(((network, disk), rows))
     })?;
-    let (disks, disk) = disk.unzip();
+    let (disks, disk_reason) = disk.unzip();
     let isolation = Isolation::Namespaces(sandbox, network.backend);
     let network = Some(network.to_string());
     Ok((
         LocalSite { isolation, disks },
-        BackendChoices { network, disk },
+        BackendChoices {
+            network,
+            disk: disk_reason,
+        },
     ))
 }
 
@@ -207,8 +213,11 @@ fn select_backends<T>(
         if missing.is_empty() {
             return Ok(backends);
         }
-        let excluded = generated_for.map(|target| plan.exclude_unavailable(&missing, target));
-        if excluded.transpose()? != Some(true) {
+        let has_new_faults = match generated_for {
+            Some(target) => plan.exclude_unavailable(&missing, target)?,
+            None => false,
+        };
+        if !has_new_faults {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
             return Err(Failure::usage(format!(
                 "this machine does not support all faults in the plan (see `ordeal doctor`):\n{}",

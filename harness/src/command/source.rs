@@ -32,12 +32,12 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
             .iter()
             .flat_map(|name| COMPRESSION_SUFFIXES.map(|suffix| format!("{name}{suffix}")))
     };
-    let inside = |directory: &PathBuf| {
+    let find_history = |directory: &PathBuf| {
         let mut files = names().map(|name| directory.join(name));
         files.find(|file| file.is_file())
     };
-    let found = directories.iter().find_map(inside);
-    let found = found.or_else(|| dated_directories(path).iter().find_map(inside));
+    let found = directories.iter().find_map(find_history);
+    let found = found.or_else(|| dated_directories(path).iter().find_map(find_history));
     if let Some(name) = found.as_ref().and_then(|file| file.strip_prefix(path).ok()) {
         confined::inside(path, name)?;
     }
@@ -66,7 +66,7 @@ fn dated_directories(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let is_dated = |entry: &fs::DirEntry| {
         let name = entry.file_name();
-        let date = name.as_encoded_bytes().get(..8);
+        let date = name.as_encoded_bytes().get(.."YYYYMMDD".len());
         date.is_some_and(|date| date.iter().all(u8::is_ascii_digit))
     };
     let dated = entries.filter(is_dated).map(|entry| entry.path());
@@ -94,9 +94,9 @@ const PREVIEW_CHARS: usize = 40;
 
 /// Opens the history at `path`, which has the given `format` or else a recognizable one.
 pub(super) fn open_history(path: &Path, format: Option<Format>) -> Result<EventReader, Failure> {
-    let io = |error| Failure::in_file(path, error);
-    let file = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
-    let events = EventReader::open(file, format).map_err(io)?;
+    let unreadable = |error| Failure::in_file(path, error);
+    let file = BufReader::with_capacity(1 << 16, File::open(path).map_err(unreadable)?);
+    let events = EventReader::open(file, format).map_err(unreadable)?;
     events.ok_or_else(|| unknown_format(path))
 }
 

@@ -16,14 +16,15 @@ pub(super) fn name_of(directory: &Path) -> String {
     name.to_string_lossy().into_owned()
 }
 
-/// Prints the summary, and writes the reports and the files in `more`. In the exit status, a
+/// Prints the summary, and writes the reports and the `extra_files`. In the exit status, a
 /// violation takes precedence over a write error.
 pub(super) fn publish(
     directory: &Path,
     view: &CampaignView<'_>,
-    more: impl IntoIterator<Item = (&'static str, String)>,
+    extra_files: impl IntoIterator<Item = (&'static str, String)>,
 ) -> Exit {
-    let page = printable::path(&directory.join(REPORTS[0]));
+    let [page_file, ..] = REPORTS;
+    let page = printable::path(&directory.join(page_file));
     let text = format!("{}\nreport  {page}\n", report::text(view));
     let exit = exit_after_printing(print(&text), view.summary.exit());
     let reports = [report::page, report::markdown, report::junit].map(|render| render(view));
@@ -32,7 +33,7 @@ pub(super) fn publish(
         confined::replace(&path, text).map_err(writing(&path))
     };
     // Try every file, even if an earlier one fails.
-    let files = REPORTS.into_iter().zip(reports).chain(more);
+    let files = REPORTS.into_iter().zip(reports).chain(extra_files);
     let written = Vec::from_iter(files.map(write));
     match written.into_iter().collect::<Result<(), _>>() {
         Ok(()) => exit,

@@ -152,10 +152,16 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
     }
     // Every run has this module. The copy is for editors and type checkers.
     if files.iter().any(|(_, text)| text.contains("ordeal_client")) {
-        files.push((PYTHON_MODULE.0, PYTHON_MODULE.1.to_owned()));
+        let (module_name, source) = PYTHON_MODULE;
+        files.push((module_name, source.to_owned()));
     }
     create(&args.dir, &files, &import).map_err(unwritable)?;
-    let report = conversion::report(&import);
+    Ok(next_steps(args, &files, &import))
+}
+
+/// Describes the new target, and the commands with which to go on.
+fn next_steps(args: &NewArgs, files: &[(&str, String)], import: &Import) -> String {
+    let report = conversion::report(import);
     let has_client = !import.has_test_commands;
     // A name without a slash would be taken for a built-in target, and a leading dash for a flag.
     let path = if names::is_path(&args.dir.to_string_lossy()) {
@@ -167,15 +173,17 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
     let build = files.iter().find_map(|(_, text)| build_command(text));
     let build = build.map_or_else(String::new, |build| format!("  (cd {target} && {build})\n"));
     let files: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
-    let is_example = has_client && args.from.is_some() && args.like.is_none();
-    let adapt = is_example.then(|| format!("  adapt {} to your system's protocol\n", files[1]));
+    let has_starter_client = has_client && args.from.is_some() && args.like.is_none();
+    // A conversion leaves `target.toml` first among the files, and the client second.
+    let adapt =
+        has_starter_client.then(|| format!("  adapt {} to your system's protocol\n", files[1]));
     let check = has_client.then(|| format!("  ordeal target check {target}\n"));
     let steps = [adapt.unwrap_or_default(), build, check.unwrap_or_default()].concat();
     let files = files.join(", ");
-    Ok(format!(
+    format!(
         "{report}Created {files} in {}. Next:\n{steps}  ordeal run --target {target}\n",
         args.dir.display()
-    ))
+    )
 }
 
 /// Starts a cluster, tests the target's client, and prints each result. The run directory is
@@ -201,7 +209,8 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let options = draft.options.clone().unwrap_or_default();
     let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
-    let mut plan = draft.validate(targets, || 1)?;
+    let fixed_seed = || 1;
+    let mut plan = draft.validate(targets, fixed_seed)?;
     if plan.capabilities().declares_admin_commands {
         schedule_declared(&mut plan);
     }
@@ -214,9 +223,10 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let results = results.expect("the results directory is either temporary or given");
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || temporary.iter().for_each(TemporaryDirectory::remove);
+    let is_generated = false;
     let (plan, setting) = set_up(
         plan,
-        false,
+        is_generated,
         results,
         RunClock::start(),
         targets,
@@ -229,11 +239,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         if inspection.result.is_err() {
             failures += 1;
         }
-        let (mark, detail) = match &inspection.result {
-            Ok(detail) => ("ok   ", detail),
-            Err(detail) => ("WRONG", detail),
-        };
-        print_error_line(format_args!("{mark}  {:<32} {detail}", inspection.name));
+        print_inspection(&inspection);
     };
     let nodes = plan.plan.cluster.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
@@ -249,6 +255,14 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         0 => Exit::Valid,
         _ => Exit::Violated,
     })
+}
+
+fn print_inspection(inspection: &InspectionResult) {
+    let (mark, detail) = match &inspection.result {
+        Ok(detail) => ("ok   ", detail),
+        Err(detail) => ("WRONG", detail),
+    };
+    print_error_line(format_args!("{mark}  {:<32} {detail}", inspection.name));
 }
 
 /// Returns the logs that may explain `error`, relative to the run directory.

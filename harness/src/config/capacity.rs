@@ -8,6 +8,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Capacity(pub(crate) u64);
 
+/// Each unit, and the power of two that is its size in bytes.
 const UNITS: [(&str, u32); 3] = [("TiB", 40), ("GiB", 30), ("MiB", 20)];
 /// The smallest size that XFS supports, up to a size that mkfs formats quickly.
 const CAPACITY: RangeInclusive<u64> = 300 << 20..=1 << 40;

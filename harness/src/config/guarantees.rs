@@ -73,16 +73,17 @@ impl Guarantees {
         levels.try_for_each(|(workload, level)| check_level(*workload, *level))
     }
 
-    /// Returns these guarantees with the entries that `overrides` have replaced. If several of them
-    /// have the same entry, the result promises only what all of them do.
+    /// Replaces each entry that one of `overrides` sets. If several of them set the same entry, the
+    /// result promises only what all of them do.
     pub(crate) fn replaced_by(mut self, overrides: &[&Guarantees]) -> Guarantees {
-        let mut named: BTreeMap<WorkloadName, Vec<Level>> = BTreeMap::new();
+        let mut promises: BTreeMap<WorkloadName, Vec<Level>> = BTreeMap::new();
         for (workload, level) in overrides.iter().flat_map(|table| &table.levels) {
-            named.entry(*workload).or_default().push(*level);
+            promises.entry(*workload).or_default().push(*level);
         }
-        for (workload, named) in named {
-            let mut levels = levels_of(workload).into_iter();
-            let common = levels.find(|level| named.iter().all(|other| other.implies(*level)));
+        for (workload, promised) in promises {
+            let mut strictest_first = levels_of(workload).into_iter();
+            let common =
+                strictest_first.find(|level| promised.iter().all(|other| other.implies(*level)));
             // Only levels for objects can lack a common weaker one.
             let common = common.unwrap_or(Level::Eventual);
             self.levels.insert(workload, common);
@@ -116,14 +117,15 @@ impl Guarantees {
     /// levels of its kind, and one that names its workload takes precedence.
     ///
     /// # Errors
-    /// If no level applies to any of `workloads`. Some may not, because a campaign requests the
-    /// same levels for all its runs.
+    /// If none of the levels applies to any of `workloads`. It is enough that one does, because a
+    /// campaign requests the same levels for all its runs.
     pub(crate) fn request(
         &mut self,
         requested: &RequestedLevels,
         workloads: &[WorkloadName],
     ) -> Result<(), String> {
         let mut requested = requested.0.clone();
+        // Levels that name their workload come last, so that they overwrite the others.
         requested.sort_by_key(|(workload, _)| workload.is_some());
         let mut applied = Vec::new();
         for &(named, level) in &requested {
@@ -148,6 +150,7 @@ impl Guarantees {
             (Some((Some(name), _)), _) => {
                 return Err(format!("the run has no {name} workload, only {all}"));
             }
+            // This error lists the levels that the workload has.
             (Some((None, level)), [only]) => check_level(*only, *level)?,
             (Some((None, level)), _) => {
                 return Err(format!(

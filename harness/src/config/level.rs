@@ -9,8 +9,12 @@ use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
 use std::fmt;
 
-/// Each level, Elle's other names for it, and Elle's names for the models that ordeal does not
-/// check and for which this is the weakest level that implies them.
+/// Elle's names for consistency models. Each row has:
+///
+/// 1. A level of ordeal.
+/// 2. Elle's other names for that level.
+/// 3. The models that ordeal does not check, and for which this is the weakest level that implies
+///    them.
 const ELLE_NAMES: [(&str, &str, &str); 12] = [
     ("read-uncommitted", "PL-1", ""),
     ("read-committed", "PL-2", ""),
@@ -91,11 +95,12 @@ fn level_names() -> impl Iterator<Item = &'static str> {
 fn expand(prefix: &str) -> Result<&'static str, UnknownName> {
     names::meant("level", prefix, level_names()).or_else(|error| {
         let isolation = transaction::Level::ALL.map(|(name, _)| name);
-        let released = ["linearizable", "sequential"].into_iter().chain(isolation);
-        let later = level_names().filter(|name| *name != "causal-cerone");
-        let meant = names::meant("level", prefix, released);
+        // Try the shorter lists of names that earlier versions had, oldest first.
+        let oldest_names = ["linearizable", "sequential"].into_iter().chain(isolation);
+        let later_names = level_names().filter(|name| *name != "causal-cerone");
+        let meant = names::meant("level", prefix, oldest_names);
         meant
-            .or_else(|_| names::meant("level", prefix, later))
+            .or_else(|_| names::meant("level", prefix, later_names))
             .or(Err(error))
     })
 }

@@ -9,7 +9,8 @@ use std::path::Path;
 const SIMILARITY_MIN: f64 = 0.6;
 /// The maximum number of suggestions.
 const SUGGESTED_MAX: usize = 4;
-/// The built-in targets that e5442589 did not have.
+/// The built-in targets that were added after a release. They yield to the older ones if a prefix
+/// is ambiguous, so that existing command lines keep their meaning.
 const LATER_TARGETS: [&str; 7] = [
     "consul",
     "galera",

@@ -54,6 +54,7 @@ pub(super) struct Checker {
     batch: Vec<u8>,
     /// The index and the line of each event's invocation, by the index of the event.
     invocations: BTreeMap<u64, (u64, u64)>,
+    /// The index and the line of each process's open invocation.
     pending: BTreeMap<Process, (u64, u64)>,
 }
 
@@ -77,12 +78,12 @@ impl Checker {
     }
 
     pub(super) fn observe(&mut self, line: usize, event: &Event) -> Result<(), CustomError> {
-        let own = (event.index, line as u64);
+        let position = (event.index, line as u64);
         if event.kind == EventKind::Invoke {
-            self.pending.insert(event.process, own);
-            self.invocations.insert(event.index, own);
+            self.pending.insert(event.process, position);
+            self.invocations.insert(event.index, position);
         } else {
-            let invocation = self.pending.remove(&event.process).unwrap_or(own);
+            let invocation = self.pending.remove(&event.process).unwrap_or(position);
             self.invocations.insert(event.index, invocation);
         }
         serde_json::to_writer(&mut self.batch, event).expect("an event serializes to JSON");

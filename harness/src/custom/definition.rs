@@ -125,10 +125,10 @@ impl Definition {
         Ok(())
     }
 
-    /// Returns an error if a level or a loss window `is_requested`.
+    /// Rejects levels and loss windows, because only the programs know what the operations mean.
     ///
     /// # Errors
-    /// Because only the programs know what the operations mean.
+    /// If one of them `is_requested`.
     pub(crate) fn refuse_level(&self, is_requested: bool) -> Result<(), String> {
         if !is_requested {
             return Ok(());
@@ -146,9 +146,9 @@ impl Definition {
         let mut names = self.files.clone();
         for (key, command) in self.commands() {
             for argument in command {
-                let is_bare = argument.contains('.') && !argument.contains('{');
+                let looks_like_file_name = argument.contains('.') && !argument.contains('{');
                 let is_relative = Path::new(argument).is_relative();
-                if is_bare && is_relative && directory.join(argument).is_file() {
+                if looks_like_file_name && is_relative && directory.join(argument).is_file() {
                     return Err(format!(
                         "{key}: {argument} is next to the workload file; write {{dir}}/{argument}"
                     ));

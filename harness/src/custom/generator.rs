@@ -44,12 +44,15 @@ struct Operation {
     value: Value,
 }
 
+/// The state that a workload shares with the generators of its workers.
 struct Shared {
     definition: Definition,
     kinds: OperationKinds,
     /// The program, which is started by the first call.
     program: Mutex<Option<Program>>,
+    /// The operation names so far. Each is leaked once, because a [`Request`] needs a static name.
     names: Mutex<BTreeSet<&'static str>>,
+    /// The first error, after which the program is not called again.
     error: OnceLock<CustomError>,
 }
 
@@ -177,6 +180,7 @@ impl Workload for CustomWorkload {
     }
 
     fn kinds(&self) -> BTreeSet<Kind> {
+        // Any seed and any worker will do for a sample.
         let mut generator = self.generator(0, 0);
         let requests = std::iter::repeat_with(|| generator.next_request()).take(SAMPLE);
         requests
@@ -207,7 +211,8 @@ impl Workload for CustomWorkload {
         None
     }
 
-    /// Returns nothing, because [`Checks`](super::Checks) can fail in ways that these cannot.
+    /// Returns nothing. [`Checks`](super::Checks) runs the checks instead, because a
+    /// [`HistoryCheck`] cannot report that a program failed.
     fn checks(&self) -> Vec<HistoryCheck> {
         Vec::new()
     }

@@ -24,7 +24,11 @@ impl OperationKinds {
     pub(crate) fn kind(&self, f: &str, value: &Value) -> Kind {
         match &self.0 {
             None => kind_of(f, value),
-            Some(own) if own.reads.contains(f) || own.full_reads.contains(f) => Kind::Read,
+            Some(definition)
+                if definition.reads.contains(f) || definition.full_reads.contains(f) =>
+            {
+                Kind::Read
+            }
             Some(_) => Kind::Write,
         }
     }
@@ -33,7 +37,7 @@ impl OperationKinds {
     pub(crate) fn is_full_read(&self, request: &Request) -> bool {
         match &self.0 {
             None => request.is_full_read(),
-            Some(own) => own.full_reads.contains(request.f),
+            Some(definition) => definition.full_reads.contains(request.f),
         }
     }
 }

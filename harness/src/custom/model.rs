@@ -155,6 +155,7 @@ impl<'a> ProgramModel<'a> {
         Ok(responses.pop().expect("there is one response per request"))
     }
 
+    /// Returns the states that can follow `state`. An indeterminate operation has no `output`.
     fn successors(&self, state: &Json, input: usize, output: Option<usize>) -> Vec<Json> {
         let step = (state.clone(), input, output);
         if let Some(known) = self.cache.lock().steps.get(&step) {
@@ -190,8 +191,10 @@ fn sorted(mut states: Vec<Json>) -> Vec<Json> {
 
 impl Model for ProgramModel<'_> {
     type Op = Op;
+    /// An index into [`Tables::outputs`].
     type Ret = usize;
     type State = Vec<Json>;
+    /// An index into [`Tables::keys`].
     type Key = usize;
 
     fn init(&self) -> Vec<Json> {
@@ -199,6 +202,7 @@ impl Model for ProgramModel<'_> {
     }
 
     fn step(&self, states: &Vec<Json>, op: &Op, ret: Option<&usize>) -> Option<Vec<Json>> {
+        // A read with an unknown result changes nothing, and rules out no state.
         if ret.is_none() && self.tables.inputs[op.input].is_read {
             return Some(states.clone());
         }

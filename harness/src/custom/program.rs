@@ -56,6 +56,13 @@ impl Drop for Group {
     }
 }
 
+/// The event that ends a wait for a program.
+#[derive(Clone, Copy)]
+enum Until {
+    Output,
+    OutputOrSpaceInStdin,
+}
+
 /// A program that has printed `ready`. Dropping it kills all its processes.
 pub(super) struct Program {
     /// The key of the command in the workload file.
@@ -204,7 +211,11 @@ impl Program {
             match stdin.write(input) {
                 Ok(count) => input = &input[count..],
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => self.child.stdin = None,
-                Err(_) => self.wait(deadline, true, &"instead of reading its input")?,
+                Err(_) => self.wait(
+                    deadline,
+                    Until::OutputOrSpaceInStdin,
+                    &"instead of reading its input",
+                )?,
             }
         }
         Ok(())
@@ -216,13 +227,13 @@ impl Program {
         let during = "at the end of its input";
         self.child.stdin = None;
         while self.child.stdout.is_some() {
-            self.wait(deadline, false, &during)?;
+            self.wait(deadline, Until::Output, &during)?;
         }
         if !self
             .exit_status(deadline)
             .is_some_and(|status| status.success())
         {
-            return Err(self.exited(&during));
+            return Err(self.exit_error(&during));
         }
         let output = String::from_utf8_lossy(self.output.make_contiguous());
         Ok(output.trim().to_owned())
@@ -240,23 +251,23 @@ impl Program {
             }
             self.scanned = output.len();
             if self.child.stdout.is_none() {
-                return Err(self.exited(&during));
+                return Err(self.exit_error(&during));
             }
-            self.wait(deadline, false, &during)?;
+            self.wait(deadline, Until::Output, &during)?;
         }
     }
 
-    /// Waits for output or, if `is_writing`, for space in stdin. Fails at `deadline`.
+    /// Waits for the program, and reads its available output. Fails at `deadline`.
     fn wait(
         &mut self,
         deadline: Instant,
-        is_writing: bool,
+        until: Until,
         during: &dyn Display,
     ) -> Result<(), CustomError> {
         let left = deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Err(match self.child.try_wait() {
-                Ok(Some(_)) => self.exited(during),
+                Ok(Some(_)) => self.exit_error(during),
                 _ => self.error(format_args!(
                     "hung for {} {during}; flush stdout after each line, or raise `timeout` in \
                      the workload file",
@@ -264,7 +275,7 @@ impl Program {
                 )),
             });
         }
-        let polled = self.read(left, is_writing);
+        let polled = self.read(left, until);
         polled.map_err(|error| self.error(format_args!("cannot be read: {error}")))?;
         if self.output.len() > OUTPUT_BYTES_MAX {
             let limit = OUTPUT_BYTES_MAX >> 20;
@@ -274,12 +285,11 @@ impl Program {
     }
 
     /// Blocks until a pipe is ready or `timeout` has passed, and reads the available output.
-    fn read(&mut self, timeout: Duration, is_writing: bool) -> io::Result<()> {
+    fn read(&mut self, timeout: Duration, until: Until) -> io::Result<()> {
         let child = &mut self.child;
-        let stdin = if is_writing {
-            child.stdin.as_ref()
-        } else {
-            None
+        let stdin = match until {
+            Until::Output => None,
+            Until::OutputOrSpaceInStdin => child.stdin.as_ref(),
         };
         let pipes = [
             (child.stdout.as_ref().map(AsFd::as_fd), PollFlags::POLLIN),
@@ -295,17 +305,18 @@ impl Program {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
         }
+        // Only open pipes were polled, so a closed one must not consume a result.
         let mut ready = open.iter().map(|fd| fd.any().unwrap_or(true));
-        let [has_output, has_error, _] =
+        let [has_stdout, has_stderr, _] =
             pipes.map(|(fd, _)| fd.is_some() && ready.next() == Some(true));
         let mut buffer = [0; 8192];
-        if has_output && let Some(stdout) = child.stdout.as_mut() {
+        if has_stdout && let Some(stdout) = child.stdout.as_mut() {
             match stdout.read(&mut buffer)? {
                 0 => child.stdout = None,
                 count => self.output.extend(&buffer[..count]),
             }
         }
-        if has_error && let Some(stderr) = child.stderr.as_mut() {
+        if has_stderr && let Some(stderr) = child.stderr.as_mut() {
             match stderr.read(&mut buffer)? {
                 0 => child.stderr = None,
                 count => self.record_stderr(&buffer[..count]),
@@ -339,14 +350,15 @@ impl Program {
             let status = self.child.try_wait().ok()?;
             let before = self.stderr_total;
             self.child.stdout = None;
-            self.read(Duration::from_millis(5), false).ok()?;
-            if status.is_some() && self.stderr_total == before || Instant::now() >= deadline {
+            self.read(Duration::from_millis(5), Until::Output).ok()?;
+            let is_stderr_drained = self.stderr_total == before;
+            if (status.is_some() && is_stderr_drained) || Instant::now() >= deadline {
                 return status;
             }
         }
     }
 
-    fn exited(&mut self, during: &dyn Display) -> CustomError {
+    fn exit_error(&mut self, during: &dyn Display) -> CustomError {
         let status = self.exit_status(Instant::now() + Duration::from_secs(1));
         let stderr = describe_stderr(&String::from_utf8_lossy(&self.stderr_tail));
         match status {

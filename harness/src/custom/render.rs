@@ -50,14 +50,15 @@ pub(super) fn states(states: &[impl std::borrow::Borrow<str>]) -> String {
 
 /// Describes where an operation is, from the line and the time of its invocation and completion.
 pub(super) fn interval(from: (usize, Time), to: Option<(usize, Time)>, has_clock: bool) -> String {
+    let (first_line, invoked_at) = from;
     let lines = match to {
-        Some((line, _)) if line != from.0 => format!("lines {} to {line}", from.0),
-        _ => format!("line {}", from.0),
+        Some((line, _)) if line != first_line => format!("lines {first_line} to {line}"),
+        _ => format!("line {first_line}"),
     };
     match (to, has_clock) {
-        (Some((_, time)), true) => format!("{lines}, {} to {time}", from.1),
+        (Some((_, time)), true) => format!("{lines}, {invoked_at} to {time}"),
         (Some(_), false) => lines,
-        (None, true) => format!("{lines}, invoked at {}, indeterminate", from.1),
+        (None, true) => format!("{lines}, invoked at {invoked_at}, indeterminate"),
         (None, false) => format!("{lines}, indeterminate"),
     }
 }

@@ -36,9 +36,11 @@ struct Position {
 /// An operation, with its result if it succeeded.
 struct Call {
     process: Process,
+    /// The index of the invocation's event.
     index: u64,
     op: Op,
     invoked: Position,
+    /// The completion, and the index of its result in [`Tables::outputs`].
     returned: Option<(Position, usize)>,
     has_failed: bool,
 }
@@ -156,8 +158,8 @@ impl Search {
         Ok(())
     }
 
-    /// Builds the history of `keys` in which an event happens at `time`. The operations on other
-    /// keys are included as failed, so that an operation's id is its index.
+    /// Builds the history of `keys`. `time` assigns each event its time. The operations on other
+    /// keys are included as failed, so that an operation's id is its index in `calls`.
     fn history(
         &self,
         keys: &BTreeSet<usize>,
@@ -179,8 +181,10 @@ impl Search {
         history.finish()
     }
 
-    /// Checks all keys, with growing budgets for those that stay undecided. An explanation may use
-    /// the rest of its key's budget, and a full one would take minutes with a program's steps.
+    /// Checks all keys in rounds, with a growing budget for those that stay undecided.
+    ///
+    /// The budget starts small because explaining a violation may use all that is left of it. With
+    /// the full budget, that would take minutes, since a program computes the steps.
     fn check(
         &self,
         model: &ProgramModel<'_>,
@@ -219,17 +223,19 @@ impl Search {
         budget: &Budget,
     ) -> Result<CheckResult, CustomError> {
         let has_effect = |call: &Call| !self.tables.inputs[call.op.input].is_read;
-        let counts =
+        let is_relevant =
             |call: &Call| !call.has_failed && (call.returned.is_some() || has_effect(call));
-        self.calls.retain(counts);
+        self.calls.retain(is_relevant);
         self.calls.sort_by_key(|call| call.invoked.time);
         let returns = self.calls.iter().filter_map(|call| Some(call.returned?.0));
         let positions = self.calls.iter().map(|call| call.invoked).chain(returns);
         let mut order: Vec<_> = positions.map(|at| (at.time, at.number)).collect();
         order.sort_unstable();
-        // A file without times has the position of each event in their place.
-        let has_clock = order.iter().any(|(time, _)| *time != order[0].0)
-            && order.iter().any(|(time, number)| time.0 != *number);
+        let times_differ = order.iter().any(|(time, _)| *time != order[0].0);
+        // In a file without times, each event's position serves as its time.
+        let times_are_positions = order.iter().all(|(time, number)| time.0 == *number);
+        let has_clock = times_differ && !times_are_positions;
+        // A substitute for the clock, in which the order of the file breaks all ties.
         let rank = |at: Position| {
             Time(order.partition_point(|other| *other < (at.time, at.number)) as u64)
         };

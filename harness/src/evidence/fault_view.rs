@@ -84,7 +84,8 @@ impl FaultView {
                 earlier.healed > fault.installed && is_alike && earlier.status == fault.status
             };
             match joined.iter_mut().rfind(is_continued) {
-                Some(first) => first.healed = fault.healed.and(first.healed.max(fault.healed)),
+                Some(earlier) if fault.healed.is_none() => earlier.healed = None,
+                Some(earlier) => earlier.healed = earlier.healed.max(fault.healed),
                 None => joined.push(fault.clone()),
             }
         }

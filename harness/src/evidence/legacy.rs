@@ -20,11 +20,12 @@ pub(super) fn record(
     run: &Path,
 ) -> Result<RunRecord, HistoryError> {
     let faults = records(&plan.possible_faults().faults, faults);
-    let history = HistoryFile::of(&RunDirectory::existing(run.to_owned()), u64::MAX);
+    let unknown_length = u64::MAX;
+    let history = HistoryFile::of(&RunDirectory::existing(run.to_owned()), unknown_length);
     let span = span(history.events()?)?;
-    let ms = |ms: u64| ms.saturating_mul(1_000_000);
+    let ms_to_ns = |ms: u64| ms.saturating_mul(1_000_000);
     let timing = &verdict.timing;
-    let healed = Time(span.main.0.saturating_add(ms(timing.main_ms)));
+    let healed = Time(span.main.0.saturating_add(ms_to_ns(timing.main_ms)));
     let heals = faults.iter().filter_map(|record| record.window_ns);
     let mut facts = vec![("ordeal".to_owned(), verdict.ordeal.clone())];
     let backends = BackendChoices::stored(&run.join("plan.toml")).unwrap_or_default();
@@ -34,7 +35,7 @@ pub(super) fn record(
     Ok(RunRecord {
         events: span.events,
         phases: Milestones {
-            first_write: Time(ms(timing.first_write_ms)),
+            first_write: Time(ms_to_ns(timing.first_write_ms)),
             main: span.main,
             last_heal: heals.map(|(_, to)| Time(to)).max().unwrap_or(healed),
             stopped: healed,
@@ -71,7 +72,8 @@ fn span(
         };
         span.events += 1;
         span.last = span.last.max(event.time);
-        if event.phase.is_none() && (span.main == Time(0) || event.time < span.main) {
+        let is_in_main_phase = event.phase.is_none();
+        if is_in_main_phase && (span.main == Time(0) || event.time < span.main) {
             span.main = event.time;
         }
     }
@@ -84,12 +86,13 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
         let matching = events.iter().filter(|event| event.fault == planned.id);
         let matching: Vec<&FaultUpdate> = matching.collect();
         let last = *matching.last()?;
-        let at = |steps: &[FaultPhase]| {
-            let mut matching = matching.iter().filter(|event| steps.contains(&event.what));
+        let first_time_of = |phases: &[FaultPhase]| {
+            let mut matching = matching.iter().filter(|event| phases.contains(&event.what));
             matching.next().map(|event| event.time_ns)
         };
-        let start = at(&[FaultPhase::Injecting]).or(at(&[FaultPhase::Installed]));
-        let end = at(&[FaultPhase::Healing]).unwrap_or(last.time_ns);
+        let start =
+            first_time_of(&[FaultPhase::Injecting]).or(first_time_of(&[FaultPhase::Installed]));
+        let end = first_time_of(&[FaultPhase::Healing]).unwrap_or(last.time_ns);
         let message = || last.message.clone();
         Some(FaultReport {
             planned: planned.clone(),

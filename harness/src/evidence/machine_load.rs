@@ -1,4 +1,9 @@
 //! Records whether the harness and the nodes got enough CPU time during a run.
+//!
+//! The measurements define the clock for deadlines, which leaves out the time that a busy machine
+//! took from the run. It stops while a timer is late. Otherwise it runs at the share of their
+//! runnable time in which threads had a CPU: if they ran for 1 s and waited for 3 s, a deadline of
+//! 5 s takes 20 s of real time.
 
 use crate::finding::facts::Overload;
 use crate::time::clock::{self, millis};
@@ -75,7 +80,7 @@ impl TimerDelay {
 
 impl CpuTime {
     /// Returns the fraction of their runnable time in which the threads ran, but at least a tenth,
-    /// so that every deadline passes.
+    /// so that every deadline is reached eventually.
     fn share(self) -> f64 {
         if self.waited.is_zero() {
             1.0
@@ -116,8 +121,7 @@ impl MachineLoad {
         })
     }
 
-    /// Returns the time from `from` to `to` on the clock for deadlines. That stops during the delays
-    /// of timers, and otherwise runs at the share of their runnable time in which threads had a CPU.
+    /// Returns the time from `from` to `to` on the clock for deadlines.
     pub(crate) fn worked(&self, from: Time, to: Time) -> Duration {
         let mut worked = Duration::ZERO;
         let mut counted_until = from;
@@ -139,8 +143,8 @@ impl MachineLoad {
         time.saturating_sub(self.late.iter().map(|delay| delay.overlap(from, to)).sum())
     }
 
-    /// Returns the real time after `from` at which the clock for deadlines had counted `limit`, or
-    /// at which `to` came first. That is never less than `limit`.
+    /// Returns the real time that the clock for deadlines needed to advance by `limit`, starting at
+    /// `from`. The measurement ends at `to`, but the result is never less than `limit`.
     pub(crate) fn real_length(&self, limit: Duration, from: Time, to: Time) -> Duration {
         let period = Duration::from_nanos(to.0.saturating_sub(from.0));
         let mut length = limit;

@@ -91,6 +91,7 @@ impl Leases {
         });
         let logged = self.log.add(&lease.undo);
         logged.map_err(|error| format!("cannot write the undo log: {error}"))?;
+        // Lock the phase before others can see the lease, so that no heal precedes the injection.
         let mut phase = lease.phase.lock();
         all.push(lease.clone());
         drop(guard);
@@ -126,8 +127,8 @@ impl Leases {
             return Err(self.roll_back(lease, error));
         }
         let leases = self.clone();
-        let own = lease.clone();
-        std::thread::spawn(move || leases.keep_renewing(&own));
+        let renewed_lease = lease.clone();
+        std::thread::spawn(move || leases.keep_renewing(&renewed_lease));
         Ok(lease)
     }
 
@@ -209,17 +210,18 @@ impl Leases {
 
     fn mark_healed(&self, undo: &Undo, phase: &mut Phase) {
         *phase = Phase::Healed;
-        // Without this line, `ordeal heal` merely heals the fault again.
+        // If this write fails, `ordeal heal` merely heals the fault again.
         drop(self.log.remove(undo));
     }
 
-    /// Calls `run`, which performs `step` of a custom fault that has a `heal` step, and keeps the
-    /// undo log up to date.
+    /// Calls `run`, which performs one step of a custom fault that has a `heal` step, and keeps the
+    /// undo log up to date. `custom_step` holds the fault's name, the step and the node.
     pub(crate) fn log_custom(
         &self,
-        (name, step, node): (&str, CustomStep, Node),
+        custom_step: (&str, CustomStep, Node),
         run: &dyn Fn() -> Option<Result<String, String>>,
     ) -> Option<Result<String, String>> {
+        let (name, step, node) = custom_step;
         let fault = NodeFault::Custom(name.to_owned());
         if step == CustomStep::Inject {
             let opened = self.open(node, fault, |_, _| run());

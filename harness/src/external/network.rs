@@ -149,6 +149,7 @@ impl Network for ExternalNetwork {
             None => Ok(id),
             Some(error) => match self.heal_all(&leases) {
                 Ok(()) => return Err(error),
+                // The rollback failed too. The partition is recorded, so that it can be healed.
                 Err(why) => Err(NetworkError::Half {
                     id: id.0,
                     at: "some nodes".to_owned(),
@@ -167,11 +168,14 @@ impl Network for ExternalNetwork {
     }
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
+        // Update the counts a last time, while the partition still exists.
         let counted = self.dropped(cut);
         let Partition { leases, dropped } = self.partition(cut)?;
         self.heal_all(&leases)?;
         self.partitions.lock().remove(&cut);
-        if let (Err(error), 0) = (counted, dropped.total()) {
+        if let Err(error) = counted
+            && dropped.total() == 0
+        {
             (self.leases.warn)(error.to_string());
         }
         Ok(dropped)

@@ -49,8 +49,8 @@ impl ExternalProcesses {
         self.nodes.lock().get(&node).cloned().unwrap_or_default()
     }
 
-    /// Injects and confirms `fault`. Returns the first three numbers that the confirmation printed,
-    /// and the time that it all took in microseconds.
+    /// Injects and confirms `fault`. Returns the `[pid, threads, processes]` that the confirmation
+    /// printed, with 0 for a missing number, and the time that it all took in microseconds.
     fn inject(
         &self,
         node: Node,
@@ -148,6 +148,9 @@ fn failed(node: Node, verb: &'static str, error: TaskError) -> ProcessError {
 }
 
 /// Implements methods of [`Lifecycle`] that no valid plan of an external cluster calls.
+///
+/// `"stop" terminate(Duration) -> Stopped;` defines `terminate(&self, Node, Duration)`, which
+/// returns an error with the verb "stop".
 macro_rules! unsupported {
     ($($verb:literal $name:ident($($type:ty),*) -> $result:ty;)*) => {$(
         fn $name(&self, node: Node, $(_: $type),*) -> Result<$result, ProcessError> {

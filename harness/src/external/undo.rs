@@ -53,8 +53,8 @@ impl Undo {
         })
     }
 
-    /// Returns true if a run with `count` nodes can have written this entry.
-    fn is_valid(&self, count: u16) -> bool {
+    /// Returns true if a run with `node_count` nodes can have written this entry.
+    fn is_valid(&self, node_count: u16) -> bool {
         let sources = match &self.fault {
             NodeFault::Partition(sources) => sources.as_slice(),
             _ => &[],
@@ -63,7 +63,7 @@ impl Undo {
         let mut nodes = sources.iter().chain([&self.node]);
         self.name.starts_with("ordeal_")
             && self.name.chars().all(is_plain)
-            && nodes.all(|node| (1..=count).contains(&node.0))
+            && nodes.all(|node| (1..=node_count).contains(&node.0))
     }
 }
 
@@ -109,12 +109,13 @@ impl UndoLog {
     pub(crate) fn open(run: &Path) -> io::Result<Self> {
         let path = confined::inside(run, FILE)?;
         let file = File::options().append(true).create(true).open(path)?;
+        // Sync the directory, so that the log's name survives a crash of the machine.
         File::open(run)?.sync_all()?;
         Ok(UndoLog(file))
     }
 
-    /// Reads the log in `run`, a run with `count` nodes.
-    pub(crate) fn read(run: &Path, count: u16) -> io::Result<Pending> {
+    /// Reads the log in `run`, a run with `node_count` nodes.
+    pub(crate) fn read(run: &Path, node_count: u16) -> io::Result<Pending> {
         let bytes = match confined::read(&run.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
@@ -125,7 +126,7 @@ impl UndoLog {
             // A crash of the machine can leave zeros in place of lines that were not synced.
             let line = line.split(|byte| *byte == 0).next().unwrap_or_default();
             match serde_json::from_slice(line) {
-                Ok(Line::Undo(undo)) if undo.is_valid(count) => faults.insert(0, undo),
+                Ok(Line::Undo(undo)) if undo.is_valid(node_count) => faults.insert(0, undo),
                 Ok(Line::Done(name)) => faults.retain(|undo| undo.name != name),
                 // If the write of an entry did not finish, its fault was never injected.
                 Err(error) if error.is_eof() => {}

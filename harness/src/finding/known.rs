@@ -145,7 +145,7 @@ impl KnownEntry {
     /// nothing else is known of a finding yet.
     pub(crate) fn has_symptom(&self, signature: &Signature) -> bool {
         let message = signature.message.as_deref().unwrap_or_default();
-        let has_message = |pattern: &String| has_form(message, &identifying_part(pattern));
+        let has_message = |pattern: &String| matches_wildcards(message, &identifying_part(pattern));
         self.kind == signature.kind && self.message.iter().all(has_message)
     }
 
@@ -172,7 +172,7 @@ impl KnownEntry {
 }
 
 /// Returns true if `text` is `pattern`, in which each `*` stands for any text.
-fn has_form(text: &str, pattern: &str) -> bool {
+fn matches_wildcards(text: &str, pattern: &str) -> bool {
     let literals = Vec::from_iter(pattern.split('*').map(regex_lite::escape));
     let whole = regex_lite::Regex::new(&format!("^{}$", literals.join(".*")));
     whole.is_ok_and(|whole| whole.is_match(text))

@@ -110,6 +110,8 @@ pub(crate) fn identifying_part(message: &str) -> String {
 
 /// Removes what differs between runs from `message`: the run directory in paths, and each number,
 /// identifier with a digit, and date. A list of these becomes a single `#`.
+///
+/// For example, `Jan 5 12:00:01 lost peer n3` becomes `# lost peer #`.
 pub(crate) fn masked(message: &str) -> String {
     let words = message.split_whitespace();
     let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
@@ -117,6 +119,7 @@ pub(crate) fn masked(message: &str) -> String {
     let mut masked = String::new();
     let mut rest = text.as_str();
     while let Some(first) = rest.chars().next() {
+        // A token is a run of letters and digits, or a single other character.
         let length = rest.find(|c: char| !c.is_alphanumeric());
         let (token, after) = rest.split_at(length.unwrap_or(rest.len()).max(first.len_utf8()));
         rest = after;

@@ -7,7 +7,8 @@ use super::datagram::{self, Reassembly};
 use super::facts::{MESSAGES_FILE, MessageCounts};
 use super::journal::Journal;
 use super::link::{
-    FROM_CLIENT, FROM_SERVICE, LINE_BYTES_MAX, Lines, Outbox, PORT, address_near, excerpt,
+    FROM_CLIENT, FROM_SERVICE, ID_STRIDE, LINE_BYTES_MAX, Lines, Outbox, PORT, address_near,
+    excerpt,
 };
 use super::network::{Network, Party};
 use crate::output::console::print_error_line;
@@ -39,6 +40,8 @@ const HEARTBEAT: Duration = Duration::from_millis(50);
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The size of the receive buffer for one peer, if the kernel permits it.
 const BUFFER_BYTES: usize = 16 << 20;
+/// The room that a line must leave for the `id` field that the adapter adds.
+const ID_FIELD_BYTES: usize = 64;
 
 /// Runs the node `command` until it exits, violates the protocol or is stopped.
 pub(crate) fn run_node(command: &[String]) -> ExitCode {
@@ -79,7 +82,8 @@ async fn supervise(command: &[String]) -> io::Result<u8> {
     result
 }
 
-/// Waits for the exit of a program whose stdout has ended. A signal yields 128 plus its number.
+/// Waits up to 5 s for the exit of a program whose stdout has ended. A signal yields 128 plus its
+/// number.
 async fn exit_code(child: &mut Child) -> io::Result<u8> {
     for _ in 0..500 {
         if let Some(status) = child.try_wait()? {
@@ -167,12 +171,12 @@ struct Adapter {
     /// The socket for each node, starting with n1.
     sockets: Vec<Arc<UdpSocket>>,
     rng: ChaCha8Rng,
-    /// The messages that wait for their delay and their receivers, by due time and sequence number.
+    /// The delayed messages, each with its receiver, by due time and sequence number.
     delayed: BTreeMap<(Instant, u64), (Party, Vec<u8>)>,
     /// The last sequence number. Its upper half differs between the processes of a node.
     sequence: u64,
-    /// The number of unanswered greetings. Messages from peers wait for them, unless the program
-    /// itself sends one first.
+    /// The number of greetings (`init` and `topology`) that the program has yet to answer. Messages
+    /// from peers are held back until it has, or until it sends a message to a node itself.
     greetings_left: usize,
     counts: MessageCounts,
     journal: Journal,
@@ -228,7 +232,7 @@ impl Adapter {
         };
         match line.first() {
             None => return Ok(()),
-            Some(b'{') if line.len() + 64 < LINE_BYTES_MAX => {}
+            Some(b'{') if line.len() + ID_FIELD_BYTES < LINE_BYTES_MAX => {}
             Some(b'{') => return Err(violation("which is longer than 64 MiB")),
             Some(_) => return Err(not_a_message(&"expected `{`")),
         }
@@ -251,19 +255,22 @@ impl Adapter {
         };
         let has_client = sender == Party::Client || receiver == Party::Client;
         let counts = &mut self.counts;
-        *match receiver {
-            _ if has_client => &mut counts.client,
-            Party::Service => &mut counts.service,
-            _ => &mut counts.node,
-        } += 1;
-        // The hub's ids are multiples of 100.
-        let id = (counts.client + counts.service + counts.node) * 100 + u64::from(self.node.0);
+        if has_client {
+            counts.client += 1;
+        } else if receiver == Party::Service {
+            counts.service += 1;
+        } else {
+            counts.node += 1;
+        }
+        let total = counts.client + counts.service + counts.node;
+        let id = total * ID_STRIDE + u64::from(self.node.0);
         let line = match envelope.id {
             Some(_) => line.to_vec(),
             None => [format!("{{\"id\":{id},").as_bytes(), &line[1..]].concat(),
         };
-        self.journal.record(&line, true);
-        self.schedule(receiver, line, !has_client);
+        self.journal.record_sent(&line);
+        let is_delayed = !has_client;
+        self.schedule(receiver, line, is_delayed);
         Ok(())
     }
 
@@ -275,11 +282,8 @@ impl Adapter {
             FROM_SERVICE => self.counts.service += 1,
             _ => return Err(String::from_utf8_lossy(message).into_owned()),
         }
-        self.schedule(
-            Party::Node(self.node),
-            message.to_vec(),
-            *tag == FROM_SERVICE,
-        );
+        let is_delayed = *tag == FROM_SERVICE;
+        self.schedule(Party::Node(self.node), message.to_vec(), is_delayed);
         Ok(())
     }
 
@@ -317,7 +321,7 @@ impl Adapter {
         if self.network.settings.log_net_recv {
             print_error_line(format_args!("recv {}", String::from_utf8_lossy(&line)));
         }
-        self.journal.record(&line, false);
+        self.journal.record_received(&line);
         if let Some(stdin) = &self.stdin {
             stdin.send(line);
         }

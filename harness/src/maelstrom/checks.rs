@@ -33,25 +33,31 @@ pub(super) fn of(kind: Kind, base: Option<&dyn Workload>) -> Vec<HistoryCheck> {
     };
     let filter = |check: HistoryCheck| {
         HistoryCheck::new(check.workload(), check.axis(), move || {
-            Box::new(Filtered(check.start(), is_checked))
+            Box::new(Filtered {
+                checker: check.start(),
+                is_checked,
+            })
         })
     };
     checks.into_iter().map(filter).collect()
 }
 
-/// A checker that receives only the events that the function accepts.
-struct Filtered(Box<dyn Checker>, fn(&Event) -> bool);
+/// A checker that receives only the events that `is_checked` accepts.
+struct Filtered {
+    checker: Box<dyn Checker>,
+    is_checked: fn(&Event) -> bool,
+}
 
 impl Checker for Filtered {
     fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
-        if (self.1)(event) {
-            self.0.observe(line, event)?;
+        if (self.is_checked)(event) {
+            self.checker.observe(line, event)?;
         }
         Ok(())
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
-        self.0.finish(budget)
+        self.checker.finish(budget)
     }
 }
 

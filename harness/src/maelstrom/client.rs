@@ -28,7 +28,9 @@ const POLL_DELAY: Duration = Duration::from_millis(10);
 pub(crate) fn with_hub(
     described: Parts,
     settings: &Settings,
-    (nodes, seed, has_faults): (u16, u64, bool),
+    nodes: u16,
+    seed: u64,
+    has_faults: bool,
 ) -> Parts {
     let network = Network {
         settings: settings.clone(),
@@ -109,17 +111,23 @@ impl Driver for WithHub {
     }
 
     fn status(&self, node: SocketAddr, _: Duration) -> Result<Box<dyn StatusProbe>, ClientError> {
-        let probe: Box<dyn Probe> = Box::new(Readiness(self.hub.clone(), self.node_at(node)?));
+        let probe: Box<dyn Probe> = Box::new(Readiness {
+            hub: self.hub.clone(),
+            node: self.node_at(node)?,
+        });
         Ok(Box::new(probe))
     }
 }
 
 /// A probe that reports a node as up once it has answered its greetings.
-struct Readiness(Arc<Hub>, Node);
+struct Readiness {
+    hub: Arc<Hub>,
+    node: Node,
+}
 
 impl Probe for Readiness {
     fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
-        let report = self.0.is_ready(self.1).then(|| NodeReport {
+        let report = self.hub.is_ready(self.node).then(|| NodeReport {
             role: "up".to_owned(),
             ..NodeReport::default()
         });

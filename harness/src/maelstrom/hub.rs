@@ -4,7 +4,7 @@
 //! Messages are routed by `dest` alone, so any node can answer a client.
 
 use super::link::{
-    FROM_CLIENT, FROM_SERVICE, Lines, Outbox, PORT, VIOLATION, address_near, excerpt,
+    FROM_CLIENT, FROM_SERVICE, ID_STRIDE, Lines, Outbox, PORT, VIOLATION, address_near, excerpt,
 };
 use super::network::{Network, Party};
 use super::services::Services;
@@ -29,7 +29,7 @@ pub(super) struct Hub {
     /// The time that a node has to answer each greeting at the start of the run.
     init_timeout: Duration,
     /// The address of the first node, once the cluster has a network.
-    first: OnceLock<Ipv4Addr>,
+    first_address: OnceLock<Ipv4Addr>,
     state: Mutex<State>,
 }
 
@@ -71,14 +71,14 @@ impl Hub {
         Arc::new(Hub {
             network,
             init_timeout,
-            first: OnceLock::new(),
+            first_address: OnceLock::new(),
             state,
         })
     }
 
     /// Starts accepting the connections of the adapters at `addresses`.
     pub(super) fn listen(self: Arc<Self>, addresses: &[Ipv4Addr]) -> io::Result<()> {
-        let first = *self.first.get_or_init(|| addresses[0]);
+        let first = *self.first_address.get_or_init(|| addresses[0]);
         let listener = std::net::TcpListener::bind((address_near(first, None), PORT))?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
@@ -101,7 +101,7 @@ impl Hub {
     }
 
     pub(super) fn address_of(&self, node: Node) -> Option<IpAddr> {
-        Some(address_near(*self.first.get()?, Some(node)).into())
+        Some(address_near(*self.first_address.get()?, Some(node)).into())
     }
 
     pub(super) fn is_ready(&self, node: Node) -> bool {
@@ -139,6 +139,7 @@ impl Hub {
                 Ok(()) => self.set_ready(node, &outbox, true),
                 Err(problem) => outbox.send_tagged(VIOLATION, &problem),
             }
+            // Only the end of the connection may end the `select!` below.
             std::future::pending::<()>().await;
         };
         let read = async {
@@ -162,9 +163,10 @@ impl Hub {
             && link.outbox.is(outbox)
         {
             link.is_ready = is_ready;
-            state
-                .pending
-                .retain(|_, open| is_ready || open.node != node);
+            if !is_ready {
+                // Dropping a request tells its client that the node has exited.
+                state.pending.retain(|_, open| open.node != node);
+            }
         }
         let are_all_ready = state.links.values().all(|link| link.is_ready);
         state.has_started |= are_all_ready || !is_ready;
@@ -214,8 +216,9 @@ impl Hub {
             };
             reply["in_reply_to"] = body["msg_id"].take();
             if let Some(Party::Node(node)) = self.network.party(src) {
-                return state.send(node, FROM_SERVICE, [dest, src], &reply);
+                return state.send(node, FROM_SERVICE, dest, src, &reply);
             }
+            // The node sent the request in the name of a client, which gets the reply.
             dest = src;
             body = reply;
         }
@@ -232,8 +235,8 @@ impl Hub {
 /// Parses a message to a client or a service.
 fn parse(line: &[u8]) -> serde_json::Result<Value> {
     let message: Value = serde_json::from_slice(line)?;
-    let has_id = message["body"]["type"] == "generate_ok";
-    if !has_id {
+    let has_generated_id = message["body"]["type"] == "generate_ok";
+    if !has_generated_id {
         return Ok(message);
     }
     let quoted = str::from_utf8(line).ok().and_then(quote_large_integers);
@@ -241,9 +244,9 @@ fn parse(line: &[u8]) -> serde_json::Result<Value> {
 }
 
 impl State {
-    fn send(&mut self, node: Node, tag: u8, [src, dest]: [&str; 2], body: &Value) {
+    fn send(&mut self, node: Node, tag: u8, src: &str, dest: &str, body: &Value) {
         self.messages += 1;
-        let id = self.messages * 100;
+        let id = self.messages * ID_STRIDE;
         let src = json!(src);
         let dest = json!(dest);
         if let Some(Link { outbox, .. }) = self.links.get(&node) {
@@ -283,7 +286,7 @@ impl Session {
             };
             state.pending.insert(self.id.clone(), open);
             let dest = self.hub.network.settings.id(node);
-            state.send(node, FROM_CLIENT, [&self.id, &dest], &body);
+            state.send(node, FROM_CLIENT, &self.id, &dest, &body);
         }
         replied.await.ok()
     }

@@ -41,8 +41,16 @@ impl Journal {
         )
     }
 
+    pub(super) fn record_sent(&self, line: &[u8]) {
+        self.record(line, true);
+    }
+
+    pub(super) fn record_received(&self, line: &[u8]) {
+        self.record(line, false);
+    }
+
     /// Records that the node has `sent` or received the message `line`.
-    pub(super) fn record(&self, line: &[u8], sent: bool) {
+    fn record(&self, line: &[u8], sent: bool) {
         let (Some(mut file), Ok(Message { src, dest, body })) =
             (self.0.as_ref(), serde_json::from_slice(line))
         else {

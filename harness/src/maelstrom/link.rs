@@ -12,7 +12,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 /// The TCP port of the hub. An adapter receives from node number `n` on the UDP port `PORT + n`.
 pub(super) const PORT: u16 = 7000;
 
-/// Returns the address of `node`, or of the hub for `None`, in the network that has `member`.
+/// Returns the address of `node`, or of the hub for `None`, in the /24 network of `member`.
 pub(super) fn address_near(member: Ipv4Addr, node: Option<Node>) -> Ipv4Addr {
     let [a, b, c, _] = member.octets();
     let [.., last] = node.map_or(CLIENT_ADDRESS, address).octets();
@@ -25,6 +25,10 @@ pub(super) const FROM_CLIENT: u8 = b'c';
 pub(super) const FROM_SERVICE: u8 = b's';
 /// The tag of the description of a protocol violation, for which the node is stopped.
 pub(super) const VIOLATION: u8 = b'!';
+
+/// The spacing of message ids. The hub uses the multiples of this number, and each
+/// adapter adds its node's number, so that no two senders use the same id.
+pub(super) const ID_STRIDE: u64 = 100;
 
 /// The length at which a line is cut off.
 pub(super) const LINE_BYTES_MAX: usize = 64 << 20;

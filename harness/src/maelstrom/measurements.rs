@@ -11,8 +11,8 @@ use ordeal_workloads::pairing::Operation;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The number of requests of one type from which at least one must succeed in a run with faults.
-/// Fewer may all have met one.
+/// In a run with faults, a type of request that never succeeded is a violation only if it was sent
+/// this often. With fewer requests, each of them may have met a fault.
 const INVOKED_MIN: u64 = 20;
 
 /// The state of the measurements during one pass over a history.
@@ -56,10 +56,11 @@ impl<'a> Measurements<'a> {
     pub(crate) fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let workload = self.settings.workload;
-        if invocation.phase.is_none() || operation.is_final() {
+        let is_in_main_phase = invocation.phase.is_none();
+        if is_in_main_phase || operation.is_final() {
             self.operations += 1;
         }
-        if invocation.phase.is_none() {
+        if is_in_main_phase {
             let request = message_type(workload, &invocation.f).to_owned();
             let outcomes = self.types.entry(request.clone()).or_default();
             outcomes.invoked += 1;
@@ -79,9 +80,14 @@ impl<'a> Measurements<'a> {
                 outcomes.first_failure = Some(anomaly);
             }
         }
-        if !workload.is_set() {
-            return;
+        if workload.is_set() {
+            self.record_elements(operation);
         }
+    }
+
+    /// Records the element that `operation` added to the set, or those that it read and missed.
+    fn record_elements(&mut self, operation: &Operation) {
+        let invocation = &operation.invocation;
         let Some(completion) = operation.success() else {
             return;
         };

@@ -76,9 +76,14 @@ impl Network {
 
 /// Returns the indices of the neighbors of the node `index`, among `count` nodes.
 fn neighbors(topology: Topology, count: usize, index: usize) -> Vec<usize> {
+    // The width of the smallest square grid that holds all nodes.
     let side = (count - 1).isqrt() + 1;
     let is_edge = |low: usize, high: usize| match topology {
-        Topology::Grid => high == low + side || high == low + 1 && !high.is_multiple_of(side),
+        Topology::Grid => {
+            let is_below = high == low + side;
+            let is_next_in_row = high == low + 1 && !high.is_multiple_of(side);
+            is_below || is_next_in_row
+        }
         Topology::Line => high == low + 1,
         Topology::Total => true,
         Topology::Tree2 => (high - 1) / 2 == low,

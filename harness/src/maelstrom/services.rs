@@ -1,5 +1,12 @@
 //! The four services that nodes can use. The weak stores return stale values, as the seed decides.
+//!
+//! - `lin-kv` is a linearizable key-value store.
+//! - `seq-kv` is sequentially consistent. Each change creates a numbered state, and a sender may
+//!   read any recent state that is not older than the last one that it saw.
+//! - `lww-kv` has several replicas, among which the last write wins.
+//! - `lin-tso` issues increasing timestamps.
 
+use super::translation::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -15,6 +22,13 @@ const REPLICAS: usize = 5;
 
 /// A value, and the number of the write that stored it.
 type Versioned = (u64, Value);
+
+/// Whether a store honors `create_if_not_exists` in a `cas` request.
+#[derive(Clone, Copy, PartialEq)]
+enum Cas {
+    MayCreate,
+    NeverCreates,
+}
 
 /// The state of all services. Keys are JSON text.
 pub(super) struct Services {
@@ -50,7 +64,7 @@ impl Services {
         let key = body["key"].to_string();
         match service {
             "lin-kv" => {
-                let (reply, written) = apply(self.linearizable.get(&key), body, true)?;
+                let (reply, written) = apply(self.linearizable.get(&key), body, Cas::MayCreate)?;
                 self.linearizable.extend(written.map(|value| (key, value)));
                 Some(reply)
             }
@@ -72,15 +86,20 @@ impl Services {
         let versions = self.sequential.entry(key).or_default();
         let old = versions.iter().rfind(|(state, _)| state <= seen);
         let old = old.map(|(_, value)| value);
-        let (reply, written) = apply(old, body, true)?;
+        let (reply, written) = apply(old, body, Cas::MayCreate)?;
         if written.is_none() || written.as_ref() == old {
             return Some(reply);
         }
-        let (reply, written) = apply(versions.last().map(|(_, value)| value), body, true)?;
+        let (reply, written) = apply(
+            versions.last().map(|(_, value)| value),
+            body,
+            Cas::MayCreate,
+        )?;
         if let Some(value) = written {
             self.newest += 1;
-            let unreachable = versions.partition_point(|(state, _)| *state <= oldest);
-            versions.drain(..unreachable.saturating_sub(1));
+            // Of the versions up to the oldest state, only the last can still be read.
+            let up_to_oldest = versions.partition_point(|(state, _)| *state <= oldest);
+            versions.drain(..up_to_oldest.saturating_sub(1));
             versions.push((self.newest, value));
         }
         *seen = self.newest;
@@ -97,7 +116,7 @@ impl Services {
             replicas[own] = replicas[other].clone();
         }
         let current = replicas[own].as_ref().map(|(_, value)| value);
-        let (reply, written) = apply(current, body, false)?;
+        let (reply, written) = apply(current, body, Cas::NeverCreates)?;
         if let Some(value) = written {
             let last = replicas.iter().map(version).max().unwrap_or(0);
             replicas[own] = Some((last + 1, value));
@@ -108,23 +127,22 @@ impl Services {
 
 /// Applies the request `body` to a key with the `current` value. Returns the reply and the value
 /// that it writes, or `None` for an unknown type.
-fn apply(
-    current: Option<&Value>,
-    body: &Value,
-    can_create: bool,
-) -> Option<(Value, Option<Value>)> {
+fn apply(current: Option<&Value>, body: &Value, cas: Cas) -> Option<(Value, Option<Value>)> {
     let error =
-        |code: u8, text: String| (json!({"type": "error", "code": code, "text": text}), None);
+        |code: i64, text: String| (json!({"type": "error", "code": code, "text": text}), None);
     let write = |kind: &str, field: &str| (json!({"type": kind}), Some(body[field].clone()));
     Some(match (body["type"].as_str()?, current) {
         ("write", _) => write("write_ok", "value"),
         ("read", Some(value)) => (json!({"type": "read_ok", "value": value}), None),
         ("cas", Some(value)) if *value == body["from"] => write("cas_ok", "to"),
-        ("cas", Some(value)) => error(22, format!("the value is {value}, not {}", body["from"])),
-        ("cas", None) if can_create && body["create_if_not_exists"] == true => {
+        ("cas", Some(value)) => error(
+            PRECONDITION_FAILED,
+            format!("the value is {value}, not {}", body["from"]),
+        ),
+        ("cas", None) if cas == Cas::MayCreate && body["create_if_not_exists"] == true => {
             write("cas_ok", "to")
         }
-        ("read" | "cas", None) => error(20, "the key is absent".to_owned()),
+        ("read" | "cas", None) => error(KEY_DOES_NOT_EXIST, "the key is absent".to_owned()),
         _ => return None,
     })
 }

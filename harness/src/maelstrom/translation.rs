@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 /// The error codes that promise that an operation has not happened and never will.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
-const KEY_DOES_NOT_EXIST: i64 = 20;
-const PRECONDITION_FAILED: i64 = 22;
+pub(super) const KEY_DOES_NOT_EXIST: i64 = 20;
+pub(super) const PRECONDITION_FAILED: i64 = 22;
 
 /// Returns the name of the log that `request` accesses.
 fn log_name(request: &Request) -> String {
@@ -77,13 +77,13 @@ pub(super) fn outcome(
     let text = reply["text"].as_str();
     let text = text.map_or_else(|| format!("error {code}"), str::to_owned);
     // Maelstrom does not interpret the codes in these workloads, so nodes need not be careful.
-    let is_vague = workload.is_eventual() && workload != Broadcast;
+    let has_unreliable_codes = workload.is_eventual() && workload != Broadcast;
     Ok(match (workload, request.f, code) {
         (LinKv, "read", KEY_DOES_NOT_EXIST) => Reply::ok(Value::Null),
         // A counter may exist only after the first add, but the startup probe reads it before.
         (GCounter | PnCounter, "read", KEY_DOES_NOT_EXIST) => Reply::ok(0),
         (LinKv, "cas", KEY_DOES_NOT_EXIST | PRECONDITION_FAILED) => Reply::ok(false),
-        _ if DEFINITE.contains(&code) && !is_vague => Reply::fail(&name, text),
+        _ if DEFINITE.contains(&code) && !has_unreliable_codes => Reply::fail(&name, text),
         _ => Reply::info(&name, text),
     })
 }
@@ -94,7 +94,7 @@ fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Resu
         let value = reply.get(name).filter(|value| is_valid(value));
         value.ok_or_else(|| format!("`{name}` must be {shape}"))
     };
-    let is_shaped = |value: &Value| request.validate_result(value).is_ok();
+    let fits_request = |value: &Value| request.validate_result(value).is_ok();
     let is_register = |value: &Value| value.is_null() || value.is_i64();
     // Go encodes an empty list or map as null.
     let is_list = |value: &Value| {
@@ -122,21 +122,23 @@ fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Resu
             return Ok(elements.into());
         }
         "txn" => {
-            let is_read = |step: &Value| match workload {
+            // A step is `[function, key, value]`.
+            let has_valid_value = |step: &Value| match workload {
                 TxnListAppend => step[0] != "r" || is_list(&step[2]),
                 _ => is_register(&step[2]),
             };
             let are_steps = |steps: &Value| {
-                is_shaped(steps) && steps.as_array().into_iter().flatten().all(is_read)
+                fits_request(steps) && steps.as_array().into_iter().flatten().all(has_valid_value)
             };
             let shape = "the steps of the request, with the result of each read filled in";
             field("txn", &are_steps, shape)?
         }
-        "send" => field("offset", &is_shaped, "a non-negative integer")?,
+        "send" => field("offset", &fits_request, "a non-negative integer")?,
         "poll" => {
             let name = log_name(request);
-            let has_log =
-                |logs: &Value| is_map(logs) && (logs[&name].is_null() || is_shaped(&logs[&name]));
+            let has_log = |logs: &Value| {
+                is_map(logs) && (logs[&name].is_null() || fits_request(&logs[&name]))
+            };
             let shape = "a map from keys to lists of [offset, message] pairs";
             let records = field("msgs", &has_log, shape)?[&name].as_array();
             return Ok(records.cloned().unwrap_or_default().into());

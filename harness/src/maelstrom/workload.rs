@@ -22,7 +22,11 @@ const COUNTER: Key = Key(0);
 const PROBE_KEY: Key = Key(1_000_000);
 
 /// Creates the workload of `settings` for `workers` clients.
-pub(crate) fn load(settings: &Settings, workers: u32, keys: RequestSettings) -> Box<dyn Workload> {
+pub(crate) fn load(
+    settings: &Settings,
+    workers: u32,
+    request_settings: RequestSettings,
+) -> Box<dyn Workload> {
     let base = Some(settings.workload.base()).filter(|name| *name != WorkloadName::CUSTOM);
     let count = u64::from(settings.key_count.get());
     let supply = Supply {
@@ -34,7 +38,7 @@ pub(crate) fn load(settings: &Settings, workers: u32, keys: RequestSettings) -> 
     Box::new(Adapted {
         kind: settings.workload,
         steps_max: settings.max_txn_length.get(),
-        base: base.map(|name| name.build_with(workers, keys)),
+        base: base.map(|name| name.build_with(workers, request_settings)),
         supply: Arc::new(Mutex::new(supply)),
     })
 }
@@ -59,17 +63,19 @@ impl Supply {
     /// Returns a current key, with a bias that creates contention. Replaces it at its last write.
     fn key(&mut self, rng: &mut ChaCha8Rng, is_write: bool) -> Key {
         let [one, other] = [(); 2].map(|()| rng.random_range(0..self.keys.len()));
-        let slot = &mut self.keys[one.min(other)];
-        let key = slot.0;
-        slot.1 += u16::from(is_write);
-        if slot.1 == self.writes_max {
-            *slot = (Key(self.unused_key), 0);
+        let (current_key, writes) = &mut self.keys[one.min(other)];
+        let key = *current_key;
+        *writes += u16::from(is_write);
+        if *writes == self.writes_max {
+            *current_key = Key(self.unused_key);
+            *writes = 0;
             self.unused_key += 1;
         }
         key
     }
 }
 
+/// One of Maelstrom's workloads, as a [`Workload`].
 struct Adapted {
     kind: Kind,
     steps_max: u16,

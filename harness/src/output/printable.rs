@@ -49,13 +49,17 @@ pub(crate) fn log(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for line in block(text).split_inclusive('\n') {
         let is_command = line.trim_start().starts_with("::");
-        let line = line.replacen("::", "\\u003a:", usize::from(is_command));
+        let line = if is_command {
+            line.replacen("::", "\\u003a:", 1)
+        } else {
+            line.to_owned()
+        };
         for (at, c) in line.char_indices() {
-            let after_name = |rest: &str| {
+            let has_bracket_after_letters = |rest: &str| {
                 let rest = rest.trim_start_matches(|c: char| c.is_ascii_alphabetic());
                 rest.starts_with('[')
             };
-            if c == '#' && out.ends_with('#') && after_name(&line[at + 1..]) {
+            if c == '#' && out.ends_with('#') && has_bracket_after_letters(&line[at + 1..]) {
                 out.push_str("\\u0023");
             } else {
                 out.push(c);

@@ -64,7 +64,7 @@ impl Plan {
                 .unsupported
                 .contains(&UnsupportedOperation::Cas)
         };
-        let is_other_mode =
+        let replaces_raft =
             |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
         let has_history = !system.is_some_and(|system| system.test_commands);
         Capabilities {
@@ -84,7 +84,7 @@ impl Plan {
             reports_leader: system.is_none_or(Description::reports_leader),
             needs_polls_for_admin: is_described,
             declares_admin_commands: is_described,
-            needs_promotion: has_bundled_api && self.cluster.node_flags.iter().any(is_other_mode),
+            needs_promotion: has_bundled_api && self.cluster.node_flags.iter().any(replaces_raft),
         }
     }
 

@@ -242,6 +242,8 @@ pub(crate) struct Draft {
     pub(crate) has_outdated_guarantees: bool,
 }
 
+// `remote = "Self"` turns the derived code into inherent functions. These two implementations call
+// those, so they do not recurse.
 impl Serialize for Draft {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         Draft::serialize(self, serializer)

@@ -34,10 +34,9 @@ impl Draft {
                 themes::check(theme, model)?;
             }
         }
+        let fills_time_by_default = self.time.is_some() && self.episode.is_none();
         Ok(Episodes {
-            fills_time: self
-                .fills_time
-                .or(Some(self.time.is_some() && self.episode.is_none())),
+            fills_time: Some(self.fills_time.unwrap_or(fills_time_by_default)),
             availability: self.availability,
             omitted_themes: self.omitted_themes.take().unwrap_or_default(),
             themes: self.theme.take().unwrap_or_default(),
@@ -79,11 +78,10 @@ impl Draft {
         let is_theme = |name| themes.contains(&name) && !declared_names(model).contains(&name);
         // Without fault commands, an external cluster gets only its own faults by default.
         let mut external = self.system.iter().flat_map(|system| &system.external);
-        self.episode
-            .as_ref()
-            .is_some_and(|episodes| !episodes.is_empty())
-            || self.has_default_faults() && external.all(External::has_commands)
-            || !self.lists_faults() && names.any(is_theme)
+        let uses_default_themes = self.has_default_faults() && external.all(External::has_commands);
+        let names_a_theme = !self.lists_faults() && names.any(is_theme);
+        let lists_episodes = self.episode.as_ref().is_some_and(|list| !list.is_empty());
+        lists_episodes || uses_default_themes || names_a_theme
     }
 
     /// Returns true if the draft has a schedule, a scenario or episodes.
@@ -102,33 +100,34 @@ impl Plan {
         let model = self.model();
         let is_default =
             self.injection.nemesis == Nemesis::Mixed && !self.injection.timing.is_custom();
-        let named = Vec::from_iter(self.injection.nemesis.declared().iter().map(String::as_str));
-        let (others, named): (Vec<_>, Vec<_>) = named
+        let names = Vec::from_iter(self.injection.nemesis.declared().iter().map(String::as_str));
+        let (fault_names, theme_names): (Vec<_>, Vec<_>) = names
             .into_iter()
             .partition(|name| declared_names(&model).contains(name));
-        if !is_default && named.is_empty() {
+        if !is_default && theme_names.is_empty() {
             return Ok(Vec::new());
         }
-        let is_alone = others.is_empty() && self.injection.nemesis.members() == [Nemesis::None];
-        if !is_default && (!is_alone || self.injection.timing.is_custom()) {
+        let has_only_themes =
+            fault_names.is_empty() && self.injection.nemesis.members() == [Nemesis::None];
+        if !is_default && (!has_only_themes || self.injection.timing.is_custom()) {
             return Err(PlanError::Invalid(format!(
                 "the theme {} sets its own faults and their timing; use it with other themes only, \
                  and without --fault-duration or --fault-interval",
-                named[0]
+                theme_names[0]
             )));
         }
         let mut built_in = built_in_themes();
         built_in.retain(|theme| own.iter().all(|other| other.name != theme.name));
         let mut all = [own, &built_in].concat();
-        all.retain(|theme| is_default || named.contains(&theme.name.as_str()));
+        all.retain(|theme| is_default || theme_names.contains(&theme.name.as_str()));
         Ok(all)
     }
 
-    /// Returns new episodes of `themes`, with the other settings of `keys`.
+    /// Returns new episodes of `themes`, with the other settings as they are `written`.
     pub(super) fn pack(
         &self,
         themes: &[Theme],
-        keys: Episodes,
+        written: Episodes,
         target: &dyn Target,
     ) -> Result<Faults, PlanError> {
         let mut model = self.model();
@@ -154,7 +153,7 @@ impl Plan {
             obstacle: &|fault, group| self.obstacle(fault, &model, group, target),
         };
         let budget = Budget {
-            time: keys.fills_time().then_some(self.phases.time.0),
+            time: written.fills_time().then_some(self.phases.time.0),
             is_named: self.injection.nemesis != Nemesis::Mixed,
             election: target.times().elect,
             restart: target.times().serve,
@@ -173,9 +172,9 @@ impl Plan {
         }
         let episodes = Episodes {
             omitted_themes: packed.omitted,
-            availability: keys.availability.or(self.promised_availability(target)),
+            availability: written.availability.or(self.promised_availability(target)),
             list: packed.episodes,
-            ..keys
+            ..written
         };
         episodes.checked(self)
     }
@@ -216,14 +215,14 @@ impl Plan {
             return Some("it needs the simulated disk".to_owned());
         }
         let mut classes = fault.needed_classes().into_iter();
-        let excuse = |class: FaultClass| {
-            let of_role = self.unsupported_in(group).contains(&class);
+        let exclusion_reason = |class: FaultClass| {
+            let is_unsupported = self.unsupported_in(group).contains(&class);
             let reason = self.injection.excluded_faults.get(&class).cloned();
             let reason = reason.or_else(|| target.without().remove(&class));
-            reason.or(of_role.then(|| format!("{group} does not support {class} faults")))
+            reason.or(is_unsupported.then(|| format!("{group} does not support {class} faults")))
         };
         classes
-            .find_map(excuse)
+            .find_map(exclusion_reason)
             .or_else(|| self.site_obstacle(fault))
     }
 
@@ -294,6 +293,7 @@ impl Plan {
         };
         let mut settings = BTreeMap::from_iter(sizes.map(size));
         for mut flags in target.variations() {
+            // The flags are alternatives, and an empty one stands for passing none of them.
             let is_optional = flags.contains(&String::new());
             flags.retain(|flag| !flag.is_empty());
             flags.dedup();

@@ -23,8 +23,9 @@ pub(super) fn limited_nemesis(
     model: &ClusterModel,
     themes: &[&str],
 ) -> Option<Result<Nemeses, PlanError>> {
-    let external = system.external.as_ref();
-    external.filter(|external| !external.has_commands())?;
+    if system.external.as_ref()?.has_commands() {
+        return None;
+    }
     let custom = Vec::from_iter(system.faults.keys().map(String::as_str)).join(",");
     Some(
         match Nemeses::parse(named.unwrap_or(&custom), model, themes) {
@@ -80,8 +81,11 @@ impl Plan {
         let mut expiring = Vec::new();
         let mut lasting = Vec::new();
         for class in self.external_classes() {
-            let expires = external.expires(class);
-            if expires { &mut expiring } else { &mut lasting }.push(class.to_string());
+            if external.expires(class) {
+                expiring.push(class.to_string());
+            } else {
+                lasting.push(class.to_string());
+            }
         }
         if self.classes().contains_key(&FaultKind::Custom) {
             lasting.push(FaultKind::Custom.to_string());
@@ -111,9 +115,13 @@ impl Plan {
                 "an external cluster has no packet faults"
             }
             (FaultAction::Partition(shape), _) => {
-                let grudge = shape.grudge(self.cluster.nodes, &[Node(1)])?;
+                let example_leaders = [Node(1)];
+                let grudge = shape.grudge(self.cluster.nodes, &example_leaders)?;
                 let mut ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);
-                ends.find(|end| end.node().is_none())?;
+                let is_between_nodes = ends.all(|end| end.node().is_some());
+                if is_between_nodes {
+                    return None;
+                }
                 "the clients cannot be cut off from an external cluster"
             }
             _ => return None,
@@ -156,7 +164,7 @@ impl Plan {
 
     /// Extends the recovery bound of an external cluster by its longest partition. The nodes' TCP
     /// connections may stay silent for that long afterward, which cannot be measured from here.
-    pub(super) fn allow_for_tcp_backoff(&mut self, most: Span) {
+    pub(super) fn allow_for_tcp_backoff(&mut self, bound_max: Span) {
         let faults = self.faults.scheduled().iter();
         let partitions = faults.filter(|planned| planned.fault.class() == FaultKind::Partition);
         let mut longest_ms = partitions.map(|planned| planned.for_ms).max().unwrap_or(0);
@@ -165,7 +173,8 @@ impl Plan {
         }
         if self.external().is_some() {
             let backoff = Duration::from_secs(longest_ms.div_ceil(1000)).min(BACKOFF_MAX);
-            self.phases.recovery_bound = Span(self.phases.recovery_bound.0 + backoff).min(most);
+            self.phases.recovery_bound =
+                Span(self.phases.recovery_bound.0 + backoff).min(bound_max);
         }
     }
 }

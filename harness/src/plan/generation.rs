@@ -35,34 +35,36 @@ pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
 }
 
 impl Generation<'_> {
+    /// Returns one schedule in which the target's declared faults and the groups take turns.
     fn combined(&self, time_ms: u64) -> Result<FaultPlan, PlanError> {
         let plan = self.plan;
         let model = &self.model;
         let spec = self.spec(plan.cluster.nodes, time_ms);
         let ranges = (spec.duration_ms, spec.interval_ms);
-        let named = named_bursts(
+        let declared = named_bursts(
             model,
             plan.injection.nemesis.declared(),
             ranges,
             time_ms,
             plan.seed,
         );
-        let mut schedules = self.of_groups(time_ms)?;
-        if model.topology.roles.len() == 1 && named.is_empty() {
-            return Ok(schedules.swap_remove(0).1);
+        let mut schedules = self.group_schedules(time_ms)?;
+        if model.topology.roles.len() == 1 && declared.is_empty() {
+            let (_, only_schedule) = schedules.swap_remove(0);
+            return Ok(only_schedule);
         }
-        let mut sources = vec![named];
+        let mut sources = vec![declared];
         for (group, schedule) in &schedules {
             let mut bursts = Burst::all_of(schedule);
-            let second = bursts.len().min(1);
-            bursts.splice(second..second, self.cut_off(group));
+            let after_first = bursts.len().min(1);
+            bursts.splice(after_first..after_first, self.cut_off(group));
             sources.push(bursts);
         }
         // A group that is too small to be partitioned can still be cut off.
-        let mut small = plan.active_groups(model);
-        small.retain(|group| schedules.iter().all(|(other, _)| other != group));
+        let mut unscheduled_groups = plan.active_groups(model);
+        unscheduled_groups.retain(|group| schedules.iter().all(|(other, _)| other != group));
         sources.extend(
-            small
+            unscheduled_groups
                 .iter()
                 .map(|group| Vec::from_iter(self.cut_off(group))),
         );
@@ -75,7 +77,7 @@ impl Generation<'_> {
         let mut members = self.plan.injection.nemesis.members().iter();
         let is_included =
             members.any(|member| matches!(member, Mixed | Partition | Halves | Isolate));
-        let is_supported = !self.without(group).contains(&FaultClass::Partition);
+        let is_supported = !self.omitted_classes(group).contains(&FaultClass::Partition);
         if is_included && is_supported {
             Burst::cut_off(&self.model, group)
         } else {
@@ -85,7 +87,7 @@ impl Generation<'_> {
 
     /// Returns the schedule of each group that is large enough for the nemesis. The seed selects
     /// the first group, because a slow system may not get far.
-    fn of_groups(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
+    fn group_schedules(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
         let topology = &self.model.topology;
         let mut groups: Vec<(u64, &str)> =
             (0..).zip(self.plan.active_groups(&self.model)).collect();
@@ -95,13 +97,13 @@ impl Generation<'_> {
         let mut error = None;
         for (index, group) in groups {
             let spec = PlanSpec {
-                without: self.without(group),
+                without: self.omitted_classes(group),
                 // Each group gets other faults.
                 seed: self.plan.seed.wrapping_add(index * 1_000_000),
                 ..self.spec(topology.size(group), time_ms)
             };
-            match self.of_group(&spec) {
-                Ok(schedule) => schedules.push((group, self.supported(&schedule, group))),
+            match self.generate_for_group(&spec) {
+                Ok(schedule) => schedules.push((group, self.move_to_group(&schedule, group))),
                 Err(problem) => error = error.or(Some(problem)),
             }
         }
@@ -113,17 +115,17 @@ impl Generation<'_> {
 
     /// Moves `schedule` to `group`, without the faults that the target does not support there. A
     /// nemesis that the user named keeps those that no group supports, so that they are reported.
-    fn supported(&self, schedule: &FaultPlan, group: &str) -> FaultPlan {
+    fn move_to_group(&self, schedule: &FaultPlan, group: &str) -> FaultPlan {
         let plan = self.plan;
         let model = &self.model;
-        let is_admin = group == model.topology.admin_group();
+        let is_admin_group = group == model.topology.admin_group();
         let excluded = plan.unsupported_in(group);
-        let is_flexible =
+        let omits_undeclared =
             plan.capabilities().declares_admin_commands && plan.injection.nemesis.is_combined();
         let faults = schedule.faults.iter().filter_map(|planned| {
             let fault = within(&planned.fault, &model.topology, group)?;
             let is_supported = match fault.admin_kind() {
-                Some(kind) => is_admin && (!is_flexible || model.admin.contains(&kind)),
+                Some(kind) => is_admin_group && (!omits_undeclared || model.admin.contains(&kind)),
                 None => !excluded
                     .iter()
                     .any(|class| fault.class() == (*class).into()),
@@ -135,7 +137,7 @@ impl Generation<'_> {
     }
 
     /// Returns the classes that a combined nemesis omits in `group`.
-    fn without(&self, group: &str) -> BTreeSet<FaultClass> {
+    fn omitted_classes(&self, group: &str) -> BTreeSet<FaultClass> {
         let mut without = self.plan.unsupported_in(group);
         without.extend(self.plan.injection.excluded_faults.keys());
         if group != self.model.topology.admin_group() {
@@ -153,16 +155,17 @@ impl Generation<'_> {
             time_ms,
             plan.seed,
         );
-        let or = |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
+        let millis_or =
+            |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
         PlanSpec {
-            duration_ms: or(timing.fault_duration, default.duration_ms),
-            interval_ms: or(timing.fault_interval, default.interval_ms),
+            duration_ms: millis_or(timing.fault_duration, default.duration_ms),
+            interval_ms: millis_or(timing.fault_interval, default.interval_ms),
             ..default
         }
     }
 
     /// Generates the schedule of one group, as if it were the whole cluster.
-    fn of_group(&self, spec: &PlanSpec) -> Result<FaultPlan, PlanError> {
+    fn generate_for_group(&self, spec: &PlanSpec) -> Result<FaultPlan, PlanError> {
         let spacing = if self.plan.injection.timing.is_custom() {
             Spacing::Sequential
         } else {

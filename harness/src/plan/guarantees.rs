@@ -23,7 +23,7 @@ impl Draft {
     /// Returns the plan's own guarantees, or else the target's, with the flags applied.
     ///
     /// A stored plan without guarantees was written before targets could declare any. It gets none,
-    /// and so keeps the strictest levels and its text.
+    /// so it is checked at the strictest levels, and its stored form does not change.
     pub(super) fn resolve_guarantees(
         &self,
         workload: WorkloadName,
@@ -56,6 +56,7 @@ impl Draft {
         if let Some(window) = self.loss_window {
             guarantees.set_loss_window(window);
         }
+        // A window of zero in a file also means that there is none.
         guarantees.loss_window.take_if(|window| window.0.is_zero());
         Ok(guarantees)
     }

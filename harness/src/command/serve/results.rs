@@ -61,6 +61,7 @@ fn is_run(directory: &Path) -> bool {
 
 /// Returns true if the file `path` is in a subdirectory of a run, where its nodes can write.
 pub(super) fn is_below_run(path: &Path) -> bool {
+    // The first two ancestors are the file itself and its directory.
     path.ancestors().skip(2).any(is_run)
 }
 

@@ -12,9 +12,10 @@ use toml::{Table, Value};
 /// The keys of a built-in system that belong to its client and its protocol, not to its servers.
 const CLIENT_KEYS: [&str; 5] = ["workloads", "rate", "guarantees", "client", "options"];
 
-/// The number of characters of a line, and the number of lines of an error, that are printed.
-const LINE_MAX: usize = 1000;
-const LINES_MAX: usize = 200;
+/// The number of characters of a line that are printed.
+const LINE_CHARS_MAX: usize = 1000;
+/// The number of lines of an error that are printed.
+const ERROR_LINES_MAX: usize = 200;
 
 /// The client of a new target.
 pub(super) struct Client {
@@ -44,6 +45,7 @@ impl Client {
         keys.retain(|key, _| CLIENT_KEYS.contains(&key));
         let command = keys["client"]["command"].to_string();
         if let Some(Value::Table(options)) = keys.get_mut("options") {
+            // The client needs only the options that its command refers to, as `{name}`.
             options.retain(|name, _| command.contains(&format!("{{{name}}}")));
         }
         let port = port.and_then(|port| port.try_into().ok());
@@ -65,7 +67,7 @@ pub(super) fn convert(
         client_port: client.port,
     };
     let mut import = compose::import(from, &request).map_err(|problem| {
-        let lines = Vec::from_iter(problem.lines().take(LINES_MAX).map(shorten)).join("\n");
+        let lines = Vec::from_iter(problem.lines().take(ERROR_LINES_MAX).map(shorten)).join("\n");
         Failure::usage(format!("cannot convert {}: {lines}", from.display()))
     })?;
     if client.port.is_none() && !import.has_test_commands {
@@ -107,7 +109,7 @@ pub(super) fn write_mounts(import: &Import, directory: &Path) -> io::Result<()> 
 
 /// Formats one line of a message, which may contain names of any length.
 fn shorten(line: &str) -> String {
-    printable::line(&printable::excerpt(line, LINE_MAX)).into_owned()
+    printable::line(&printable::excerpt(line, LINE_CHARS_MAX)).into_owned()
 }
 
 /// Lists the keys that the conversion ignored, and the decisions that the user should review.

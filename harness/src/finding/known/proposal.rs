@@ -1,9 +1,13 @@
 //! Proposes the narrowest entries that cover the findings of some runs, and that other seeds will
 //! not outgrow.
 //!
-//! The kind and the message of a bug stay the same. Its likely cause does not, because many faults
-//! can trigger one bug. Nor does its workload, unless no other workload can show it, since each
-//! seed pairs the workloads with other faults. Other seeds also show other side effects.
+//! Across seeds, the parts of a bug's signature behave differently:
+//!
+//! - The kind and the message stay the same, so an entry has them.
+//! - The likely cause varies, because many faults can trigger one bug.
+//! - The workload varies, because each seed pairs the workloads with other faults. An entry names
+//!   it only if no other workload seems able to show the bug.
+//! - The side effects vary, so an entry covers all of them.
 
 use super::{KnownEntry, side_effects};
 use crate::finding::anomaly_kind::AnomalyKind;

@@ -21,7 +21,7 @@ const ISOLATION: [AnomalyKind; 10] = [
 ];
 
 /// What clients see if a read or a comparison misses a write.
-const MISSED_WRITE: [AnomalyKind; 5] = [
+const EFFECTS_OF_STALENESS: [AnomalyKind; 5] = [
     NotLinearizable,
     NotSequential,
     CausalityViolation,
@@ -30,7 +30,7 @@ const MISSED_WRITE: [AnomalyKind; 5] = [
 ];
 
 /// What else they see if the write is gone for good.
-const MISSING_WRITE: [AnomalyKind; 13] = [
+const EFFECTS_OF_LOSS: [AnomalyKind; 13] = [
     StaleRead,
     StaleCompareAndSet,
     ResurrectedValue,
@@ -49,8 +49,8 @@ const MISSING_WRITE: [AnomalyKind; 13] = [
 /// Returns the other kinds as which a bug of `kind` can appear.
 pub(crate) fn side_effects(kind: &AnomalyKind) -> Vec<AnomalyKind> {
     match kind {
-        LostWrite => [&MISSING_WRITE[..], &MISSED_WRITE].concat(),
-        StaleRead => MISSED_WRITE.to_vec(),
+        LostWrite => [&EFFECTS_OF_LOSS[..], &EFFECTS_OF_STALENESS].concat(),
+        StaleRead => EFFECTS_OF_STALENESS.to_vec(),
         // A conditional write that is executed again fails, although it has taken effect.
         DuplicatedWrite => vec![
             ReadOfFailedWrite,
@@ -63,6 +63,7 @@ pub(crate) fn side_effects(kind: &AnomalyKind) -> Vec<AnomalyKind> {
             vec![NotLinearizable]
         }
         _ => {
+            // The milder anomalies of isolation. There are none if `kind` is not in that list.
             let from_own = ISOLATION.iter().skip_while(|other| *other != kind);
             from_own.skip(1).cloned().collect()
         }

@@ -17,17 +17,17 @@ impl Display for EpisodeCoverage {
         let rounds = counted(rounds, "round");
         let begun = counted(begun, "episode");
         write!(f, "{} of {rounds} in {begun} counted", self.counted())?;
-        let tried = Vec::from_iter(self.missing().filter(|episode| episode.rounds > 0));
-        if !tried.is_empty() || self.counted() == 0 {
-            let themes = list(tried.iter().map(|episode| &episode.theme));
-            let place = if tried.is_empty() {
-                themes
+        let tried_in_vain = Vec::from_iter(self.missing().filter(|episode| episode.rounds > 0));
+        if !tried_in_vain.is_empty() || self.counted() == 0 {
+            let themes = list(tried_in_vain.iter().map(|episode| &episode.theme));
+            let of_themes = if tried_in_vain.is_empty() {
+                String::new()
             } else {
                 format!(" of {themes}")
             };
             write!(
                 f,
-                "; no round{place} had both a confirmed fault and answered operations"
+                "; no round{of_themes} had both a confirmed fault and answered operations"
             )?;
         }
         let untried = self.untried();

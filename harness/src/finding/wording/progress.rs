@@ -149,7 +149,8 @@ impl Display for NodeReport {
     }
 }
 
-/// Omits a last index that equals the applied one, as it does if a node reports none.
+/// Describes a node's log indexes. Omits `last` if it equals `applied`, which is also the case if
+/// the node reports no last index.
 fn indexes(applied: u64, last: u64) -> String {
     if last == applied {
         return format!("applied index {applied}");

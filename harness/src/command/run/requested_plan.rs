@@ -1,0 +1,67 @@
+//! Builds the plan of `ordeal run` or `ordeal scenario` from the flags and the plan file.
+
+use super::fresh_seed;
+use crate::args::RunArgs;
+use crate::command::approval::Origin;
+use crate::output::console::print_error_line;
+use crate::plan::{self, Plan, PlanError};
+use crate::target::Targets;
+
+/// The plan that the command line asks for.
+pub(super) struct RequestedPlan {
+    pub(super) plan: Plan,
+    /// Whether the faults were just generated, and so may be generated again.
+    pub(super) is_generated: bool,
+    /// The origin of the plan's commands.
+    pub(super) origin: Origin,
+}
+
+pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPlan, PlanError> {
+    let file = args.plan.as_deref().map(plan::read).transpose()?;
+    let flags = args.draft()?;
+    let file = file.unwrap_or_default();
+    let origin = Origin::of(&flags, &file);
+    let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+    let settings = &args.settings;
+    let has_schedule_flags =
+        settings.time.is_some() || settings.nodes.is_some() || settings.seed.is_some();
+    let has_fixed_schedule = !is_generated && !plan.faults.scheduled().is_empty();
+    if let Some(path) = &args.plan
+        && has_fixed_schedule
+        && has_schedule_flags
+    {
+        print_error_line(format_args!(
+            "ordeal: using the fault schedule in {} unchanged; remove its [[fault]] tables to \
+             generate a new one",
+            path.display()
+        ));
+    }
+    Ok(RequestedPlan {
+        plan,
+        is_generated: is_generated || args.is_generated,
+        origin,
+    })
+}
+
+pub(super) fn make_scenario_plan(
+    args: &RunArgs,
+    targets: &Targets,
+) -> Result<RequestedPlan, PlanError> {
+    let name = args
+        .plan
+        .as_deref()
+        .expect("clap requires the scenario argument");
+    let flags = args.draft()?;
+    let file = plan::scenario(name)?;
+    let origin = if plan::is_built_in(name) {
+        Origin::User
+    } else {
+        Origin::of(&flags, &file)
+    };
+    let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+    Ok(RequestedPlan {
+        plan,
+        is_generated,
+        origin,
+    })
+}
