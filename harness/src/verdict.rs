@@ -278,20 +278,20 @@ impl Verdict {
     /// Merges this recomputed verdict with the one that an older version stored, for a run
     /// directory that lacks some evidence. Only the consistency and durability checks that ran
     /// again replace their stored findings.
-    pub(crate) fn merge_stored(self, before: Verdict) -> Verdict {
-        let over = |new: AxisVerdict, before: AxisVerdict| {
+    pub(crate) fn merge_stored(self, stored: Verdict) -> Verdict {
+        let merge_axis = |new: AxisVerdict, stored: AxisVerdict| {
             let mut findings = new.findings;
-            let is_new = |check: &str| findings.iter().any(|finding| finding.check == check);
-            let kept = before.findings.into_iter();
-            let kept: Vec<Finding> = kept.filter(|old| !is_new(&old.check)).collect();
+            let ran_again = |check: &str| findings.iter().any(|finding| finding.check == check);
+            let kept = stored.findings.into_iter();
+            let kept: Vec<Finding> = kept.filter(|old| !ran_again(&old.check)).collect();
             findings.extend(kept);
             AxisVerdict::of(findings)
         };
         Verdict {
-            consistency: over(self.consistency, before.consistency),
-            durability: over(self.durability, before.durability),
+            consistency: merge_axis(self.consistency, stored.consistency),
+            durability: merge_axis(self.durability, stored.durability),
             groups: Vec::new(),
-            ..before
+            ..stored
         }
     }
 
@@ -312,18 +312,20 @@ impl Verdict {
     pub(crate) fn exit(&self) -> Exit {
         let invalid = |axis: &AxisVerdict| axis.validity == Validity::Invalid;
         let valid = |axis: &AxisVerdict| axis.validity == Validity::Valid;
-        let is_broken = self.trace.as_ref().is_some_and(invalid);
+        let is_trace_invalid = self.trace.as_ref().is_some_and(invalid);
         // If the trace violates only liveness invariants, it explains the lack of progress.
-        let is_safe = |finding: &Finding| safety_violations(finding) == Some(0);
-        let mut traced = self.trace.iter().flat_map(|trace| &trace.findings);
-        let is_stuck = is_broken && !valid(&self.progress) && traced.any(is_safe);
-        let is_failed = [&self.consistency, &self.durability]
+        let has_no_safety_violation = |finding: &Finding| safety_violations(finding) == Some(0);
+        let mut trace_findings = self.trace.iter().flat_map(|trace| &trace.findings);
+        let trace_explains_stall = is_trace_invalid
+            && !valid(&self.progress)
+            && trace_findings.any(has_no_safety_violation);
+        let has_violation = [&self.consistency, &self.durability]
             .into_iter()
             .chain(&self.assertions)
             .any(invalid);
-        if is_failed || is_broken && !is_stuck {
+        if has_violation || (is_trace_invalid && !trace_explains_stall) {
             Exit::Violated
-        } else if invalid(&self.progress) || is_stuck {
+        } else if invalid(&self.progress) || trace_explains_stall {
             Exit::NoProgress
         } else if self.axes().iter().all(|(_, axis)| valid(axis)) {
             Exit::Valid

@@ -29,12 +29,12 @@ impl Region {
     /// Returns the offsets of the region in a file with `length` bytes of data. The result is
     /// empty only if the file is.
     pub(crate) fn range(self, length: u64) -> Range<u64> {
-        let end = END_BYTES.min(length.div_ceil(3));
+        let end_bytes = END_BYTES.min(length.div_ceil(3));
         match self {
-            Self::Head => 0..end,
-            Self::Middle if length > 2 * end => end..length - end,
+            Self::Head => 0..end_bytes,
+            Self::Middle if length > 2 * end_bytes => end_bytes..length - end_bytes,
             Self::Middle => 0..length,
-            Self::Tail => length - end..length,
+            Self::Tail => length - end_bytes..length,
         }
     }
 }
@@ -66,8 +66,10 @@ impl Aim {
 impl fmt::Display for Aim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "in {}", self.files.as_deref().unwrap_or(ANY_FILE))?;
-        let mut region = self.region.iter();
-        region.try_for_each(|region| write!(f, " {}", region.name()))
+        match self.region {
+            Some(region) => write!(f, " {}", region.name()),
+            None => Ok(()),
+        }
     }
 }
 

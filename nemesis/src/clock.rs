@@ -251,7 +251,8 @@ impl NodeClock {
     pub(crate) fn trace(self: &Arc<Self>, command: &mut Command) -> io::Result<()> {
         patch::trace(command);
         // If another backend has installed the listener, that one reports the calls.
-        filter(vec![interceptor(Arc::clone(self))], false)?.install_before_exec(command);
+        let is_required = false;
+        filter(vec![interceptor(Arc::clone(self))], is_required)?.install_before_exec(command);
         Ok(())
     }
 
@@ -323,11 +324,11 @@ impl NodeClock {
             Ok(()) => Ok(()),
             // The process has exited, or has called exec and will be patched again.
             Err(error) if is_gone(&error) => Ok(()),
-            Err(source) => Err(self.memory(pid.unsigned_abs(), "changed", source)),
+            Err(source) => Err(self.memory_error(pid.unsigned_abs(), "changed", source)),
         };
         // Update the known processes first, because a scan takes time.
         for (pid, process) in &*patched {
-            if process.read().is_ok_and(|now| now != *parameters) {
+            if process.read().is_ok_and(|stored| stored != *parameters) {
                 write(*pid, process)?;
                 outcome = SweepOutcome::Changed;
             }
@@ -368,13 +369,13 @@ impl NodeClock {
                     }));
                 }
                 Err(error) if is_gone(&error) => {}
-                Err(source) => return Err(self.memory(pid.unsigned_abs(), "read", source)),
+                Err(source) => return Err(self.memory_error(pid.unsigned_abs(), "read", source)),
             }
         }
         Ok(None)
     }
 
-    fn memory(&self, pid: u32, verb: &'static str, source: io::Error) -> ClockError {
+    fn memory_error(&self, pid: u32, verb: &'static str, source: io::Error) -> ClockError {
         ClockError::Memory {
             node: self.node,
             pid,

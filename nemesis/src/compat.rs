@@ -52,10 +52,10 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
                 .filter(is_power_loss)
                 .filter(|loss| start_ns(loss) > start_ns(failure));
             if let Some(loss) = later.find(|loss| loss.nodes.contains(&node)) {
-                let first = failure.planned.id;
-                let second = loss.planned.id;
+                let failure_id = failure.planned.id;
+                let loss_id = loss.planned.id;
                 losses.push(format!(
-                    "{node} lost power (fault {second}) after a failed fsync (fault {first})"
+                    "{node} lost power (fault {loss_id}) after a failed fsync (fault {failure_id})"
                 ));
             }
         }

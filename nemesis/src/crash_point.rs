@@ -68,7 +68,8 @@ impl CrashPoint {
         }
     }
 
-    /// Returns true if an operation of the point `other`, on `path`, passes this point.
+    /// Returns true if this point has the operation and the phase of `other`, and its pattern
+    /// matches `path`. The pattern of `other` is ignored.
     pub(crate) fn matches(&self, other: &CrashPoint, path: &str) -> bool {
         (self.operation, self.is_after) == (other.operation, other.is_after)
             && matches_path(&self.pattern, path)
@@ -76,7 +77,8 @@ impl CrashPoint {
 }
 
 /// Returns the pattern for the class of files that `path` belongs to. Words that contain a digit
-/// vary between files of the same purpose, so it has `*` in their place.
+/// vary between files of the same purpose, so it has `*` in their place: `wal/0007.log` becomes
+/// `wal/*.log`.
 pub(crate) fn pattern_of(path: &str) -> String {
     let mut pattern = String::new();
     for piece in path.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
@@ -87,7 +89,8 @@ pub(crate) fn pattern_of(path: &str) -> String {
         // The notation of faults and scenarios gives other characters a meaning.
         let is_plain = separator.chars().all(|c| "/._-".contains(c));
         for part in [word, if is_plain { separator } else { "*" }] {
-            if part != "*" || !pattern.ends_with('*') {
+            let repeats_star = part == "*" && pattern.ends_with('*');
+            if !repeats_star {
                 pattern.push_str(part);
             }
         }
@@ -109,18 +112,21 @@ pub(crate) fn matches_path(pattern: &str, path: &str) -> bool {
 
 /// Returns true if `name` matches `pattern`, in which `*` stands for any characters.
 pub(crate) fn glob(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else {
+    let Some((prefix, rest)) = pattern.split_once('*') else {
         return pattern == name;
     };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = name.strip_prefix(first);
-    let inner = inner.and_then(|name| name.strip_suffix(last));
-    let skip = |inner: &'_ str, part| inner.find(part).map(|at| at + str::len(part));
-    inner.is_some_and(|inner| {
-        let mut parts = middle.split('*');
-        let end = parts.try_fold(0, |at, part| Some(at + skip(&inner[at..], part)?));
-        end.is_some()
-    })
+    let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let after_prefix = name.strip_prefix(prefix);
+    let Some(mut unmatched) = after_prefix.and_then(|name| name.strip_suffix(suffix)) else {
+        return false;
+    };
+    for literal in middle.split('*') {
+        let Some(at) = unmatched.find(literal) else {
+            return false;
+        };
+        unmatched = &unmatched[at + literal.len()..];
+    }
+    true
 }
 
 impl fmt::Display for CrashPoint {

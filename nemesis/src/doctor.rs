@@ -55,8 +55,8 @@ impl Row {
     /// Returns true if the mechanism is optional: another one covers the same faults, or no fault
     /// requires it.
     pub fn is_optional(&self) -> bool {
-        let spare = [seccomp::MECHANISM, backoff::MECHANISM];
-        self.backend == Some(Backend::Iptables) || spare.contains(&self.mechanism)
+        let optional = [seccomp::MECHANISM, backoff::MECHANISM];
+        self.backend == Some(Backend::Iptables) || optional.contains(&self.mechanism)
     }
 
     /// Returns the names of the probed packet effects, or else the name of the fault class.
@@ -170,20 +170,20 @@ pub fn choose_network(
     let effects = schedule.effects();
     // `choose_disks` selects the disk backend separately.
     classes.retain(|class| !class.needs_disk());
-    let kernel = match preference {
+    let iptables_rows = match preference {
         BackendPreference::Switch => Vec::new(),
         BackendPreference::Auto | BackendPreference::Iptables => {
             iptables::examine(sandbox, &classes, &effects)
         }
     };
-    let choice = backend_choice::decide(preference, &kernel);
+    let choice = backend_choice::decide(preference, &iptables_rows);
     if choice.backend == Backend::Switch {
         return (choice, examine_effects(sandbox, &classes, &effects));
     }
-    let others = classes
+    let unprobed = classes
         .into_iter()
-        .filter(|class| kernel.iter().all(|row| row.fault != *class));
-    let mut rows = examine_effects(sandbox, &others.collect(), &effects);
-    rows.extend(kernel);
+        .filter(|class| iptables_rows.iter().all(|row| row.fault != *class));
+    let mut rows = examine_effects(sandbox, &unprobed.collect(), &effects);
+    rows.extend(iptables_rows);
     (choice, rows)
 }

@@ -21,12 +21,14 @@ impl Latencies {
     /// samples.
     pub(crate) fn percentile(&self, percent: u64) -> Option<u64> {
         let rank = self.total.checked_sub(1)? * percent / 100;
-        let mut before = 0;
-        let reaches = |(_, count): &(&u64, &u64)| {
-            before += **count;
-            before > rank
-        };
-        self.counts.iter().find(reaches).map(|(ns, _)| *ns)
+        let mut samples_so_far = 0;
+        for (ns, count) in &self.counts {
+            samples_so_far += *count;
+            if samples_so_far > rank {
+                return Some(*ns);
+            }
+        }
+        None
     }
 }
 

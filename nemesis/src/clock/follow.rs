@@ -15,8 +15,9 @@ impl NodeClock {
     /// Continues the intercepted exec `call`, and patches the new executable before it runs.
     pub(super) fn follow(&self, listener: &OwnedFd, call: &Syscall) {
         let traced = i32::try_from(call.thread).ok().and_then(|thread| {
-            let (process, parent) = origin(thread)?;
-            PendingExec::seize(thread, process, parent == std::process::id())
+            let (process, parent) = pid_and_parent(thread)?;
+            let is_own_child = parent == std::process::id();
+            PendingExec::seize(thread, process, is_own_child)
         });
         // The reply fails only if the caller has exited.
         let _ = sys::reply_to_syscall(listener, call.id, SyscallReply::Continue);
@@ -40,7 +41,7 @@ impl NodeClock {
 }
 
 /// Returns the pid and parent pid of the process that `thread` belongs to.
-fn origin(thread: i32) -> Option<(i32, u32)> {
+fn pid_and_parent(thread: i32) -> Option<(i32, u32)> {
     let status = fs::read_to_string(format!("/proc/{thread}/status")).ok()?;
     let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
     let process = field("Tgid:")?.trim().parse().ok()?;

@@ -1,4 +1,8 @@
 //! Injects the skew code into the vDSO of one process, and reads and writes its parameters.
+//!
+//! The code goes into the free space at the end of the vDSO, and the symbols of the time functions
+//! are redirected to it. It starts with a counter, whose lowest bit selects the active one of two
+//! copies of the parameters.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -49,25 +53,25 @@ impl PatchedProcess {
         pid: i32,
         parameters: &SkewParameters,
     ) -> Result<Self, String> {
-        let (from, memory, bytes) = vdso_of(pid, pid)?;
+        let (vdso_at, memory, bytes) = vdso_of(pid, pid)?;
         let code = SkewCode::new();
-        let patch = patch(&bytes, from, &code, parameters)?;
+        let patch = patch(&bytes, vdso_at, &code, parameters)?;
         for (offset, bytes) in &patch.writes {
-            write(&memory, traced, from + *offset as u64, bytes)?;
+            write(&memory, traced, vdso_at + *offset as u64, bytes)?;
         }
-        Ok(Self::at(memory, from + patch.code_at as u64, &code))
+        Ok(Self::at(memory, vdso_at + patch.code_at as u64, &code))
     }
 
     /// Locates the code in a process that inherited it by forking. `thread` must be a live thread
     /// of `pid`.
     pub(super) fn find(pid: i32, thread: i32) -> Option<Self> {
-        let (from, memory, bytes) = vdso_of(pid, thread).ok()?;
+        let (vdso_at, memory, bytes) = vdso_of(pid, thread).ok()?;
         let code = SkewCode::new();
         // Search for the instructions, which never change, unlike the data before them.
-        let (numbers, text) = code.bytes.split_at(code.text);
+        let (data, text) = code.bytes.split_at(code.text);
         let text_at = bytes.windows(text.len()).position(|part| part == text)?;
-        let code_at = text_at.checked_sub(numbers.len())?;
-        Some(Self::at(memory, from + code_at as u64, &code))
+        let code_at = text_at.checked_sub(data.len())?;
+        Some(Self::at(memory, vdso_at + code_at as u64, &code))
     }
 
     fn at(memory: File, code_at: u64, code: &SkewCode) -> Self {
@@ -80,18 +84,19 @@ impl PatchedProcess {
 
     /// Replaces the parameters atomically, by filling the inactive copy and then switching to it.
     pub(super) fn write(&self, parameters: &SkewParameters) -> io::Result<()> {
-        let next = self.word(self.code_at)? + 1;
+        let next = self.read_word(self.code_at)? + 1;
         let copy_at = self.copies_at + (next & 1) * COPY_BYTES as u64;
-        self.memory.write_all_at(&copy(parameters), copy_at)?;
+        self.memory
+            .write_all_at(&encode_parameters(parameters), copy_at)?;
         self.memory.write_all_at(&next.to_le_bytes(), self.code_at)
     }
 
     /// Reads the active copy of the parameters.
     pub(super) fn read(&self) -> io::Result<SkewParameters> {
-        let copy_at = self.copies_at + (self.word(self.code_at)? & 1) * COPY_BYTES as u64;
+        let copy_at = self.copies_at + (self.read_word(self.code_at)? & 1) * COPY_BYTES as u64;
         let mut words = [0; 4];
         for (index, value) in (0..).zip(&mut words) {
-            *value = self.word(copy_at + index * 8)?.cast_signed();
+            *value = self.read_word(copy_at + index * 8)?.cast_signed();
         }
         let [offset_ns, base_ns, rate, period_ns] = words;
         Ok(SkewParameters {
@@ -102,14 +107,14 @@ impl PatchedProcess {
         })
     }
 
-    fn word(&self, at: u64) -> io::Result<u64> {
+    fn read_word(&self, at: u64) -> io::Result<u64> {
         let mut word = [0; 8];
         self.memory.read_exact_at(&mut word, at)?;
         Ok(u64::from_le_bytes(word))
     }
 }
 
-fn copy(parameters: &SkewParameters) -> Vec<u8> {
+fn encode_parameters(parameters: &SkewParameters) -> Vec<u8> {
     let SkewParameters {
         offset_ns,
         base_ns,
@@ -126,25 +131,28 @@ struct VdsoPatch {
     code_at: usize,
 }
 
+/// Computes the patch for the vDSO image `bytes`, which is mapped at the address `vdso_at`.
 fn patch(
     bytes: &[u8],
-    from: u64,
+    vdso_at: u64,
     code: &SkewCode,
     parameters: &SkewParameters,
 ) -> Result<VdsoPatch, String> {
     let parse = |vdso: Vdso<'_>| {
         let code_at = vdso.free_space(code.bytes.len())?;
-        let sizes = vdso.cover(code_at + code.bytes.len())?;
-        Ok((vdso.functions()?, code_at, sizes))
+        let segment_sizes = vdso.cover(code_at + code.bytes.len())?;
+        Ok((vdso.functions()?, code_at, segment_sizes))
     };
     let parsed = Vdso::new(bytes).and_then(parse);
-    let (functions, code_at, sizes) = parsed.map_err(|error| error.to_string())?;
+    let (functions, code_at, segment_sizes) = parsed.map_err(|error| error.to_string())?;
     let mut blob = code.bytes.to_vec();
     let mut put =
         |offset: usize, bytes: &[u8]| blob[offset..offset + bytes.len()].copy_from_slice(bytes);
-    put(code.copies, &copy(parameters));
-    let mut writes = Vec::from(sizes.map(|(at, size)| (at, size.to_le_bytes().to_vec())));
-    for (name, entry, real) in [
+    put(code.copies, &encode_parameters(parameters));
+    let mut writes = Vec::from(segment_sizes.map(|(at, size)| (at, size.to_le_bytes().to_vec())));
+    // Each row has a function, the offset of its replacement, and the offset at which the
+    // replacement expects the address of the original, if it calls that.
+    for (name, entry, original_slot) in [
         (
             "clock_gettime",
             code.clock_gettime,
@@ -162,10 +170,11 @@ fn patch(
             symbol.name == name || symbol.name.strip_prefix("__vdso_") == Some(name)
         };
         let mut symbols = functions.iter().filter(named).peekable();
-        let first = symbols.peek();
-        let first = first.ok_or_else(|| format!("this kernel's vDSO has no symbol {name}"))?;
-        if let Some(real) = real {
-            put(real, &(from + first.value).to_le_bytes());
+        let original = symbols.peek();
+        let original =
+            original.ok_or_else(|| format!("this kernel's vDSO has no symbol {name}"))?;
+        if let Some(original_slot) = original_slot {
+            put(original_slot, &(vdso_at + original.value).to_le_bytes());
         }
         let entry = (code_at + entry) as u64;
         writes.extend(symbols.map(|symbol| (symbol.value_at, entry.to_le_bytes().to_vec())));
@@ -180,8 +189,8 @@ fn write(memory: &File, traced: &TracedProcess, at: u64, bytes: &[u8]) -> Result
     let Err(error) = memory.write_all_at(bytes, at) else {
         return Ok(());
     };
-    let pokes = traced.poke(at, 0).is_ok();
-    let hint = if pokes {
+    let ptrace_can_write = traced.poke(at, 0).is_ok();
+    let hint = if ptrace_can_write {
         "; the kernel restricts writes through /proc/PID/mem, so boot it with \
          `proc_mem.force_override=always`"
     } else {

@@ -43,8 +43,9 @@ impl Reads {
         if !clock.is_skewed() || self.is_from_vdso(call) {
             return SyscallReply::Continue;
         }
-        // The kernel reports an invalid argument.
-        skewed(call, clock.parameters().ahead_ns(now_ns())).unwrap_or(SyscallReply::Continue)
+        // If the call cannot be executed here, as with an invalid argument, leave it to the kernel.
+        execute_skewed(call, clock.parameters().ahead_ns(now_ns()))
+            .unwrap_or(SyscallReply::Continue)
     }
 
     /// Returns true if the vDSO made `call`, as it does if it cannot read the machine's clock
@@ -60,37 +61,37 @@ impl Reads {
 }
 
 /// Executes `call` with a clock that is `ahead_ns` ahead.
-fn skewed(call: &Syscall, ahead_ns: i64) -> Option<SyscallReply> {
+fn execute_skewed(call: &Syscall, ahead_ns: i64) -> Option<SyscallReply> {
     let memory = call.memory().ok()?;
     let write = |address, words: &[i64]| write_words(&memory, address, words).ok();
     let time_of = |clock| {
         let time_ns = real_ns(clock)? + ahead_ns;
         Some([time_ns.div_euclid(SECOND_NS), time_ns.rem_euclid(SECOND_NS)])
     };
-    let [first, second, ..] = call.args;
+    let [first_arg, second_arg, ..] = call.args;
     let result = match call.number {
-        libc::SYS_clock_gettime => write(second, &time_of(call.int(0))?).map(|()| 0)?,
+        libc::SYS_clock_gettime => write(second_arg, &time_of(call.int(0))?).map(|()| 0)?,
         libc::SYS_gettimeofday => {
             let [seconds, nanoseconds] = time_of(libc::CLOCK_REALTIME)?;
-            write(first, &[seconds, nanoseconds / 1000])?;
+            write(first_arg, &[seconds, nanoseconds / 1000])?;
             // The obsolete time zone is UTC.
-            if second != 0 {
-                write(second, &[0])?;
+            if second_arg != 0 {
+                write(second_arg, &[0])?;
             }
             0
         }
         libc::SYS_time => {
             let [seconds, _] = time_of(libc::CLOCK_REALTIME)?;
-            if first != 0 {
-                write(first, &[seconds])?;
+            if first_arg != 0 {
+                write(first_arg, &[seconds])?;
             }
             seconds
         }
         number => {
             let address = if number == libc::SYS_adjtimex {
-                first
+                first_arg
             } else {
-                second
+                second_arg
             };
             let mut modes = [0; 4];
             memory.read_exact_at(&mut modes, address).ok()?;

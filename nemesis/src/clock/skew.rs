@@ -29,7 +29,7 @@ const MS: i64 = 1_000_000;
 impl fmt::Display for Skew {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Offset { ns } => signed(f, *ns),
+            Self::Offset { ns } => write_signed(f, *ns),
             Self::Rate { millionths } => {
                 let whole = millionths / 1_000_000;
                 let part = millionths % 1_000_000;
@@ -41,7 +41,7 @@ impl fmt::Display for Skew {
             }
             Self::Strobe { ns, period_ns } => {
                 f.write_str("strobe ")?;
-                signed(f, *ns)?;
+                write_signed(f, *ns)?;
                 write!(f, " every {}ms", period_ns / MS)
             }
         }
@@ -49,7 +49,7 @@ impl fmt::Display for Skew {
 }
 
 /// Writes `ns` with its sign: in seconds if that is exact, and otherwise in milliseconds.
-fn signed(f: &mut fmt::Formatter<'_>, ns: i64) -> fmt::Result {
+fn write_signed(f: &mut fmt::Formatter<'_>, ns: i64) -> fmt::Result {
     let ms = ns / MS;
     match ms % 1000 {
         0 => write!(f, "{:+}s", ms / 1000),
@@ -89,12 +89,13 @@ impl SkewParameters {
 
     /// Returns the clock's offset at real time `now_ns`, computed as the injected code does.
     pub(super) fn ahead_ns(&self, now_ns: i64) -> i64 {
-        let since = now_ns.wrapping_sub(self.base_ns);
-        if self.period_ns != 0 && (since.cast_unsigned() / self.period_ns.cast_unsigned()) & 1 == 1
-        {
+        let elapsed_ns = now_ns.wrapping_sub(self.base_ns);
+        let is_in_correct_phase = self.period_ns != 0
+            && (elapsed_ns.cast_unsigned() / self.period_ns.cast_unsigned()) & 1 == 1;
+        if is_in_correct_phase {
             return 0;
         }
-        let drifted = (i128::from(since) * i128::from(self.rate)) >> 32;
+        let drifted = (i128::from(elapsed_ns) * i128::from(self.rate)) >> 32;
         self.offset_ns
             .saturating_add(i64::try_from(drifted).unwrap_or(i64::MAX))
     }

@@ -53,6 +53,7 @@ impl TimeReports {
     /// Records `report`. `set_ns` is the interval within which `skew` was applied.
     pub(crate) fn record(&mut self, report: &ClockReport, skew: Skew, set_ns: (u64, u64)) {
         self.has_reported = true;
+        // The node may have read its clock before the skew was applied.
         if report.asked_ns <= set_ns.1 {
             return;
         }
@@ -66,17 +67,17 @@ impl TimeReports {
 
 /// Compares `report` with `skew`, which was applied at some time within `set_ns`.
 fn classify(report: &ClockReport, skew: Skew, set_ns: (u64, u64)) -> TimeVerdict {
-    let error = i128::from(report.within_ns) + SLACK_NS;
+    let tolerance = i128::from(report.within_ns) + SLACK_NS;
     let ahead = i128::from(report.ahead_ns);
     let least_elapsed = i128::from(report.asked_ns.saturating_sub(set_ns.1));
     let most_elapsed = i128::from(report.answered_ns.saturating_sub(set_ns.0));
     let possible = expected(skew, least_elapsed, most_elapsed);
     let fits = |offsets: RangeInclusive<i128>| {
-        (offsets.start() - error..=offsets.end() + error).contains(&ahead)
+        (offsets.start() - tolerance..=offsets.end() + tolerance).contains(&ahead)
     };
     if !possible.into_iter().any(fits) {
         TimeVerdict::Contradictory
-    } else if ahead.abs() > error {
+    } else if ahead.abs() > tolerance {
         TimeVerdict::Skewed
     } else {
         TimeVerdict::Ambiguous
@@ -90,17 +91,18 @@ fn expected(skew: Skew, least: i128, most: i128) -> Vec<RangeInclusive<i128>> {
         Skew::Offset { ns } => vec![i128::from(ns)..=i128::from(ns)],
         Skew::Rate { millionths } => {
             let ahead = |since: i128| since * (i128::from(millionths) - 1_000_000) / 1_000_000;
-            let one = ahead(least);
-            let other = ahead(most);
-            vec![one.min(other)..=one.max(other)]
+            let earliest = ahead(least);
+            let latest = ahead(most);
+            vec![earliest.min(latest)..=earliest.max(latest)]
         }
         Skew::Strobe { ns, period_ns } => {
-            let turn = |since: i128| since.div_euclid(i128::from(period_ns));
-            let first = turn(least - SLACK_NS);
-            let last = turn(most + SLACK_NS);
-            let turns = first..=last.min(first + 1);
-            let ahead = |turn: i128| if turn % 2 == 0 { i128::from(ns) } else { 0 };
-            turns.map(|turn| ahead(turn)..=ahead(turn)).collect()
+            let phase = |since: i128| since.div_euclid(i128::from(period_ns));
+            let first = phase(least - SLACK_NS);
+            let last = phase(most + SLACK_NS);
+            // Skewed and correct phases alternate, so two of them cover all possible offsets.
+            let phases = first..=last.min(first + 1);
+            let ahead = |phase: i128| if phase % 2 == 0 { i128::from(ns) } else { 0 };
+            phases.map(|phase| ahead(phase)..=ahead(phase)).collect()
         }
     }
 }

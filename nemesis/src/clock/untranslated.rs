@@ -19,6 +19,8 @@ const TIMESTAMP_OPTIONS: [i32; 6] = [29, 35, 37, 63, 64, 65];
 /// The end of a use that lasts as long as its process.
 const FOREVER: i64 = i64::MAX;
 
+/// Returns the calls to note. Each condition starts with the index of an argument, from 0. The
+/// argument of `unless_null` is the call's deadline.
 pub(super) fn rules() -> Vec<CallRule> {
     let call = CallRule::from;
     let absolute = |number| call(number).only_if_bits(1, libc::TIMER_ABSTIME, libc::TIMER_ABSTIME);

@@ -1,7 +1,8 @@
 //! Parses a vDSO image to find its function symbols and its free space.
 //!
 //! The image is a 64-bit little-endian ELF file, as mapped by the kernel. It is not trusted: an
-//! offset outside the image is an error, never a panic.
+//! offset outside the image is an error, never a panic. The byte ranges in this file are the fields
+//! of `Elf64_Ehdr`, `Elf64_Shdr`, `Elf64_Phdr` and `Elf64_Sym`; see elf(5).
 
 /// The reason why a vDSO cannot be patched.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +32,7 @@ pub(super) struct Vdso<'a> {
     bytes: &'a [u8],
     sections: Vec<Section>,
     /// The offset of the end of the section header table.
-    list_end: usize,
+    section_table_end: usize,
 }
 
 const SECTION_BYTES: usize = 64;
@@ -51,14 +52,14 @@ impl<'a> Vdso<'a> {
         }
         let header = part(bytes, 0, 64, "header")?;
         let count = usize::from(u16::from_le_bytes([header[60], header[61]]));
-        let list_at = read_offset(&header[40..48]);
-        let list = part(
+        let table_at = read_offset(&header[40..48]);
+        let table = part(
             bytes,
-            list_at,
+            table_at,
             count * SECTION_BYTES,
             "section header table",
         )?;
-        let sections = list.chunks_exact(SECTION_BYTES).map(|section| Section {
+        let sections = table.chunks_exact(SECTION_BYTES).map(|section| Section {
             kind: word32(&section[4..8]),
             offset: read_offset(&section[24..32]),
             size: read_offset(&section[32..40]),
@@ -67,7 +68,7 @@ impl<'a> Vdso<'a> {
         Ok(Self {
             bytes,
             sections: sections.collect(),
-            list_end: list_at + list.len(),
+            section_table_end: table_at + table.len(),
         })
     }
 
@@ -83,7 +84,8 @@ impl<'a> Vdso<'a> {
             let strings = strings.ok_or(VdsoError::Missing("string table"))?.offset;
             let symbols = part(self.bytes, section.offset, section.size, "symbol table")?;
             for (index, symbol) in symbols.chunks_exact(SYMBOL_BYTES).enumerate() {
-                if symbol[4] & 15 == FUNCTION {
+                let symbol_type = symbol[4] & 0xf;
+                if symbol_type == FUNCTION {
                     functions.push(Symbol {
                         name: self.name(strings.saturating_add(word32(&symbol[..4]) as usize))?,
                         value: word64(&symbol[8..16]),
@@ -99,7 +101,7 @@ impl<'a> Vdso<'a> {
     pub(super) fn free_space(&self, needed: usize) -> Result<usize, VdsoError> {
         // Treat all nonzero bytes as used, even if no section covers them.
         let used = self.bytes.iter().rposition(|byte| *byte != 0);
-        let mut end = self.list_end.max(used.map_or(0, |last| last + 1));
+        let mut end = self.section_table_end.max(used.map_or(0, |last| last + 1));
         for section in &self.sections {
             end = end.max(section.offset.saturating_add(section.size));
         }

@@ -39,6 +39,8 @@ const SIGNAL_INTERVAL: Duration = Duration::from_millis(20);
 /// real one that left the word unchanged.
 const FUTEX_AGE_MAX: Duration = Duration::from_millis(200);
 
+/// Returns the waits that have a wall-clock deadline. The argument indexes in this file refer to
+/// `futex(word, operation, value, deadline)` and `clock_nanosleep(clock, flags, deadline)`.
 pub(super) fn rules() -> Vec<CallRule> {
     let operation = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;
     let futex =
@@ -73,6 +75,7 @@ impl HeldWait {
             libc::SYS_futex => (libc::CLOCK_REALTIME, call.args[3]),
             _ => (call.int(0), call.args[2]),
         };
+        // This machine may lack the clock.
         real_ns(clock)?;
         let memory = call.memory().ok()?;
         let now = Instant::now();

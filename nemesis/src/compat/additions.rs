@@ -12,8 +12,8 @@ use crate::{
 /// The duration of an added fault, and the fault-free time before it and at the end of the run.
 const SLOT_MS: u64 = 500;
 
-/// Generates the schedule for `spec` like [`plan`]. The compound faults with which it used to start
-/// are now themes of the harness, whose steps need a running cluster.
+/// Generates the same schedule as [`plan`]. It adds no compound faults, because their steps need a
+/// running cluster. The harness provides them as themes.
 ///
 /// # Errors
 ///

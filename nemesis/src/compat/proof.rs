@@ -104,8 +104,8 @@ impl FaultEffect {
     pub(super) fn released(self) -> Effect {
         match self {
             Self::Installed(proof) => {
-                let lost = Effect::Indeterminate(proof.to_string());
-                proof.released().map_or(lost, Effect::Installed)
+                let fallback = Effect::Indeterminate(proof.to_string());
+                proof.released().map_or(fallback, Effect::Installed)
             }
             Self::Skipped(reason) => Effect::Skipped(reason),
             Self::NoEffect(reason) => Effect::NoEffect(reason),

@@ -44,6 +44,7 @@ impl Allocation {
             let size = gap.end - gap.start;
             if size > free {
                 let end = gap.start + free;
+                // Within the file, the gap is a hole, which gets space only in whole pages.
                 let end = if end < len {
                     page_start(end).max(gap.start)
                 } else {

@@ -53,10 +53,10 @@ impl FileChange {
     /// Returns the bytes whose pages the change dirties in a file of length `len`. That includes
     /// the page with the end of the file if the length changes, because its tail is zeroed.
     pub(super) fn dirtied(&self, len: u64) -> Range<u64> {
-        let last = |len: u64| len.saturating_sub(1)..len;
+        let last_byte = |len: u64| len.saturating_sub(1)..len;
         match self {
             Self::Write { at, bytes } => *at..at + bytes.len() as u64,
-            Self::Resize(new) => last(len.min(*new)),
+            Self::Resize(new_len) => last_byte(len.min(*new_len)),
             Self::Zero(range) => range.clone(),
             Self::Submit => 0..0,
         }

@@ -57,7 +57,7 @@ impl Content {
 
     pub(super) fn write(&mut self, at: u64, bytes: &[u8]) {
         for (page, within, part) in parts(at, bytes.len(), PAGE) {
-            self.page(page).write(within.start, &bytes[part]);
+            self.page_mut(page).write(within.start, &bytes[part]);
         }
         if !bytes.is_empty() {
             self.len = self.len.max(at + bytes.len() as u64);
@@ -87,19 +87,20 @@ impl Content {
     /// Fills `range` with zeros, without extending the file.
     pub(super) fn zero(&mut self, range: Range<u64>) {
         let end = range.end.min(self.len);
-        let first = range.start / PAGE as u64;
-        let last = end.div_ceil(PAGE as u64);
+        let first_page = range.start / PAGE as u64;
+        let end_page = end.div_ceil(PAGE as u64);
         if range.start >= end {
             return;
         }
-        for page in Vec::from_iter(self.pages.range(first..last).map(|(page, _)| *page)) {
+        let stored = self.pages.range(first_page..end_page);
+        for page in Vec::from_iter(stored.map(|(page, _)| *page)) {
             let begin = page * PAGE as u64;
             let from = range.start.saturating_sub(begin).min(PAGE as u64);
             let to = (end - begin).min(PAGE as u64);
             if (from, to) == (0, PAGE as u64) {
                 self.pages.remove(&page);
             } else {
-                self.page(page)
+                self.page_mut(page)
                     .write(index(from), &[0; PAGE][index(from)..index(to)]);
             }
         }
@@ -108,21 +109,23 @@ impl Content {
     /// Returns the file offset of the `n`-th stored byte, not counting holes, or `None` if there
     /// are too few.
     pub(super) fn nth_stored(&self, n: u64) -> Option<u64> {
-        let inside = |page: u64| self.len.saturating_sub(page * PAGE as u64).min(PAGE as u64);
+        let bytes_in_page =
+            |page: u64| self.len.saturating_sub(page * PAGE as u64).min(PAGE as u64);
         let mut left = n;
         for page in self.pages.keys() {
-            if left < inside(*page) {
+            if left < bytes_in_page(*page) {
                 return Some(page * PAGE as u64 + left);
             }
-            left -= inside(*page);
+            left -= bytes_in_page(*page);
         }
         None
     }
 
     /// Returns the length of the file minus its holes.
     pub(super) fn written(&self) -> u64 {
-        let inside = |page: &u64| self.len.saturating_sub(page * PAGE as u64).min(PAGE as u64);
-        self.pages.keys().map(inside).sum()
+        let bytes_in_page =
+            |page: &u64| self.len.saturating_sub(page * PAGE as u64).min(PAGE as u64);
+        self.pages.keys().map(bytes_in_page).sum()
     }
 
     /// Returns the offset and contents of each stored page, truncated at the end of the file.
@@ -142,8 +145,8 @@ impl Content {
             if self.is_shared(*page, other) {
                 continue;
             }
-            let both = self.len.min(other.len).saturating_sub(page * PAGE as u64);
-            let size = usize::try_from(both).unwrap_or(PAGE).min(PAGE);
+            let common_bytes = self.len.min(other.len).saturating_sub(page * PAGE as u64);
+            let size = usize::try_from(common_bytes).unwrap_or(PAGE).min(PAGE);
             let read = |content: &Self| content.read(page * PAGE as u64, size);
             let pairs = read(self).into_iter().zip(read(other));
             differ += pairs.filter(|(one, other)| one != other).count() as u64;
@@ -163,7 +166,8 @@ impl Content {
         pages.filter(|page| self.is_shared(**page, other)).count()
     }
 
-    fn page(&mut self, page: u64) -> &mut Page {
+    /// Returns a page for writing. Creates it if it is a hole, and copies it if it is shared.
+    fn page_mut(&mut self, page: u64) -> &mut Page {
         let fresh = || Arc::new(Page::new(&self.store, &[0; PAGE]));
         let page = self.pages.entry(page).or_insert_with(fresh);
         if Arc::get_mut(page).is_none() {

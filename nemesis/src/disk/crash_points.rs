@@ -28,7 +28,7 @@ const HOLD_MAX: Duration = Duration::from_secs(3);
 const HOLD_POLL: Duration = Duration::from_millis(1);
 /// The expected number of untested points that one fault accepts. If it accepted all, every seed
 /// would test the points of a startup in the same order.
-const ACCEPTED: u64 = 6;
+const ACCEPTED_POINTS: u64 = 6;
 /// In a startup, a fault accepts at least one in this many of the untested points.
 const STARTUP_ODDS: u64 = 3;
 
@@ -76,13 +76,30 @@ pub(crate) struct Trap {
     pub(crate) held: BTreeMap<Node, String>,
 }
 
+impl Trap {
+    /// Returns true if the fault chooses `point`, which is one of `untested` points at which its
+    /// variety has not happened yet.
+    fn accepts_new_point(&self, point: &CrashPoint, untested: u64, is_rare: bool) -> bool {
+        // A hash gives a point the same draw at every pass, so frequent points gain no advantage.
+        let mut hasher = DefaultHasher::new();
+        (self.seed, point).hash(&mut hasher);
+        let draw = hasher.finish();
+        if self.is_startup && draw.is_multiple_of(STARTUP_ODDS) {
+            return true;
+        }
+        let is_eligible = is_rare || Instant::now() >= self.rare_until;
+        is_eligible && draw % untested < ACCEPTED_POINTS
+    }
+}
+
 /// Returns true if `thread` has a pending SIGKILL, so that it will never return from its system
 /// call.
 pub(super) fn is_killed(thread: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
     let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
     let pending = pending.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    pending.is_some_and(|mask| mask & 1 << (libc::SIGKILL - 1) != 0)
+    let sigkill_bit: u64 = 1 << (libc::SIGKILL - 1);
+    pending.is_some_and(|mask| mask & sigkill_bit != 0)
 }
 
 impl CrashPoints {
@@ -137,7 +154,7 @@ impl CrashPoints {
         count: usize,
         timeout: Duration,
     ) -> Option<(CrashPoint, Vec<(Node, String)>)> {
-        let is_short = |state: &mut State| {
+        let holds_too_few = |state: &mut State| {
             state
                 .traps
                 .get(&id)
@@ -145,7 +162,7 @@ impl CrashPoints {
         };
         let waited = self
             .changed
-            .wait_timeout_while(lock(&self.state), timeout, is_short);
+            .wait_timeout_while(lock(&self.state), timeout, holds_too_few);
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let trap = state.traps.get(&id).filter(|trap| !trap.held.is_empty())?;
         let PointTrigger::Nth(point, _) = &trap.trigger else {
@@ -220,24 +237,21 @@ impl State {
             return Some(*id);
         }
         for (id, trap) in &mut self.traps {
-            let Some(count) = trap.nodes.get_mut(&node) else {
+            if !trap.nodes.contains_key(&node) {
                 continue;
-            };
+            }
             let tested = self.tested.entry(trap.variety.clone()).or_default();
             if trap.trigger == PointTrigger::New && is_recorded && !tested.contains(point) {
                 let untested = self.seen.len().saturating_sub(tested.len()).max(1) as u64;
-                let mut hasher = DefaultHasher::new();
-                (trap.seed, point).hash(&mut hasher);
                 let is_rare = self.seen[point] <= RARITY.max(self.passes_max / RARITY);
-                let is_lucky = trap.is_startup && hasher.finish().is_multiple_of(STARTUP_ODDS);
-                let is_due = is_rare || Instant::now() >= trap.rare_until;
-                if is_lucky || is_due && hasher.finish() % untested < ACCEPTED {
+                if trap.accepts_new_point(point, untested, is_rare) {
                     // The fault's other nodes now wait for the same point.
                     trap.trigger = PointTrigger::Nth(point.clone(), 1);
                 }
             }
             if let PointTrigger::Nth(wanted, nth) = &trap.trigger
                 && wanted.matches(point, path)
+                && let Some(count) = trap.nodes.get_mut(&node)
             {
                 *count = count.saturating_add(1);
                 if count == nth {

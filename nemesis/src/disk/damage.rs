@@ -53,9 +53,11 @@ pub(super) fn damage_at(
 ) -> Option<((Damaged, Undo), Aim)> {
     let volume = &mut state.volume;
     settle(volume);
-    let files = files(volume).into_iter().filter_map(|(path, number, _)| {
-        Some((path, number, data_length(volume.file(number).ok()?)?))
-    });
+    let files = files_with_data(volume)
+        .into_iter()
+        .filter_map(|(path, number, _)| {
+            Some((path, number, data_length(volume.file(number).ok()?)?))
+        });
     let mut files: Vec<_> = files.collect();
     let classes = BTreeSet::from_iter(files.iter().map(|(path, ..)| pattern_of(path)));
     let pattern = aim
@@ -96,11 +98,12 @@ fn settle(volume: &mut Volume) {
             file.persist_cache();
         }
     }
+    // Everything is durable now, so this loses no data and only drops the handles.
     volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
 }
 
 /// Returns the path, inode number and stored byte count of each file that contains data.
-fn files(volume: &Volume) -> Vec<(String, u64, u64)> {
+fn files_with_data(volume: &Volume) -> Vec<(String, u64, u64)> {
     let files = volume.walk().into_iter().filter_map(|(path, number)| {
         let written = volume.file(number).ok()?.current().written();
         (written > 0).then(|| (path.display().to_string(), number, written))
@@ -110,13 +113,13 @@ fn files(volume: &Volume) -> Vec<(String, u64, u64)> {
 
 /// Flips `bits` distinct stored bits, chosen uniformly, or all stored bits if there are fewer.
 fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)> {
-    let files = files(volume);
-    let all: u64 = files.iter().map(|(_, _, written)| written).sum();
-    if all == 0 {
+    let files = files_with_data(volume);
+    let total_bytes: u64 = files.iter().map(|(_, _, written)| written).sum();
+    if total_bytes == 0 {
         return None;
     }
     let mut places = Vec::new();
-    for (position, mask) in sample_bits(all, bits, rng) {
+    for (position, mask) in sample_bits(total_bytes, bits, rng) {
         let mut left = position;
         for (path, number, written) in &files {
             if left >= *written {
@@ -161,16 +164,16 @@ fn flip_all(volume: &mut Volume, places: Vec<(String, u64, u64, u8)>) -> (Damage
 /// Samples `bits` distinct bits from `bytes` bytes. Returns a bit mask for each affected byte
 /// offset.
 fn sample_bits(bytes: u64, bits: u16, rng: &mut ChaCha8Rng) -> BTreeMap<u64, u8> {
-    let all = usize::try_from(bytes.saturating_mul(8)).unwrap_or(usize::MAX);
+    let total_bits = usize::try_from(bytes.saturating_mul(8)).unwrap_or(usize::MAX);
     let mut masks: BTreeMap<u64, u8> = BTreeMap::new();
-    for bit in index::sample(rng, all, all.min(usize::from(bits))) {
+    for bit in index::sample(rng, total_bits, total_bits.min(usize::from(bits))) {
         *masks.entry(bit as u64 / 8).or_default() |= 1 << (bit % 8);
     }
     masks
 }
 
 fn truncate(volume: &mut Volume, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)> {
-    let files = files(volume);
+    let files = files_with_data(volume);
     if files.is_empty() {
         return None;
     }
@@ -236,11 +239,11 @@ impl Volume {
     /// Returns a copy of the volume with no files.
     fn to_empty(&self) -> Self {
         let mut empty = self.clone();
-        let top = empty
+        let root = empty
             .directory_mut(ROOT)
             .expect("the root directory exists");
-        top.current.clear();
-        top.durable.clear();
+        root.current.clear();
+        root.durable.clear();
         empty.inodes.retain(|number, _| *number == ROOT);
         empty.unlinked.clear();
         empty

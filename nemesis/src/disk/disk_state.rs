@@ -130,11 +130,11 @@ impl DiskState {
     /// Applies the active faults to a read. If a bit must be flipped, returns a number that selects
     /// it.
     pub(super) fn read(&mut self) -> Result<Option<u64>, Errno> {
-        let flips = self.record_hit(DiskFaultKind::ReadFlip);
+        let must_flip = self.record_hit(DiskFaultKind::ReadFlip);
         if self.record_hit(DiskFaultKind::ReadError) {
             return Err(Errno::EIO);
         }
-        Ok(flips.then(|| {
+        Ok(must_flip.then(|| {
             self.flips += 1;
             // The position varies between reads, but is deterministic for a sequence of reads.
             self.flips.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
@@ -156,15 +156,15 @@ impl DiskState {
             return 0;
         }
         let used = self.volume.allocated();
-        let left = |active: &ActiveDiskFault| {
+        let free_under_fault = |active: &ActiveDiskFault| {
             let capacity = active.capacity;
             capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(used))
         };
-        let _ = self.record_hits(|active| left(active) < needed);
+        let _ = self.record_hits(|active| free_under_fault(active) < needed);
         let free = self.capacity.saturating_sub(used);
         self.faults
             .values()
-            .map(left)
+            .map(free_under_fault)
             .fold(needed.min(free), u64::min)
     }
 

@@ -62,11 +62,11 @@ impl Volume {
         }
     }
 
-    /// Makes file `number` durable. If `data` is true, behaves like fdatasync, which skips the
-    /// journal if the file's length, blocks and directory entry are already durable.
-    pub(super) fn sync(&mut self, number: u64, data: bool) -> Result<(), Errno> {
+    /// Makes file `number` durable. An fdatasync skips the journal if the file's length, blocks and
+    /// directory entry are already durable.
+    pub(super) fn sync(&mut self, number: u64, is_fdatasync: bool) -> Result<(), Errno> {
         let needs_journal = self.file_mut(number)?.sync();
-        if !data || needs_journal || self.journal.names(number) {
+        if !is_fdatasync || needs_journal || self.journal.names(number) {
             self.commit(Moment::MAX);
         }
         self.flush_device();
@@ -170,9 +170,9 @@ impl Volume {
     /// and drops all open handles. Also returns the files that lost data or their name.
     pub(super) fn lose_power(&mut self, keep: Keep, rng: &mut ChaCha8Rng) -> (Lost, Vec<PathBuf>) {
         self.write_back_old();
-        let mut before = self.walk();
-        before.retain(|(_, number)| self.file(*number).is_ok());
-        let (shared_end, kept) = self.surviving_journal(keep, rng);
+        let mut files_before = self.walk();
+        files_before.retain(|(_, number)| self.file(*number).is_ok());
+        let (shared_end, surviving_edits) = self.surviving_journal(keep, rng);
         let mut lost = Lost {
             names: self.journal.take_before(Moment::MAX).len() as u64,
             ..Lost::default()
@@ -181,7 +181,7 @@ impl Volume {
             inode.lookups = 0;
             inode.links = 0;
         }
-        self.persist(kept);
+        self.persist(surviving_edits);
         let mut changed = BTreeSet::new();
         for (number, inode) in &mut self.inodes {
             match &mut inode.kind {
@@ -199,13 +199,17 @@ impl Volume {
             }
         }
         self.recover();
-        let after: BTreeMap<PathBuf, u64> = self.walk().into_iter().collect();
-        before.retain(|(path, number)| changed.contains(number) || after.get(path) != Some(number));
-        (lost, before.into_iter().map(|(path, _)| path).collect())
+        let entries_after: BTreeMap<PathBuf, u64> = self.walk().into_iter().collect();
+        files_before.retain(|(path, number)| {
+            changed.contains(number) || entries_after.get(path) != Some(number)
+        });
+        let lost_files = files_before.into_iter().map(|(path, _)| path).collect();
+        (lost, lost_files)
     }
 
-    /// Returns the moment up to which the journal survives a power loss, or `None` if each file has
-    /// its own, and removes and returns the surviving directory edits.
+    /// Chooses the part of the journal that survives a power loss. Returns the moment at which it
+    /// ends, and its directory edits, which are removed from the journal. The moment is `None` if
+    /// each file gets its own, as in strict mode.
     fn surviving_journal(
         &mut self,
         keep: Keep,
@@ -236,11 +240,9 @@ impl Volume {
             };
             for (name, child) in entries {
                 let is_revisited = !reached.insert(child);
-                let inode = self.inodes.get_mut(&child);
-                match inode {
-                    Some(inode)
-                        if !(is_revisited && matches!(inode.kind, InodeKind::Directory(_))) =>
-                    {
+                let is_second_directory_name = is_revisited && self.directory(child).is_ok();
+                match self.inodes.get_mut(&child) {
+                    Some(inode) if !is_second_directory_name => {
                         inode.links += 1;
                         if let InodeKind::Directory(directory) = &mut inode.kind {
                             directory.parent = number;

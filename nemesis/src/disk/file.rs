@@ -107,6 +107,7 @@ impl File {
     /// because the file's length or its allocated blocks have changed.
     pub(super) fn sync(&mut self) -> bool {
         let changes_metadata = |pending: &Pending| {
+            // Only the pages of a write matter here, and they do not depend on the file's length.
             let mut written = pages(pending.change.dirtied(0));
             pending.change.is_journalled() || written.any(|page| !self.durable.has_page(page))
         };
@@ -154,10 +155,12 @@ impl File {
     pub(super) fn fail_sync(&mut self, moment: Moment) {
         self.failed_syncs += 1;
         let mut pending = self.pending.iter();
-        let dirty = pending.rposition(|pending| pending.change.is_journalled());
-        let failed = self.pending.split_off(dirty.map_or(0, |last| last + 1));
+        let last_journalled = pending.rposition(|pending| pending.change.is_journalled());
+        let first_dirty = last_journalled.map_or(0, |last| last + 1);
+        let failed = self.pending.split_off(first_dirty);
         for Pending { change, .. } in &failed {
             self.pending_bytes -= change.bytes();
+            // These changes are all writes, for which `dirtied` ignores the file's length.
             self.unwritten.extend(pages(change.dirtied(0)));
         }
         if !failed.is_empty() {
@@ -178,10 +181,10 @@ impl File {
             return None;
         }
         self.commit(end);
-        let kept = apply_survivors(&self.pending, keep, end, rng, &mut self.durable);
-        let dropped = self.pending_bytes - kept + self.volatile_bytes;
-        let differ = self.current.differ(Some(&self.durable));
-        let is_changed = differ > 0 || self.current.len() != self.durable.len();
+        let kept_bytes = apply_survivors(&self.pending, keep, end, rng, &mut self.durable);
+        let dropped_bytes = self.pending_bytes - kept_bytes + self.volatile_bytes;
+        let differing_bytes = self.current.differ(Some(&self.durable));
+        let is_changed = differing_bytes > 0 || self.current.len() != self.durable.len();
         let has_failed_writes = !self.unwritten.is_empty();
         self.pending.clear();
         self.unwritten.clear();
@@ -189,7 +192,11 @@ impl File {
         self.volatile_bytes = 0;
         self.current = self.durable.clone();
         self.allocation.reset(&self.current);
-        is_changed.then_some(if has_failed_writes { differ } else { dropped })
+        is_changed.then_some(if has_failed_writes {
+            differing_bytes
+        } else {
+            dropped_bytes
+        })
     }
 
     /// Returns the number of fsyncs that have failed.

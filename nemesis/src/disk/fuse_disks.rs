@@ -49,7 +49,7 @@ use crate::{
 /// To avoid deadlock, a thread that can block a FUSE reply must not access these directories.
 pub struct FuseDisks {
     disks: BTreeMap<Node, Disk>,
-    next: AtomicU64,
+    next_fault_id: AtomicU64,
     points: Option<Arc<CrashPoints>>,
 }
 
@@ -95,10 +95,10 @@ impl FuseDisks {
             let points = points.clone().map(|points| (node, points));
             disks.insert(node, Disk::mount(path, directories, points)?);
         }
-        let next = AtomicU64::new(1);
+        let next_fault_id = AtomicU64::new(1);
         Ok(Self {
             disks,
-            next,
+            next_fault_id,
             points,
         })
     }
@@ -138,9 +138,11 @@ impl FuseDisks {
         let Some(disk) = self.disks.get(&node) else {
             return Ok(());
         };
-        let mut all = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
-        all.push(Box::new(Arc::clone(&disk.sync_calls)));
-        crate::intercept::filter(all, false).map(|filter| filter.install_before_exec(command))
+        let mut interceptors = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
+        interceptors.push(Box::new(Arc::clone(&disk.sync_calls)));
+        let is_required = false;
+        crate::intercept::filter(interceptors, is_required)
+            .map(|filter| filter.install_before_exec(command))
     }
 
     fn disk(&self, node: Node) -> Result<&Disk, DiskError> {
@@ -192,7 +194,7 @@ impl Disks for FuseDisks {
 
     fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
         let disk = self.disk(node)?;
-        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
+        let id = DiskFaultId(self.next_fault_id.fetch_add(1, Relaxed));
         disk.state().install(id, kind);
         if matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip) {
             // Reads served from the page cache would bypass the fault.
@@ -266,9 +268,9 @@ impl Disk {
         points: Option<(Node, Arc<CrashPoints>)>,
     ) -> Result<Self, DiskError> {
         let call = |call| DiskError::call(&path, call);
-        let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
+        let permissions = fs::metadata(&path).map_err(call("stat"))?.permissions();
         let root = Attributes {
-            mode: u16::try_from(top.mode() & 0o7777).expect("twelve bits"),
+            mode: u16::try_from(permissions.mode() & 0o7777).expect("twelve bits"),
             uid: nix::unistd::geteuid().as_raw(),
             gid: nix::unistd::getegid().as_raw(),
             ..Attributes::default()

@@ -42,6 +42,7 @@ use crate::{crash_point::DiskOperation, sync::lock};
 /// The server for one mount of a disk. It is valid until the next power loss.
 pub(super) struct FuseServer {
     state: Arc<Mutex<DiskState>>,
+    /// The disk's number of power cycles when it was mounted.
     power: u64,
     delayed_replies: Arc<DelayedReplies>,
     handles: Mutex<Handles>,
@@ -49,7 +50,10 @@ pub(super) struct FuseServer {
 }
 
 /// Locks the disk, or fails with EIO if it has been power-cycled since cycle `power`.
-fn powered(state: &Mutex<DiskState>, power: u64) -> Result<MutexGuard<'_, DiskState>, Errno> {
+fn lock_if_powered(
+    state: &Mutex<DiskState>,
+    power: u64,
+) -> Result<MutexGuard<'_, DiskState>, Errno> {
     let mut state = lock(state);
     state.advance();
     (state.power == power).then_some(state).ok_or(Errno::EIO)
@@ -83,7 +87,7 @@ impl FuseServer {
 
     /// Locks the disk, or fails with EIO if this mount predates the last power loss.
     fn state(&self) -> Result<MutexGuard<'_, DiskState>, Errno> {
-        powered(&self.state, self.power)
+        lock_if_powered(&self.state, self.power)
     }
 
     /// Passes the crash point before an operation on `subject`: an inode, or one of its entries.
@@ -147,8 +151,8 @@ impl FuseServer {
         };
         let make = |state: &mut DiskState| {
             state.make()?;
-            let with = new_attributes(owner, mode, state.now());
-            let number = state.volume.make(parent.0, name, new, with)?;
+            let attributes = new_attributes(owner, mode, state.now());
+            let number = state.volume.make(parent.0, name, new, attributes)?;
             self.note_name(&state.volume, (parent.0, name));
             Ok(number)
         };
@@ -250,33 +254,43 @@ impl FuseServer {
         if verdict.fails {
             state.volume.fail_sync(number);
         }
-        let failures = move |state: &DiskState| state.volume.file(number).map(File::failed_syncs);
-        let failed = failures(&state);
+        let count_failures =
+            move |state: &DiskState| state.volume.file(number).map(File::failed_syncs);
+        let failures_at_start = count_failures(&state);
         drop(state);
-        let known = failed.ok().and_then(|failed| {
+        let known_to_descriptor = failures_at_start.ok().and_then(|failures| {
             let mut handles = lock(&self.handles);
-            Some(std::mem::replace(handles.files.get_mut(&handle.0)?, failed))
+            Some(std::mem::replace(
+                handles.files.get_mut(&handle.0)?,
+                failures,
+            ))
         });
-        let has_earlier_failure = known.is_some() && known != failed.ok();
+        let has_earlier_failure =
+            known_to_descriptor.is_some() && known_to_descriptor != failures_at_start.ok();
         let state = Arc::clone(&self.state);
         let power = self.power;
         self.delayed_replies.send_after(delay, move || {
-            let result = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
+            let was_killed_during_delay = || !verdict.delay.is_zero() && is_killed(caller);
+            let result = if verdict.fails || was_killed_during_delay() {
                 Err(Errno::EIO)
             } else if verdict.fakes_success {
                 Ok(())
             } else {
-                powered(&state, power).and_then(|mut state| {
+                lock_if_powered(&state, power).and_then(|mut state| {
                     // If another fsync failed in the meantime, it discarded this one's data.
-                    if failures(&state) == failed {
+                    if count_failures(&state) == failures_at_start {
                         make_durable(&mut state.volume)
                     } else {
                         Err(Errno::EIO)
                     }
                 })
             };
-            let earlier = has_earlier_failure.then_some(Errno::EIO);
-            reply_empty(Passage::leave(passage, earlier.map_or(result, Err)), reply);
+            let result = if has_earlier_failure {
+                Err(Errno::EIO)
+            } else {
+                result
+            };
+            reply_empty(Passage::leave(passage, result), reply);
         });
     }
 }

@@ -106,7 +106,7 @@ impl FileSystem {
 /// Real file systems on loop devices. They need root, and a sandbox without other such disks.
 pub struct LoopDisks {
     disks: BTreeMap<Node, LoopDisk>,
-    next: AtomicU64,
+    next_fault_id: AtomicU64,
 }
 
 struct LoopDisk {
@@ -148,8 +148,11 @@ impl LoopDisks {
             let formatted = disk.format(file_system.mkfs()?);
             formatted.map_err(DiskError::call(&disk.path, "create the file system"))?;
         }
-        let next = AtomicU64::new(1);
-        Ok(Self { disks, next })
+        let next_fault_id = AtomicU64::new(1);
+        Ok(Self {
+            disks,
+            next_fault_id,
+        })
     }
 
     /// Returns true if a device can inject `kind`. It fails the writes of file data for both
@@ -201,7 +204,8 @@ impl Disks for LoopDisks {
         if !Self::supports(kind) {
             return Err(unsupported(kind.name()));
         }
-        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
+        let id = DiskFaultId(self.next_fault_id.fetch_add(1, Relaxed));
+        // No supported fault depends on the space in use.
         let fault = ActiveDiskFault::new(kind, || 0);
         self.disk(node)?.state().faults.insert(id, fault);
         Ok(id)

@@ -58,6 +58,7 @@ pub(super) struct Mount {
 impl Mount {
     pub(super) fn new(path: &Path, server: FuseServer) -> Result<Self, DiskError> {
         limit_retention();
+        // The mode is `S_IFDIR` in octal: the root is a directory.
         Self::with_options(path, server, "rootmode=40000,default_permissions")
     }
 

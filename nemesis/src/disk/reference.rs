@@ -14,7 +14,7 @@ use super::{
     volume::{Attributes, InodeKind, NewInode, ROOT, Volume},
 };
 
-fn number(volume: &Volume, path: &str) -> Result<u64, Errno> {
+fn inode_at(volume: &Volume, path: &str) -> Result<u64, Errno> {
     let names = path.split('/').filter(|name| !name.is_empty());
     let mut here = ROOT;
     for name in names {
@@ -25,19 +25,23 @@ fn number(volume: &Volume, path: &str) -> Result<u64, Errno> {
 
 fn parent_and_name<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr), Errno> {
     let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-    Ok((number(volume, parent)?, OsStr::new(name)))
+    Ok((inode_at(volume, parent)?, OsStr::new(name)))
 }
 
 /// Applies one operation, which is written as its name, a path and further arguments.
 fn apply_op(volume: &mut Volume, op: &str) -> Result<(), Errno> {
-    let by = Attributes::default();
+    let attributes = Attributes::default();
     let now = Duration::ZERO;
     let words: Vec<&str> = op.split_whitespace().collect();
-    let inode = number(volume, words[1]);
+    let inode = inode_at(volume, words[1]);
     let (parent, name) = parent_and_name(volume, words[1])?;
     match (words[0], &words[2..]) {
-        ("create", []) => volume.make(parent, name, NewInode::File, by).map(drop),
-        ("mkdir", []) => volume.make(parent, name, NewInode::Directory, by).map(drop),
+        ("create", []) => volume
+            .make(parent, name, NewInode::File, attributes)
+            .map(drop),
+        ("mkdir", []) => volume
+            .make(parent, name, NewInode::Directory, attributes)
+            .map(drop),
         ("write", [at, byte, length]) => {
             let bytes = vec![byte.parse().unwrap(); length.parse().unwrap()];
             let at = at.parse().unwrap();
@@ -146,8 +150,8 @@ proptest! {
 fn unlinked_file_is_freed_when_closed() {
     let mut volume = empty(Directories::Journalled);
     let name = OsStr::new("a");
-    let by = Attributes::default();
-    let number = volume.make(ROOT, name, NewInode::File, by).unwrap();
+    let attributes = Attributes::default();
+    let number = volume.make(ROOT, name, NewInode::File, attributes).unwrap();
     volume.look_up(number);
     volume.sync(number, false).unwrap();
     volume.unlink(ROOT, name, Duration::ZERO).unwrap();

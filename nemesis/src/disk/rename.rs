@@ -17,30 +17,32 @@ impl Volume {
         to: (u64, &OsStr),
         now: Duration,
     ) -> Result<(), Errno> {
-        check_length(to.1)?;
-        let number = self.find(from.0, from.1)?;
-        self.directory(to.0)?;
-        if let Ok(replaced) = self.find(to.0, to.1) {
+        let (from_parent, from_name) = from;
+        let (to_parent, to_name) = to;
+        check_length(to_name)?;
+        let number = self.find(from_parent, from_name)?;
+        self.directory(to_parent)?;
+        if let Ok(replaced) = self.find(to_parent, to_name) {
             if replaced == number {
                 return Ok(());
             }
             self.may_replace(number, replaced)?;
             self.submit_replacement(number);
         }
-        if self.is_within(to.0, number) {
+        if self.is_within(to_parent, number) {
             return Err(Errno::EINVAL);
         }
         let edits = vec![
-            DirectoryEdit::remove(from.0, from.1),
-            DirectoryEdit::put(to.0, to.1, number),
+            DirectoryEdit::remove(from_parent, from_name),
+            DirectoryEdit::put(to_parent, to_name, number),
         ];
         self.edit(edits, now);
         Ok(())
     }
 
     fn may_replace(&self, number: u64, replaced: u64) -> Result<(), Errno> {
-        let moved = matches!(self.inode(number)?.kind, InodeKind::Directory(_));
-        match (&self.inode(replaced)?.kind, moved) {
+        let moves_directory = matches!(self.inode(number)?.kind, InodeKind::Directory(_));
+        match (&self.inode(replaced)?.kind, moves_directory) {
             (InodeKind::Directory(there), true) if there.current.is_empty() => Ok(()),
             (InodeKind::Directory(_), true) => Err(Errno::ENOTEMPTY),
             (InodeKind::Directory(_), false) => Err(Errno::EISDIR),
@@ -49,16 +51,16 @@ impl Volume {
         }
     }
 
-    /// Returns true if the directory `which` is `top` or one of its descendants.
-    fn is_within(&self, which: u64, top: u64) -> bool {
-        let mut here = which;
-        while here != top && here != ROOT {
+    /// Returns true if the directory `number` is `ancestor` or one of its descendants.
+    fn is_within(&self, number: u64, ancestor: u64) -> bool {
+        let mut here = number;
+        while here != ancestor && here != ROOT {
             let Ok(directory) = self.directory(here) else {
                 return false;
             };
             here = directory.parent;
         }
-        here == top
+        here == ancestor
     }
 
     /// Swaps two directory entries in one journal step.
@@ -68,14 +70,16 @@ impl Volume {
         other: (u64, &OsStr),
         now: Duration,
     ) -> Result<(), Errno> {
-        let first = self.find(one.0, one.1)?;
-        let second = self.find(other.0, other.1)?;
-        if self.is_within(other.0, first) || self.is_within(one.0, second) {
+        let (one_parent, one_name) = one;
+        let (other_parent, other_name) = other;
+        let one_inode = self.find(one_parent, one_name)?;
+        let other_inode = self.find(other_parent, other_name)?;
+        if self.is_within(other_parent, one_inode) || self.is_within(one_parent, other_inode) {
             return Err(Errno::EINVAL);
         }
         let edits = vec![
-            DirectoryEdit::put(one.0, one.1, second),
-            DirectoryEdit::put(other.0, other.1, first),
+            DirectoryEdit::put(one_parent, one_name, other_inode),
+            DirectoryEdit::put(other_parent, other_name, one_inode),
         ];
         self.edit(edits, now);
         Ok(())

@@ -55,7 +55,7 @@ const NEEDS_FUSE: &str = "seccomp cannot discard or alter stored data; use `--di
 pub struct SeccompDisks {
     disks: BTreeMap<Node, Arc<FilteredDisk>>,
     operations: BTreeSet<DiskOperation>,
-    next: AtomicU64,
+    next_fault_id: AtomicU64,
     clocks: Option<Arc<VdsoClocks>>,
 }
 
@@ -107,7 +107,7 @@ impl SeccompDisks {
                 .iter()
                 .flat_map(|kind| DiskOperation::affected_by(*kind).iter().copied())
                 .collect(),
-            next: AtomicU64::new(1),
+            next_fault_id: AtomicU64::new(1),
             clocks: None,
         })
     }
@@ -133,8 +133,9 @@ impl SeccompDisks {
             .clocks
             .as_ref()
             .and_then(|clocks| clocks.interceptor(node));
-        let all = [disk].into_iter().chain(clock).collect();
-        filter(all, true).map(|filter| filter.install_before_exec(command))
+        let interceptors = [disk].into_iter().chain(clock).collect();
+        let is_required = true;
+        filter(interceptors, is_required).map(|filter| filter.install_before_exec(command))
     }
 
     /// Returns the handler for the disk calls of `node`.
@@ -163,16 +164,15 @@ impl Disks for SeccompDisks {
         if kind.needs_fuse() {
             return Err(unsupported(kind.name()));
         }
-        if !DiskOperation::affected_by(kind)
-            .iter()
-            .all(|operation| self.operations.contains(operation))
-        {
+        let mut affected = DiskOperation::affected_by(kind).iter();
+        let is_intercepted = affected.all(|operation| self.operations.contains(operation));
+        if !is_intercepted {
             return Err(DiskError::Unsupported {
                 what: kind.to_string(),
                 why: "the nodes' seccomp filter was not configured for this fault",
             });
         }
-        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
+        let id = DiskFaultId(self.next_fault_id.fetch_add(1, Relaxed));
         let installed = ActiveDiskFault::new(kind, || disk.used());
         lock(&disk.faults).insert(id, installed);
         Ok(id)

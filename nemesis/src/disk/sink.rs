@@ -46,6 +46,7 @@ impl Sink {
             receive: Box::new(receive),
             opened: AtomicU64::new(0),
         };
+        // The mode is `S_IFREG` in octal: the root is a regular file.
         Mount::with_options(path, server, "rootmode=100000").map(|_mount| Sink { _mount })
     }
 }

@@ -22,6 +22,7 @@ const SECTOR: usize = 512;
 /// The part of a write that falls into one page or sector.
 struct Piece<'a> {
     moment: Moment,
+    /// The number of the page or sector.
     unit: u64,
     at: u64,
     bytes: &'a [u8],
@@ -46,36 +47,39 @@ pub(super) fn apply_survivors(
     // Each append is the index of a piece that extends the file, and the new length.
     let mut appends = Vec::new();
     let mut len = durable.len();
-    let mut units: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+    let mut pieces_by_unit: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (index, piece) in pieces.iter().enumerate() {
-        units.entry(piece.unit).or_default().push(index);
+        pieces_by_unit.entry(piece.unit).or_default().push(index);
         let piece_end = piece.at + piece.bytes.len() as u64;
         if piece_end > len && piece.moment < end {
             len = piece_end;
             appends.push((index, len));
         }
     }
+    // A random prefix of the appends survives, which determines the file's length.
     appends.truncate(rng.random_range(0..=appends.len()));
     let (last_append, len) = appends.last().copied().unzip();
     let old_len = durable.len();
     let len = len.unwrap_or(old_len);
-    let mut kept = 0;
-    for indexes in units.values() {
-        // A piece beyond the old length was written before the length came to include it.
+    let mut kept_bytes = 0;
+    // In each page or sector, a random prefix of the pieces survives.
+    for indexes in pieces_by_unit.values() {
+        // Data is written before the length grows. A piece beyond the old length must therefore
+        // survive, unless it came after the last surviving append.
         let is_required = |index: &usize| {
             let piece = &pieces[*index];
             Some(*index) <= last_append && piece.at + piece.bytes.len() as u64 > old_len
         };
-        let required = indexes.iter().rposition(is_required);
-        let count = rng.random_range(required.map_or(0, |last| last + 1)..=indexes.len());
+        let last_required = indexes.iter().rposition(is_required);
+        let count = rng.random_range(last_required.map_or(0, |last| last + 1)..=indexes.len());
         for piece in indexes[..count].iter().map(|index| &pieces[*index]) {
             let room = usize::try_from(len.saturating_sub(piece.at)).unwrap_or(usize::MAX);
             let bytes = &piece.bytes[..piece.bytes.len().min(room)];
             durable.write(piece.at, bytes);
-            kept += bytes.len() as u64;
+            kept_bytes += bytes.len() as u64;
         }
     }
-    kept
+    kept_bytes
 }
 
 /// Splits the writes before the first journalled change at multiples of `unit`.

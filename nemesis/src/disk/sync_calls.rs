@@ -52,16 +52,18 @@ impl SyncCalls {
         if is_syncfs && !is_descriptor_below(&self.path, call) {
             return SyscallReply::Continue;
         }
-        let power = lock(&self.state).power;
-        let is_written = self.write_mapped_pages().is_ok();
+        let power_cycles = lock(&self.state).power;
+        let wrote_mapped_pages = self.write_mapped_pages().is_ok();
         let verdict = lock(&self.state).sync();
         std::thread::sleep(verdict.delay);
         let mut state = lock(&self.state);
-        if !verdict.fails && !verdict.fakes_success && state.power == power {
+        let kept_power = state.power == power_cycles;
+        let takes_effect = !verdict.fails && !verdict.fakes_success;
+        if takes_effect && kept_power {
             state.volume.sync_all();
         }
         // sync(2) cannot report an error.
-        if is_syncfs && (verdict.fails || !is_written) {
+        if is_syncfs && (verdict.fails || !wrote_mapped_pages) {
             SyscallReply::Errno(libc::EIO)
         } else {
             SyscallReply::FakeSuccess

@@ -41,7 +41,7 @@ pub(super) struct Volume {
     /// The current time.
     pub(super) clock: Moment,
     store: Arc<PageStore>,
-    next: u64,
+    next_inode: u64,
     /// The unlinked inodes, kept while they are open or the journal refers to them.
     pub(super) unlinked: BTreeSet<u64>,
 }
@@ -101,7 +101,11 @@ pub(super) struct Attributes {
 
 impl Volume {
     /// Creates a volume that contains only the root directory.
-    pub(super) fn new(directories: Directories, with: Attributes, store: Arc<PageStore>) -> Self {
+    pub(super) fn new(
+        directories: Directories,
+        attributes: Attributes,
+        store: Arc<PageStore>,
+    ) -> Self {
         let mut volume = Self {
             inodes: BTreeMap::new(),
             directories,
@@ -110,14 +114,15 @@ impl Volume {
             unflushed: BTreeMap::new(),
             clock: 0,
             store,
-            next: ROOT,
+            next_inode: ROOT,
             unlinked: BTreeSet::new(),
         };
-        let top = Directory {
+        let root = Directory {
             parent: ROOT,
             ..Directory::default()
         };
-        volume.add(InodeKind::Directory(top), with);
+        volume.add(InodeKind::Directory(root), attributes);
+        // No entry refers to the root, but it must never be freed.
         volume.unlinked.clear();
         volume
     }
@@ -135,13 +140,13 @@ impl Volume {
     }
 
     /// Creates a file without a name, for `O_TMPFILE`. Returns its number.
-    pub(super) fn make_unnamed(&mut self, with: Attributes) -> u64 {
-        self.add(InodeKind::File(File::new(&self.store)), with)
+    pub(super) fn make_unnamed(&mut self, attributes: Attributes) -> u64 {
+        self.add(InodeKind::File(File::new(&self.store)), attributes)
     }
 
     fn add(&mut self, kind: InodeKind, attributes: Attributes) -> u64 {
-        let number = self.next;
-        self.next += 1;
+        let number = self.next_inode;
+        self.next_inode += 1;
 
         let inode = Inode {
             kind,
@@ -204,7 +209,7 @@ impl Volume {
         parent: u64,
         name: &OsStr,
         new: NewInode<'_>,
-        with: Attributes,
+        attributes: Attributes,
     ) -> Result<u64, Errno> {
         check_length(name)?;
         if self.directory(parent)?.current.contains_key(name) {
@@ -217,8 +222,11 @@ impl Volume {
             NewInode::Symlink(target) => InodeKind::Symlink(target.to_owned()),
             NewInode::Special(special) => InodeKind::Special(special),
         };
-        let number = self.add(kind, with);
-        self.edit(vec![DirectoryEdit::put(parent, name, number)], with.changed);
+        let number = self.add(kind, attributes);
+        self.edit(
+            vec![DirectoryEdit::put(parent, name, number)],
+            attributes.changed,
+        );
         Ok(number)
     }
 
@@ -271,10 +279,8 @@ impl Volume {
             let parent_inode = self
                 .inode_mut(*parent)
                 .expect("the caller checked the parent");
-            (
-                parent_inode.attributes.modified,
-                parent_inode.attributes.changed,
-            ) = (now, now);
+            parent_inode.attributes.modified = now;
+            parent_inode.attributes.changed = now;
             if let Some(number) = before {
                 self.adjust_links(number, false, now);
             }

@@ -33,12 +33,12 @@ pub(super) fn examine(sandbox: &Sandbox) -> Row {
 
 fn attempt(sandbox: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
     let switch = Switch::create(sandbox, 2, &SwitchOptions::default())?;
-    let read = || fs::read_to_string("/proc/sys/net/ipv4/tcp_rto_max_ms");
+    let read_cap = || fs::read_to_string("/proc/sys/net/ipv4/tcp_rto_max_ms");
 
     let no_thread = ProbeError::of("cannot start a thread in n1's namespace");
-    let bound = switch.namespace(N1).run(read).map_err(no_thread)?.ok();
-    let resumed = resumed(&switch, budget)?.as_millis();
-    Ok(match bound {
+    let cap_ms = switch.namespace(N1).run(read_cap).map_err(no_thread)?.ok();
+    let resumed = time_to_resume(&switch, budget)?.as_millis();
+    Ok(match cap_ms {
         Some(ms) if switch.bounds_tcp_backoff() => format!(
             "capped at {} ms; the connection resumed {resumed} ms after the heal",
             ms.trim()
@@ -51,19 +51,19 @@ fn attempt(sandbox: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
     })
 }
 
-fn resumed(switch: &Switch, budget: &ProbeBudget) -> Result<Duration, ProbeError> {
+fn time_to_resume(switch: &Switch, budget: &ProbeBudget) -> Result<Duration, ProbeError> {
     let grudge = Grudge::isolate(N1, 2);
-    let old = OldConnection::over(switch, &grudge);
-    let mut old = old.ok_or_else(|| budget.timed_out("n1 did not connect to n2"))?;
+    let connection = OldConnection::over(switch, &grudge);
+    let mut connection = connection.ok_or_else(|| budget.timed_out("n1 did not connect to n2"))?;
     let cut = switch.cut(&grudge)?;
-    let sent = old.send();
+    let sent = connection.send();
     std::thread::sleep(PARTITION_DURATION);
-    let healed = switch.heal(cut)?;
+    let dropped = switch.heal(cut)?;
     sent.map_err(ProbeError::of("cannot send during the partition"))?;
-    if healed.total() == 0 {
+    if dropped.total() == 0 {
         return Err(budget.timed_out("the partition did not drop a packet"));
     }
     // After such a short partition, the next retransmission is at most one second away.
-    let resumed = old.await_resumption(3 * budget.wait);
+    let resumed = connection.await_resumption(3 * budget.wait);
     resumed.ok_or_else(|| budget.timed_out("the connection did not resume"))
 }

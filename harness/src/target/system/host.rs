@@ -35,7 +35,7 @@ pub(crate) fn mentioned_in(text: &str) -> Vec<PathBuf> {
         for (at, prefix) in text.match_indices(&format!("{directory}/")) {
             let rest = &text[at + prefix.len()..];
             let name = rest.split(['/', '\n']).next().unwrap_or_default();
-            // A name may contain any of the characters that can also end a path.
+            // These characters may end the path or be part of the name, so try each possible end.
             let ends =
                 name.match_indices(|c: char| c.is_whitespace() || ",;:'\"`()<>|&".contains(c));
             let ends = ends.map(|(end, _)| end).chain([name.len()]);
@@ -101,9 +101,10 @@ fn mount_shared_memory(home: &Path) -> io::Result<()> {
     let directory = home.join(SHARED_MEMORY);
     fs::create_dir_all(&directory)?;
     // Several processes of a node may start at the same time.
-    let lock = File::open(home)?;
-    lock.lock()?;
-    if directory.metadata()?.dev() == lock.metadata()?.dev() {
+    let locked_home = File::open(home)?;
+    locked_home.lock()?;
+    let is_mounted = directory.metadata()?.dev() != locked_home.metadata()?.dev();
+    if !is_mounted {
         let tmpfs = Some("tmpfs");
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(tmpfs, &directory, tmpfs, flags, None::<&str>)?;

@@ -10,6 +10,7 @@
 //! processes once one has exited.
 
 mod children;
+mod supervisor;
 
 use super::container::{self, FINISHED};
 use super::description::{Placeholders, StopSignal};
@@ -18,10 +19,8 @@ use super::installation::search_path;
 use super::reporting::{ASSERTIONS_DIR, Reporting};
 use crate::target::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
 use crate::target::parts::Start;
-use children::{exit_code, reap_child, signal_all, supervised_signals};
+use children::supervised_signals;
 use nix::sys::signal::Signal;
-use nix::sys::wait::WaitStatus;
-use nix::unistd::Pid;
 use ordeal_nemesis::internal::spawn_unblocked;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -85,12 +84,12 @@ impl Launch {
             "{flags}" => flags.clone(),
             arg => vec![values.fill(arg)],
         });
-        let mut first: Vec<String> = args.collect();
+        let mut main_args: Vec<String> = args.collect();
         // Node flags go to the main process only, and come last if its command has no `{flags}`.
         if !command.iter().any(|arg| arg == "{flags}") {
-            first.extend(flags);
+            main_args.extend(flags);
         }
-        let mut launch = Launch::of_task(values, first, false);
+        let mut launch = Launch::of_task(values, main_args, false);
         if let Some(container) = &mut launch.container {
             container.entrypoint = role.entrypoint.as_ref().map(|args| values.fill_all(args));
             container.inherits_command = command.is_empty();
@@ -119,8 +118,12 @@ impl Launch {
     }
 
     /// Returns the instructions for running `args` in the environment of a node. If the node has a
-    /// container, `joins` selects its running one instead of a new one.
-    pub(super) fn of_task(values: &Placeholders<'_>, args: Vec<String>, joins: bool) -> Self {
+    /// container, `joins_container` selects its running one instead of a new one.
+    pub(super) fn of_task(
+        values: &Placeholders<'_>,
+        args: Vec<String>,
+        joins_container: bool,
+    ) -> Self {
         let role = values.site.role(values.node);
         let is_on_host = role.image.is_none();
         let env = role
@@ -133,7 +136,7 @@ impl Launch {
             env: env.collect(),
             host: (is_on_host && values.description.has_own_hosts()).then(|| host_of(values)),
             user: if is_on_host { role.user.clone() } else { None },
-            container: container::of(values, joins),
+            container: container::of(values, joins_container),
             programs: vec![(values.description.name.clone(), args)],
             has_test_commands: values.description.test_commands,
             ..Launch::default()
@@ -179,7 +182,11 @@ impl Launch {
         fs::create_dir_all(&self.data)?;
         let marker = self.home.join(PREPARED);
         let is_complete = || marker.metadata().is_ok_and(|file| file.len() > 0);
-        if self.prepare.is_empty() || fs::read_dir(&self.data)?.next().is_some() && is_complete() {
+        if self.prepare.is_empty() {
+            return Ok(None);
+        }
+        let has_data = fs::read_dir(&self.data)?.next().is_some();
+        if has_data && is_complete() {
             return Ok(None);
         }
         let marker = File::create(marker)?;
@@ -212,12 +219,12 @@ impl Launch {
             }
             let directory = path.parent().unwrap_or(&self.home);
             fs::create_dir_all(directory)?;
-            let mut name = path.clone().into_os_string();
-            name.push(".new");
-            let mut file = File::create(&name)?;
+            let mut temporary = path.clone().into_os_string();
+            temporary.push(".new");
+            let mut file = File::create(&temporary)?;
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
-            fs::rename(&name, &path)?;
+            fs::rename(&temporary, &path)?;
             File::open(directory)?.sync_all()?;
         }
         Ok(())
@@ -266,11 +273,12 @@ impl Launch {
             self.prepare(marker)?;
         }
         self.configure()?;
+        let has_default_stop = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
         // The first process of a container would ignore every signal that it does not handle.
-        let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
+        let needs_supervisor = !has_default_stop || self.inside.is_some();
         match (self.programs.as_slice(), self.kind) {
             ([(_, args), ..], Kind::OneShot) => self.run_once(args),
-            ([(_, args)], kind) if kind == Kind::Task || is_plain && self.inside.is_none() => {
+            ([(_, args)], kind) if kind == Kind::Task || !needs_supervisor => {
                 supervised_signals().thread_unblock()?;
                 Err(spawn_error(args, &self.command(args).exec()))
             }
@@ -287,77 +295,6 @@ impl Launch {
         }
         while supervised_signals().wait()? == Signal::SIGCHLD {}
         Ok(ExitCode::SUCCESS)
-    }
-
-    /// Returns the signal that makes the main process shut down.
-    fn stop_signal(&self) -> io::Result<Signal> {
-        match (&self.inside, self.stop_signal) {
-            (Some(image), StopSignal::Term) => image.stop_signal.clone().map_err(io::Error::other),
-            (_, signal) => Ok(signal.into()),
-        }
-    }
-
-    /// Runs all processes until one exits or a stop signal arrives, and then stops the rest.
-    fn supervise(&self) -> io::Result<ExitCode> {
-        // Block the signals before starting any process, so that none is missed.
-        let signals = supervised_signals();
-        let stop_signal = self.stop_signal()?;
-        signals.thread_block()?;
-        let mut running: Vec<(Pid, &str)> = Vec::new();
-        for (name, args) in &self.programs {
-            let child = spawn_unblocked(self.command(args));
-            let child = child.map_err(|error| spawn_error(args, &error))?;
-            let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
-            running.push((Pid::from_raw(pid), name));
-        }
-        let first = running[0].0;
-        let mut code = None;
-        let mut is_stopping = false;
-        loop {
-            let signal = signals.wait()?;
-            if signal != Signal::SIGCHLD && !is_stopping {
-                is_stopping = true;
-                // The main process may need its sidecars in order to shut down.
-                signal_all(&running[..1], stop_signal);
-            }
-            while let Some((pid, status)) = reap_child()? {
-                let Some(index) = running.iter().position(|(running, _)| *running == pid) else {
-                    continue;
-                };
-                let (_, name) = running.remove(index);
-                if !is_stopping {
-                    let is_job = self.inside.is_some() && status == WaitStatus::Exited(pid, 0);
-                    let hint = if is_job {
-                        "; if it is a job, set `one_shot = true`"
-                    } else {
-                        ""
-                    };
-                    // Otherwise the exit code says it all, and this would hide the last output.
-                    if is_job || self.programs.len() > 1 {
-                        let code = exit_code(status);
-                        println!("ordeal launch: {name} exited unexpectedly with {code}{hint}");
-                    }
-                    is_stopping = true;
-                    code = Some(exit_code(status));
-                    signal_all(&running, Signal::SIGTERM);
-                } else if pid == first && code.is_none() {
-                    code = Some(self.code(status, stop_signal));
-                    signal_all(&running, stop_signal);
-                }
-            }
-            if running.is_empty() {
-                return Ok(ExitCode::from(code.unwrap_or(0)));
-            }
-        }
-    }
-
-    /// Maps the wait status of a process to the launcher's exit code. A graceful stop is 0.
-    fn code(&self, status: WaitStatus, stop_signal: Signal) -> u8 {
-        match status {
-            WaitStatus::Exited(_, code) if self.stop_codes.contains(&code) => 0,
-            WaitStatus::Signaled(_, signal, _) if signal == stop_signal => 0,
-            status => exit_code(status),
-        }
     }
 }
 

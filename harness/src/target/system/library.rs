@@ -5,6 +5,8 @@ use super::Description;
 /// The names and contents of the files of a built-in system, `target.toml` first.
 type Files = &'static [(&'static str, &'static str)];
 
+/// Expands to a system's name and its [`Files`]. `built_in!("etcd": "client.py")` embeds
+/// `target.toml` and `client.py` from `harness/systems/etcd`.
 macro_rules! built_in {
     ($name:literal: $($file:literal),+) => {
         ($name, &[

@@ -124,6 +124,7 @@ impl Pool {
         let programs = programs.entry(route).or_default();
         programs.retain(|pooled| !pooled.has_ended());
         let slots = self.client.max_concurrent_requests as usize;
+        // The count includes the pool's own reference, so it is one more than the slots in use.
         let has_free_slot = |pooled: &PooledProgram| Arc::strong_count(&pooled.users) <= slots;
         match programs.iter().position(has_free_slot) {
             Some(index) => programs[index].clone(),

@@ -40,6 +40,7 @@ impl ProgramProbe {
         let program = match running {
             Some((_, program)) => program,
             None => {
+                // The command already names the node. This address only labels the program.
                 let node = SocketAddr::from(([127, 0, 0, 1], 0));
                 // A protocol violation by this program does not end the run. The node merely
                 // appears unresponsive, and the program's stderr is in the log.

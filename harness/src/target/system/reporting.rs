@@ -46,7 +46,8 @@ impl Reporting {
     /// Returns the file for the records of the next program.
     fn output(&self) -> PathBuf {
         static PROGRAMS: AtomicU32 = AtomicU32::new(0);
-        // The harness must not look the entry up, because it may be the server of that file.
+        // List the directory instead of looking the entry up. A lookup can make a FUSE request,
+        // and this process may be the one that serves it.
         let mut entries = self.directory.read_dir().into_iter().flatten().flatten();
         if entries.any(|entry| entry.file_name() == SDK_OUTPUT) {
             return self.directory.join(SDK_OUTPUT);
@@ -57,16 +58,16 @@ impl Reporting {
             .join(format!("{}-{number}.jsonl", self.starter))
     }
 
-    /// Overrides the variables of `command`, so call this after all others are set. `inherits` is
-    /// false if its environment was cleared.
-    pub(super) fn connect(&self, command: &mut Command, inherits: bool) {
+    /// Overrides the variables of `command`, so call this after all others are set. `inherits_env`
+    /// is false if its environment was cleared.
+    pub(super) fn connect(&self, command: &mut Command, inherits_env: bool) {
         let paths = [self.output(), self.directory.clone()];
         command.envs(SDK_VARIABLES.into_iter().zip(paths));
         for name in SANITIZER_VARIABLES {
             let own = command.get_envs().find(|(key, _)| *key == name);
             let value = match own {
                 Some((_, value)) => value.map(OsString::from),
-                None if inherits => std::env::var_os(name),
+                None if inherits_env => std::env::var_os(name),
                 None => None,
             };
             if let Some(mut value) = value
@@ -115,12 +116,17 @@ impl Reporting {
 /// Returns the path and the text of each shell script that `line`, the command line, names, and of
 /// those that these name in turn.
 fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
-    let search = command.get_envs().find(|(name, _)| *name == "PATH");
-    let search = std::env::split_paths(search.and_then(|(_, value)| value).unwrap_or_default());
-    let mut candidates = search.map(|directory| directory.join(command.get_program()));
+    let search_path = command.get_envs().find(|(name, _)| *name == "PATH");
+    let search_path =
+        std::env::split_paths(search_path.and_then(|(_, value)| value).unwrap_or_default());
+    let mut candidates = search_path.map(|directory| directory.join(command.get_program()));
     let program = candidates.find(|path| path.is_file());
-    let start = command.get_current_dir().unwrap_or(Path::new(""));
-    let mut pending = Vec::from_iter(words(line).map(|word| start.join(word)).chain(program));
+    let working_dir = command.get_current_dir().unwrap_or(Path::new(""));
+    let mut pending = Vec::from_iter(
+        words(line)
+            .map(|word| working_dir.join(word))
+            .chain(program),
+    );
     let mut found: BTreeMap<PathBuf, String> = BTreeMap::new();
     while found.len() < SCRIPTS_MAX
         && let Some(path) = pending.pop()
@@ -132,12 +138,13 @@ fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
             continue;
         };
         // The directory is usually a variable, so look for each name next to this script.
-        let named = words(&text).filter(|word| word.contains('/') || is_sh(Path::new(word)));
+        let named =
+            words(&text).filter(|word| word.contains('/') || has_sh_extension(Path::new(word)));
         for named in BTreeSet::from_iter(named.map(Path::new)) {
             if let Some(name) = named.file_name() {
                 pending.push(path.with_file_name(name));
             }
-            if named.is_absolute() && is_sh(named) {
+            if named.is_absolute() && has_sh_extension(named) {
                 pending.push(named.to_owned());
             }
         }
@@ -150,7 +157,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| c.is_whitespace() || ";&|'\"".contains(c))
 }
 
-fn is_sh(path: &Path) -> bool {
+fn has_sh_extension(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "sh")
 }
 
@@ -158,7 +165,7 @@ fn is_sh(path: &Path) -> bool {
 fn read_script(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
     // Reading a data file could make the launcher hit a disk fault.
-    let may_be_script = is_sh(path) || metadata.permissions().mode() & 0o111 != 0;
+    let may_be_script = has_sh_extension(path) || metadata.permissions().mode() & 0o111 != 0;
     if !may_be_script {
         return None;
     }
@@ -166,9 +173,10 @@ fn read_script(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok()?.take(100);
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).ok()?;
-    let first = bytes.split(|byte| *byte == b'\n').next()?;
-    let is_shell = first.starts_with(b"#!") && first.windows(2).any(|pair| pair == b"sh");
-    if !is_sh(path) && !is_shell {
+    let first_line = bytes.split(|byte| *byte == b'\n').next()?;
+    let has_shell_shebang =
+        first_line.starts_with(b"#!") && first_line.windows(2).any(|pair| pair == b"sh");
+    if !has_sh_extension(path) && !has_shell_shebang {
         return None;
     }
     file.set_limit(SCRIPT_BYTES_MAX);
@@ -212,10 +220,11 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
             |value: &str| !is_tested && !is_alias(value) && !value.starts_with(directory);
         statements.clone().find(|statement| {
             let value = assigns.captures(statement);
+            // For example, `ANTITHESIS_SDK_LOCAL_OUTPUT=$ANTITHESIS_OUTPUT_DIR/sdk.jsonl`.
             let is_derived =
                 statement.matches("ANTITHESIS_").count() > 1 && statement.contains('$');
-            removes.is_match(statement)
-                || !is_derived && value.is_some_and(|groups| is_foreign(&groups[1]))
+            let is_redirected = !is_derived && value.is_some_and(|groups| is_foreign(&groups[1]));
+            removes.is_match(statement) || is_redirected
         })
     })
 }

@@ -125,7 +125,7 @@ impl ProgramResponse {
         if is_register_or_set {
             reply.taken = None;
             if let Outcome::Ok(result) = &mut reply.outcome {
-                normalize_basic_result(request.f, result, &mut foreign)?;
+                normalize_register_or_set_result(request.f, result, &mut foreign)?;
             }
             return Ok(foreign.annotate(reply));
         }
@@ -171,7 +171,7 @@ fn decode_large_values(value: Value) -> Value {
 }
 
 /// Validates and normalizes the result of the register or set operation `f`.
-fn normalize_basic_result(
+fn normalize_register_or_set_result(
     f: &str,
     result: &mut Value,
     foreign: &mut ForeignValues,
@@ -208,6 +208,7 @@ fn normalize_read(result: &mut Value, foreign: &mut ForeignValues) {
 /// Replaces the non-integer values that the read steps of a transaction returned.
 fn normalize_transaction(steps: &mut Value, foreign: &mut ForeignValues) {
     let steps = steps.as_array_mut().into_iter().flatten();
+    // A read step is `["r", key, value]`.
     for read in steps.filter(|step| step[0] == "r") {
         match &mut read[2] {
             Value::Null => {}

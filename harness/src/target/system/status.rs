@@ -40,11 +40,8 @@ impl StatusFormat {
             _ if !self.reports_leader => "up",
             Some(true) => "leader",
             Some(false) => "follower",
-            None if self.has_details
-                && fields
-                    .get("is_leader")
-                    .is_some_and(|value| !value.is_null()) =>
-            {
+            None if self.has_details => {
+                // A missing or null `is_leader` means "not serving". Any other type is an error.
                 return field::<bool>(fields, "is_leader").map(|_| None);
             }
             None => return Ok(None),

@@ -100,7 +100,8 @@ impl Performance<'_> {
         let args = self.values.fill_all(command);
         let shown = printable::line(&args.join(" ")).to_string();
         // The node is down during the recovery step.
-        let launch = Launch::of_task(&self.values, args, *self.task != Task::Recover);
+        let joins_container = *self.task != Task::Recover;
+        let launch = Launch::of_task(&self.values, args, joins_container);
         let (status, [stdout, stderr]) = self
             .stdin()
             .and_then(|stdin| execute(&launch, stdin, self.timeout))
@@ -149,6 +150,7 @@ impl Performance<'_> {
             Task::Admin(AdminCommand::Change(_)) => Some(subjects.collect()),
             _ => subjects.next(),
         };
+        // The key `admin.step_down` becomes the function `step-down`.
         let f = self
             .key
             .rsplit('.')

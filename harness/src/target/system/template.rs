@@ -17,16 +17,21 @@ pub(super) fn try_fill(
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(['{', '}']) {
-        let (before, from) = rest.split_at(at);
+        let (before, from_brace) = rest.split_at(at);
         filled.push_str(before);
-        if let Some(after) = from.strip_prefix("{{").or_else(|| from.strip_prefix("}}")) {
-            filled.push_str(&from[..1]);
+        if let Some(after) = from_brace
+            .strip_prefix("{{")
+            .or_else(|| from_brace.strip_prefix("}}"))
+        {
+            filled.push_str(&from_brace[..1]);
             rest = after;
             continue;
         }
-        let named = from.strip_prefix('{').and_then(|from| from.split_once('}'));
+        let named = from_brace
+            .strip_prefix('{')
+            .and_then(|inner| inner.split_once('}'));
         let Some((name, after)) = named.filter(|(name, _)| is_name(name)) else {
-            let at: String = from.chars().take(20).collect();
+            let at: String = from_brace.chars().take(20).collect();
             return Err(format!(
                 "invalid placeholder at {at:?}; write {{{{ or }}}} for a literal brace"
             ));

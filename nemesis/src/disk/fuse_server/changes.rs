@@ -18,10 +18,11 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(super) struct NewAttributes {
     pub(super) mode: Option<u32>,
-    pub(super) owner: (Option<u32>, Option<u32>),
+    pub(super) uid: Option<u32>,
+    pub(super) gid: Option<u32>,
     pub(super) size: Option<u64>,
-    /// The times of the last access and the last modification.
-    pub(super) times: (Option<TimeOrNow>, Option<TimeOrNow>),
+    pub(super) accessed: Option<TimeOrNow>,
+    pub(super) modified: Option<TimeOrNow>,
 }
 
 impl FuseServer {
@@ -44,14 +45,14 @@ impl FuseServer {
             if let Some(mode) = new.mode {
                 attributes.mode = u16::try_from(mode & 0o7777).expect("twelve bits");
             }
-            attributes.uid = new.owner.0.unwrap_or(attributes.uid);
-            attributes.gid = new.owner.1.unwrap_or(attributes.gid);
+            attributes.uid = new.uid.unwrap_or(attributes.uid);
+            attributes.gid = new.gid.unwrap_or(attributes.gid);
             if new.size.is_some() {
                 attributes.modified = now;
             }
             let time = |given| time(given, now);
-            attributes.accessed = new.times.0.map_or(attributes.accessed, time);
-            attributes.modified = new.times.1.map_or(attributes.modified, time);
+            attributes.accessed = new.accessed.map_or(attributes.accessed, time);
+            attributes.modified = new.modified.map_or(attributes.modified, time);
             Ok(file_attr(number.0, inode))
         };
         match new.size {

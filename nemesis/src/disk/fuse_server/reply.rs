@@ -83,11 +83,21 @@ pub(super) fn reply_empty(result: Result<(), Errno>, reply: ReplyEmpty) {
 }
 
 pub(super) fn reply_usage(usage: &Usage, reply: ReplyStatfs) {
+    const NAME_MAX: u32 = 255;
     const FREE_INODES: u64 = 1 << 20;
     let [blocks, free] = [usage.capacity_bytes, usage.free_bytes].map(|bytes| bytes / PAGE as u64);
     let inodes = usage.inodes + FREE_INODES;
     let size = u32::try_from(PAGE).expect("a page is small");
-    reply.statfs(blocks, free, free, inodes, FREE_INODES, size, 255, size);
+    reply.statfs(
+        blocks,
+        free,
+        free,
+        inodes,
+        FREE_INODES,
+        size,
+        NAME_MAX,
+        size,
+    );
 }
 
 pub(super) fn reply_entry(result: Result<FileAttr, Errno>, reply: ReplyEntry) {

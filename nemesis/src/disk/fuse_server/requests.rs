@@ -69,9 +69,11 @@ impl Filesystem for FuseServer {
     ) {
         let new = NewAttributes {
             mode,
-            owner: (uid, gid),
+            uid,
+            gid,
             size,
-            times: (accessed, modified),
+            accessed,
+            modified,
         };
         match self.set_attributes(request, number, new) {
             Ok(attributes) => reply.attr(&CACHE_FOREVER, &attributes),
@@ -234,10 +236,8 @@ impl Filesystem for FuseServer {
         reply: ReplyEmpty,
     ) {
         lock(&self.handles).files.remove(&handle.0);
-        reply_empty(
-            self.state().map(|mut state| state.volume.close(number.0)),
-            reply,
-        );
+        let closed = self.state().map(|mut state| state.volume.close(number.0));
+        reply_empty(closed, reply);
     }
 
     fn read(

@@ -51,27 +51,30 @@ pub(super) struct DeviceState {
 }
 
 impl DeviceState {
-    /// Returns false if the write of `bytes` at offset `at` must fail.
+    /// Returns false if the write of `bytes` at offset `at` must fail, which it does if a fault is
+    /// active and none of its blocks holds metadata. Also records the metadata blocks: their
+    /// numbers while mkfs runs, and their hashes afterward.
     fn accepts(&mut self, at: u64, bytes: &[u8]) -> bool {
-        let fails = |fault: &ActiveDiskFault| !matches!(fault.kind, DiskFaultKind::SlowFsync(_));
-        let mut may_fail = self.is_mounted && self.faults.values().any(fails);
+        let fails_writes =
+            |fault: &ActiveDiskFault| !matches!(fault.kind, DiskFaultKind::SlowFsync(_));
+        let mut may_fail = self.is_mounted && self.faults.values().any(fails_writes);
         for (block, _, part) in parts(at, bytes.len(), PAGE) {
             let hash = || hash(&bytes[part.clone()]);
             if !self.is_formatted {
                 if block >= WIPED_BLOCKS || bytes[part].iter().any(|byte| *byte != 0) {
                     self.metadata.insert(block, 0);
                 }
-            } else if let Some(known) = self.metadata.get_mut(&block) {
-                *known = hash();
+            } else if let Some(known_hash) = self.metadata.get_mut(&block) {
+                *known_hash = hash();
                 may_fail = false;
             } else if may_fail {
                 // Directory blocks lie among the data, but a copy goes to the journal first.
                 let hash = hash();
-                may_fail = !self.metadata.values().any(|known| *known == hash);
+                may_fail = !self.metadata.values().any(|known_hash| *known_hash == hash);
             }
         }
         if may_fail {
-            for fault in self.faults.values_mut().filter(|fault| fails(fault)) {
+            for fault in self.faults.values_mut().filter(|fault| fails_writes(fault)) {
                 fault.hits += 1;
             }
         }

@@ -53,8 +53,12 @@ impl Inventory {
                 Ok((new_len, after)) if (new_len, &after) == (len, &before) => continue,
                 Ok((new_len, after)) => {
                     // The last page differs anyway if the file is shorter.
-                    let whole = after.len() - usize::from(new_len < len && !after.is_empty());
-                    let pairs = before.iter().zip(&after[..whole]);
+                    let comparable = if new_len < len {
+                        after.len().saturating_sub(1)
+                    } else {
+                        after.len()
+                    };
+                    let pairs = before.iter().zip(&after[..comparable]);
                     let changed = pairs.filter(|(before, after)| before != after).count();
                     lost.files += 1;
                     lost.bytes += len.min(len.saturating_sub(new_len) + (changed * PAGE) as u64);

@@ -1,4 +1,13 @@
 //! Estimates the disk space that a system call needs.
+//!
+//! Arguments are identified by their index, from 0:
+//!
+//! ```text
+//! pwrite64(fd, buffer, count, offset)
+//! fallocate(fd, mode, offset, length)
+//! sendfile(out_fd, in_fd, &in_offset, count)
+//! copy_file_range(in_fd, &in_offset, out_fd, &out_offset, count), and likewise splice
+//! ```
 
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -13,7 +22,7 @@ use crate::sys::Syscall;
 /// full disk. A vectored write also counts as one byte, because its length is in the caller's
 /// memory.
 pub(super) fn growth(call: &Syscall, target: SyscallTarget, reservations: &Reservations) -> u64 {
-    let SyscallTarget::Descriptor(arg) = target else {
+    let SyscallTarget::Descriptor(fd_arg) = target else {
         return 1;
     };
     let (at, count) = match call.number {
@@ -23,34 +32,34 @@ pub(super) fn growth(call: &Syscall, target: SyscallTarget, reservations: &Reser
         libc::SYS_fallocate => (Some(call.args[2]), call.args[3]),
         // An append starts at the end of the file.
         _ => (
-            start_offset(call, arg).or_else(|| length(call, arg)),
-            count(call),
+            start_offset(call, fd_arg).or_else(|| file_length(call, fd_arg)),
+            bytes_written(call),
         ),
     };
     let at = at.unwrap_or_default();
-    reservations.missing(&descriptor(call, arg), &(at..at.saturating_add(count)))
+    reservations.missing(&descriptor(call, fd_arg), &(at..at.saturating_add(count)))
 }
 
-fn length(call: &Syscall, arg: usize) -> Option<u64> {
-    let file = fs::metadata(descriptor(call, arg));
+fn file_length(call: &Syscall, fd_arg: usize) -> Option<u64> {
+    let file = fs::metadata(descriptor(call, fd_arg));
     file.ok().map(|file| file.size())
 }
 
 /// Returns the file offset at which a write starts, or `None` for an append.
-fn start_offset(call: &Syscall, arg: usize) -> Option<u64> {
+fn start_offset(call: &Syscall, fd_arg: usize) -> Option<u64> {
     match call.number {
         libc::SYS_pwrite64 | libc::SYS_pwritev => Some(call.args[3]),
         // An offset of -1 means the descriptor's current position.
         libc::SYS_pwritev2 => Some(call.args[3])
             .filter(|at| *at != u64::MAX)
-            .or_else(|| position(call, arg)),
-        libc::SYS_copy_file_range | libc::SYS_splice => offset_argument(call, 3, arg),
-        _ => position(call, arg),
+            .or_else(|| position(call, fd_arg)),
+        libc::SYS_copy_file_range | libc::SYS_splice => offset_argument(call, 3, fd_arg),
+        _ => position(call, fd_arg),
     }
 }
 
 /// Returns the number of bytes that `call` writes.
-fn count(call: &Syscall) -> u64 {
+fn bytes_written(call: &Syscall) -> u64 {
     match call.number {
         libc::SYS_write | libc::SYS_pwrite64 => call.args[2],
         // A copy is limited by the remaining size of its source.
@@ -61,16 +70,16 @@ fn count(call: &Syscall) -> u64 {
 }
 
 /// Returns the number of bytes after the copy offset in the source file.
-fn remaining(call: &Syscall, arg: usize, at: usize) -> u64 {
-    let from = offset_argument(call, at, arg).unwrap_or(0);
-    length(call, arg).unwrap_or(0).saturating_sub(from)
+fn remaining(call: &Syscall, fd_arg: usize, offset_arg: usize) -> u64 {
+    let from = offset_argument(call, offset_arg, fd_arg).unwrap_or(0);
+    file_length(call, fd_arg).unwrap_or(0).saturating_sub(from)
 }
 
-/// Returns the file offset that argument `at` points to or, if it is null, the position of the
-/// descriptor in argument `arg`.
-fn offset_argument(call: &Syscall, at: usize, arg: usize) -> Option<u64> {
-    match call.args[at] {
-        0 => position(call, arg),
-        address => syscall_target::number(call, address),
+/// Returns the file offset that argument `offset_arg` points to or, if it is null, the position of
+/// the descriptor in argument `fd_arg`.
+fn offset_argument(call: &Syscall, offset_arg: usize, fd_arg: usize) -> Option<u64> {
+    match call.args[offset_arg] {
+        0 => position(call, fd_arg),
+        address => syscall_target::read_u64(call, address),
     }
 }

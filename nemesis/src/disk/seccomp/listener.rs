@@ -137,6 +137,7 @@ fn apply(
         return false;
     };
     let free_space = || match active.capacity {
+        // With a capacity of 0, there is no need to measure the files.
         Some(capacity @ 1..) => capacity.saturating_sub(filtered.used()),
         _ => 0,
     };
@@ -166,8 +167,8 @@ fn apply(
 fn add_hits(filtered: &FilteredDisk, ids: &[DiskFaultId], by: i64) {
     let mut faults = lock(&filtered.faults);
     for id in ids {
-        if let Some(one) = faults.get_mut(id) {
-            one.hits = one.hits.saturating_add_signed(by);
+        if let Some(fault) = faults.get_mut(id) {
+            fault.hits = fault.hits.saturating_add_signed(by);
         }
     }
 }

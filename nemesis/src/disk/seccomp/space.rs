@@ -32,6 +32,7 @@ impl Reservations {
             return;
         };
         let reserved = self.0.entry(id_of(&file)).or_default();
+        // The calls are `fallocate(fd, mode, offset, length)` and `ftruncate(fd, length)`.
         let range = call.args[2]..call.args[2].saturating_add(call.args[3]);
         match call.number {
             libc::SYS_ftruncate if call.args[1] > file.size() => {}
@@ -87,13 +88,13 @@ fn id_of(file: &fs::Metadata) -> FileId {
 /// Returns the number of bytes in `range` that are within the file and not in a hole.
 fn written(path: &Path, metadata: &fs::Metadata, range: &Range<u64>) -> u64 {
     let end = range.end.min(metadata.size());
-    let all = end.saturating_sub(range.start);
+    let bytes_in_file = end.saturating_sub(range.start);
     // Opening anything but a regular file could block.
-    if all == 0 || !metadata.is_file() {
-        return all;
+    if bytes_in_file == 0 || !metadata.is_file() {
+        return bytes_in_file;
     }
     let Ok(file) = File::open(path) else {
-        return all;
+        return bytes_in_file;
     };
     let mut at = range.start;
     let mut total = 0;

@@ -32,7 +32,7 @@ pub(super) fn is_below(directory: &Path, call: &Syscall, target: SyscallTarget) 
                 .is_some_and(|path| path.symlink_metadata().is_err());
             is_new && is_in(path)
         }
-        SyscallTarget::Mapped(from, length) => mapped(call, from, length)
+        SyscallTarget::Mapped(from, length) => mapped_files(call, from, length)
             .into_iter()
             .any(|path| is_in(Some(path))),
         SyscallTarget::Everything => true,
@@ -89,14 +89,14 @@ fn in_proc(call: &Syscall, directory: &str, arg: usize) -> PathBuf {
 /// any.
 pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Option<PathBuf> {
     let name = PathBuf::from(OsString::from_vec(c_string(call, call.args[name])?));
-    let own = |entry: &str| PathBuf::from(format!("/proc/{}/{entry}", call.thread));
-    let here = word(libc::AT_FDCWD);
+    let proc_entry = |entry: &str| PathBuf::from(format!("/proc/{}/{entry}", call.thread));
+    let cwd_descriptor = word(libc::AT_FDCWD);
     let (base, name) = match (name.strip_prefix("/"), at) {
-        (Ok(below), _) => (own("root"), below),
-        (Err(_), Some(arg)) if call.args[arg] & 0xffff_ffff != here => {
+        (Ok(below), _) => (proc_entry("root"), below),
+        (Err(_), Some(arg)) if call.args[arg] & 0xffff_ffff != cwd_descriptor => {
             (descriptor(call, arg), &*name)
         }
-        _ => (own("cwd"), &*name),
+        _ => (proc_entry("cwd"), &*name),
     };
     if let Some(root) = foreign_root(call) {
         // The canonical form would be a path of the container, which means nothing here.
@@ -116,7 +116,7 @@ pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Op
 pub(super) fn has_create_flag(call: &Syscall, flags: usize) -> bool {
     let flags = match call.number {
         // The flags are the first field of the `open_how` struct that the argument points to.
-        libc::SYS_openat2 => number(call, call.args[flags]).unwrap_or(0),
+        libc::SYS_openat2 => read_u64(call, call.args[flags]).unwrap_or(0),
         _ => call.args[flags],
     };
     flags & word(libc::O_CREAT) != 0
@@ -127,17 +127,18 @@ pub(super) fn is_synced(call: &Syscall, arg: usize) -> bool {
     let sync_flags = word(libc::RWF_DSYNC | libc::RWF_SYNC);
     let has_sync_flag = call.number == libc::SYS_pwritev2 && call.args[5] & sync_flags != 0;
     // `O_SYNC` includes the `O_DSYNC` bit.
-    has_sync_flag || opened(call, arg).is_some_and(|(flags, _)| flags & word(libc::O_DSYNC) != 0)
+    has_sync_flag
+        || flags_and_position(call, arg).is_some_and(|(flags, _)| flags & word(libc::O_DSYNC) != 0)
 }
 
 /// Returns the position of the descriptor in argument `arg`, or `None` if it is in append mode.
 pub(super) fn position(call: &Syscall, arg: usize) -> Option<u64> {
-    let (flags, position) = opened(call, arg)?;
+    let (flags, position) = flags_and_position(call, arg)?;
     (flags & word(libc::O_APPEND) == 0).then_some(position)
 }
 
 /// Returns the open flags and position of the descriptor in argument `arg`.
-fn opened(call: &Syscall, arg: usize) -> Option<(u64, u64)> {
+fn flags_and_position(call: &Syscall, arg: usize) -> Option<(u64, u64)> {
     let info = fs::read_to_string(in_proc(call, "fdinfo", arg)).ok()?;
     let value = |name: &str| {
         let line = info.lines().find_map(|line| line.strip_prefix(name));
@@ -148,16 +149,16 @@ fn opened(call: &Syscall, arg: usize) -> Option<(u64, u64)> {
 }
 
 /// Returns the files mapped in the memory range given by the arguments `from` and `length`.
-fn mapped(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
+fn mapped_files(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
     let from = call.args[from];
     let to = from.saturating_add(call.args[length]);
     let maps = fs::read_to_string(format!("/proc/{}/maps", call.thread)).unwrap_or_default();
     let file = |line: &str| {
         // The format is `from-to rwxs offset device inode   path`.
         let mut fields = line.split_ascii_whitespace();
-        let (first, last) = fields.next()?.split_once('-')?;
-        let address = |c_string| u64::from_str_radix(c_string, 16).ok();
-        let overlaps = address(first)? < to && address(last)? > from;
+        let (start, end) = fields.next()?.split_once('-')?;
+        let address = |hex| u64::from_str_radix(hex, 16).ok();
+        let overlaps = address(start)? < to && address(end)? > from;
         let path = line.find('/').map(|at| PathBuf::from(&line[at..]));
         if overlaps { path } else { None }
     };
@@ -165,7 +166,7 @@ fn mapped(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
 }
 
 /// Reads a 64-bit integer at `address` in the caller's memory.
-pub(super) fn number(call: &Syscall, address: u64) -> Option<u64> {
+pub(super) fn read_u64(call: &Syscall, address: u64) -> Option<u64> {
     let mut bytes = [0; 8];
     memory(call)?.read_exact_at(&mut bytes, address).ok()?;
     Some(u64::from_ne_bytes(bytes))

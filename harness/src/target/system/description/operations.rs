@@ -10,7 +10,7 @@ use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The values of a custom fault's `nodes` key.
+/// The values of a custom fault's `nodes` key. The first is the default.
 const SELECTORS: [&str; 6] = ["one", "minority", "majority", "leader", "followers", "all"];
 
 /// The way in which an admin operation or a step of a custom fault is performed.
@@ -140,8 +140,10 @@ impl Logs {
         for (key, pattern) in fail.chain(ignore).chain(events) {
             match Regex::new(pattern) {
                 Err(error) => bail!("logs.{key}: invalid regular expression {pattern:?}: {error}"),
-                Ok(regex) if !regex.is_match("") => {}
-                _ => bail!("logs.{key}: {pattern:?} matches an empty line; make it more specific"),
+                Ok(regex) if regex.is_match("") => {
+                    bail!("logs.{key}: {pattern:?} matches an empty line; make it more specific")
+                }
+                Ok(_) => {}
             }
         }
         Ok(())
@@ -215,20 +217,25 @@ impl Description {
         self.check_external()
     }
 
+    /// Checks the prerequisites of each declared operation. All but snapshots and compactions need
+    /// a known leader, and a membership change needs ways both to add and to remove a member.
     fn check_admin(&self) -> Result<(), SystemError> {
         let admin = &self.admin;
         if let Some(role) = &admin.role {
             self.check_role_name("admin.role", role)?;
         }
+        // The admin role is the same for any number of nodes.
         let role = &self.roles()[self.topology(0).admin_role];
         let can_add = admin.add_member.is_some() || role.join.is_some();
-        let is_complete = can_add && admin.remove_member.is_some();
+        let can_add_and_remove = can_add && admin.remove_member.is_some();
         for command in Admin::commands() {
             let (key, action) = admin.operation(&command);
+            if action.is_none() {
+                continue;
+            }
             let needed = match command.kind() {
-                _ if action.is_none() => continue,
                 AdminCommandKind::Snapshot | AdminCommandKind::Compact => continue,
-                AdminCommandKind::Membership if !is_complete => {
+                AdminCommandKind::Membership if !can_add_and_remove => {
                     "`remove_member`, and `add_member` or the role's `join`".to_owned()
                 }
                 _ if role.reports_leader() => continue,

@@ -111,20 +111,23 @@ impl TargetOption {
 
     /// Returns the minimum cluster size if the option is set to `value`.
     pub(super) fn min_nodes(&self, value: &str) -> u32 {
-        let replicas = self.replicas.then(|| value.parse().unwrap_or(0));
-        replicas.map_or(1, |count: u32| count.saturating_add(1))
+        if !self.replicas {
+            return 1;
+        }
+        let replicas: u32 = value.parse().unwrap_or(0);
+        replicas.saturating_add(1)
     }
 
-    /// Returns the version that `value` requires, if the installed version `found` is older.
+    /// Returns the version that `value` requires, if the `installed` version is older.
     pub(in crate::target::system) fn unmet_requirement(
         &self,
         value: &str,
-        found: &str,
+        installed: &str,
     ) -> Option<&str> {
         let needed = self.needs.get(value)?;
-        let found = parse_version(found);
+        let installed = parse_version(installed);
         // If the installed version is unknown, leave it to the system to reject the value.
-        let is_older = !found.is_empty() && found < parse_version(needed);
+        let is_older = !installed.is_empty() && installed < parse_version(needed);
         is_older.then_some(needed)
     }
 }

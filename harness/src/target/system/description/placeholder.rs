@@ -153,10 +153,11 @@ impl<'a> Placeholders<'a> {
     /// because it may be older than some predefined ones.
     pub(crate) fn value(&self, name: &str) -> String {
         if let Some(list) = self.description.lists.get(name) {
-            let (each, join) = list.parts();
+            let (entry_template, separator) = list.parts();
             let nodes = self.site.nodes().filter(|node| self.is_listed(list, *node));
-            let entries = nodes.map(|node| Placeholders { node, ..*self }.predefined_in(each));
-            return entries.collect::<Vec<_>>().join(join);
+            let entries =
+                nodes.map(|node| Placeholders { node, ..*self }.fill_predefined(entry_template));
+            return entries.collect::<Vec<_>>().join(separator);
         }
         self.options
             .get(name)
@@ -165,17 +166,18 @@ impl<'a> Placeholders<'a> {
     }
 
     fn is_listed(&self, list: &super::NodeList, node: Node) -> bool {
-        let (topology, (role, has_spares)) = (&self.site.topology, list.selection());
+        let topology = &self.site.topology;
+        let (role, includes_spares) = list.selection();
         let is_member = match self.members {
             Some(members) if topology.contains(topology.admin_group(), node) => {
                 members.contains(&node)
             }
             _ => node.0 <= topology.count(),
         };
-        (is_member || has_spares) && role.is_none_or(|role| topology.contains(role, node))
+        (is_member || includes_spares) && role.is_none_or(|role| topology.contains(role, node))
     }
 
-    fn predefined_in(&self, text: &str) -> String {
+    fn fill_predefined(&self, text: &str) -> String {
         template::fill(text, |name| self.predefined(name))
     }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The number of nodes of a role without a `count`.
-const COUNT: u8 = 3;
+const DEFAULT_COUNT: u8 = 3;
 /// The default size of a cluster without roles.
 const UNIFORM_COUNT: u32 = 5;
 
@@ -115,7 +115,7 @@ impl Role {
     }
 
     fn count(&self) -> u16 {
-        self.count.unwrap_or(COUNT).into()
+        self.count.unwrap_or(DEFAULT_COUNT).into()
     }
 
     fn availability(&self) -> Availability {
@@ -140,8 +140,9 @@ impl Role {
         table.into_iter().map(|(key, _)| key)
     }
 
-    /// Returns the role's commands, each with its key. `sidecars` is that key's spelling.
-    pub(super) fn commands(&self, sidecars: &str) -> Vec<(String, &[String])> {
+    /// Returns the role's commands, each with its key. `sidecars_key` is the name that the file
+    /// uses for the table of sidecars.
+    pub(super) fn commands(&self, sidecars_key: &str) -> Vec<(String, &[String])> {
         let mut commands = vec![("command".to_owned(), &self.command)];
         for command in &self.prepare {
             commands.push(("prepare".to_owned(), command));
@@ -156,7 +157,7 @@ impl Role {
             }
         }
         for (name, sidecar) in &self.sidecars {
-            commands.push((format!("{sidecars}.{name}.command"), &sidecar.command));
+            commands.push((format!("{sidecars_key}.{name}.command"), &sidecar.command));
         }
         let with_prefix =
             |(key, command)| (format!("{}{key}", self.prefix), Vec::as_slice(command));
@@ -178,17 +179,20 @@ impl Description {
         }
         for role in &mut roles {
             let client = &self.client;
-            let serves = role.serves_clients();
-            let reports = *role
+            let serves_clients = role.serves_clients();
+            let reports_leader = *role
                 .reports_leader
-                .get_or_insert(serves && client.reports_leader);
-            let has_status = role.has_status.unwrap_or(serves && client.has_status);
-            role.has_status = Some(reports || has_status);
+                .get_or_insert(serves_clients && client.reports_leader);
+            let has_status = role
+                .has_status
+                .unwrap_or(serves_clients && client.has_status);
+            role.has_status = Some(reports_leader || has_status);
             role.port = if role.port == 0 { self.port } else { role.port };
             role.user = role.user.take().or_else(|| self.user.clone());
-            let own = std::mem::replace(&mut role.env, self.env.clone());
-            role.env.extend(own);
+            let role_env = std::mem::replace(&mut role.env, self.env.clone());
+            role.env.extend(role_env);
         }
+        // The roles that serve clients come first, and so get the lowest node numbers.
         roles.sort_by_key(|role| !role.serves_clients());
         roles
     }
@@ -240,12 +244,12 @@ impl Description {
     /// Returns the smallest cluster in which every role can be available.
     pub(super) fn min_role_nodes(&self) -> u32 {
         let roles = self.roles();
-        let first = match roles[0].availability() {
+        let first_role_min = match roles[0].availability() {
             Availability::AtLeast(count) => count.max(1),
             _ => 1,
         };
-        let others = roles[1..].iter().map(|role| u32::from(role.count()));
-        u32::from(first) + others.sum::<u32>()
+        let other_counts = roles[1..].iter().map(|role| u32::from(role.count()));
+        u32::from(first_role_min) + other_counts.sum::<u32>()
     }
 
     /// Returns the topology of a cluster of `nodes` nodes. The first role gets those that the other
@@ -308,8 +312,8 @@ impl Description {
         self.check_volumes_from(role)?;
         if let Some(group) = &role.group {
             check_name(&format!("{prefix}group"), group)?;
-            let namesake = self.roles.get(group).and_then(|other| other.group.as_ref());
-            if namesake.is_some_and(|other| other != group) {
+            let group_of_namesake = self.roles.get(group).and_then(|other| other.group.as_ref());
+            if group_of_namesake.is_some_and(|other| other != group) {
                 bail!("{prefix}group: {group} is a role of another group; choose another name");
             }
         }

@@ -75,9 +75,9 @@ impl Description {
             ("times.stop", "timeouts.stop", from.stop, &mut to.stop),
             ("times.command", "timeouts.command", from.command, &mut to.command),
         ];
-        for (old, new, value, merged) in values {
+        for (old_key, new_key, value, merged) in values {
             if value.is_some() && merged.is_some() {
-                return Err(Alias::new(old, new).conflict());
+                return Err(Alias::new(old_key, new_key).conflict());
             }
             *merged = merged.or(value);
         }
@@ -93,17 +93,18 @@ impl Description {
 
     /// Returns the target's timeouts and intervals, with defaults for those that are not set.
     pub(crate) fn times(&self) -> Times {
-        let set = self.timing;
+        let declared = self.timing;
         let default = Times::default();
-        let or = |value: Option<Span>, default| value.map_or(default, |span| span.0);
+        let duration_or = |value: Option<Span>, default| value.map_or(default, |span| span.0);
         Times {
-            start: or(set.startup, default.start),
-            serve: or(set.restart, default.serve),
-            look: or(set.status, default.look),
-            every: or(set.status_interval, default.every).max(Duration::from_millis(1)),
-            elect: or(set.election, ELECTION),
-            settle: or(set.settle_time, default.settle),
-            stop: or(set.stop, default.stop),
+            start: duration_or(declared.startup, default.start),
+            serve: duration_or(declared.restart, default.serve),
+            look: duration_or(declared.status, default.look),
+            every: duration_or(declared.status_interval, default.every)
+                .max(Duration::from_millis(1)),
+            elect: duration_or(declared.election, ELECTION),
+            settle: duration_or(declared.settle_time, default.settle),
+            stop: duration_or(declared.stop, default.stop),
         }
     }
 }

@@ -97,6 +97,13 @@ impl Description {
         self.check_operations()?;
         self.check_lists_and_options()?;
         self.check_guarantees()?;
+        self.check_templates()?;
+        self.resolve_options(&BTreeMap::new()).map(drop)
+    }
+
+    /// Checks that each template uses only the placeholders that are available to it, and that the
+    /// role or group of each list exists.
+    fn check_templates(&self) -> Result<(), SystemError> {
         let ports = || self.port_names().into_iter();
         let defined = self.lists.keys().chain(self.options.keys()).chain(ports());
         let known = defined
@@ -111,21 +118,22 @@ impl Description {
             known.extend(subject_placeholders(&key));
             template::check(&text, &known).map_err(|error| SystemError::at(key, error))?;
         }
-        let of_node = ports()
+        let known_in_lists = ports()
             .map(String::as_str)
             .chain(LIST_PLACEHOLDERS)
             .chain(NODE_PLACEHOLDERS);
-        let of_node = Vec::from_iter(of_node);
+        let known_in_lists = Vec::from_iter(known_in_lists);
+        // The names of roles and groups are the same for any number of nodes.
         let topology = self.topology(0);
         for (name, list) in &self.lists {
-            let checked = template::check(list.parts().0, &of_node);
+            let checked = template::check(list.parts().0, &known_in_lists);
             checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;
             if let Some(role) = list.selection().0 {
                 let known = crate::config::names::exact("role or group", role, topology.names());
                 known.map_err(|error| SystemError::at(format!("lists.{name}.role"), error))?;
             }
         }
-        self.resolve_options(&BTreeMap::new()).map(drop)
+        Ok(())
     }
 
     /// Validates the name, the workloads, the commands and the numeric keys.
@@ -158,12 +166,12 @@ impl Description {
                 bail!("{key} must start with an executable, got {command:?}");
             }
         }
-        let concurrency = self.client.spellings.name(client::MAX_CONCURRENT_REQUESTS);
-        let concurrency = format!("client.{concurrency}");
+        let concurrency_key = self.client.spellings.name(client::MAX_CONCURRENT_REQUESTS);
+        let concurrency_key = format!("client.{concurrency_key}");
         let requests = self.client.max_concurrent_requests;
         for (key, value, max) in [
             ("nodes", self.nodes, NODES_MAX.into()),
-            (&concurrency, requests, CONCURRENT_REQUESTS_MAX),
+            (&concurrency_key, requests, CONCURRENT_REQUESTS_MAX),
         ] {
             if !(1..=max).contains(&value) {
                 bail!("{key} must be between 1 and {max}, got {value}");

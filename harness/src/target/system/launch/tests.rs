@@ -5,6 +5,7 @@ use super::super::library;
 use super::*;
 use crate::tests::fuzz::fuzz;
 use nix::sys::signal::{SigSet, kill};
+use nix::unistd::Pid;
 use ordeal_nemesis::Node;
 use std::net::Ipv4Addr;
 use std::os::unix::process::ExitStatusExt;

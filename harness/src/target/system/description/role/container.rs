@@ -26,7 +26,7 @@ impl Role {
     /// Validates the container's keys.
     pub(super) fn check_container(&self) -> Result<(), SystemError> {
         let prefix = &self.prefix;
-        let keys = [
+        let container_keys = [
             ("entrypoint", self.entrypoint.is_some()),
             ("workdir", self.workdir.is_some()),
             ("volumes", !self.volumes.is_empty()),
@@ -36,7 +36,9 @@ impl Role {
             ("hostnames", !self.hostnames.is_empty()),
             ("one_shot", self.one_shot),
         ];
-        if let (None, Some((key, _))) = (&self.image, keys.iter().find(|(_, is_set)| *is_set)) {
+        if self.image.is_none()
+            && let Some((key, _)) = container_keys.iter().find(|(_, is_set)| *is_set)
+        {
             bail!("{prefix}{key}: requires `image`");
         }
         if self.one_shot && self.serves_clients() {
@@ -82,9 +84,11 @@ impl Description {
             .all(|role| role.one_shot)
     }
 
-    /// Returns true unless no client connects to `role`, and its container shows that it is up.
+    /// Returns true if `role` must declare a port. A role in a container needs one only if a client
+    /// program connects to it, because the container shows whether it is up.
     pub(super) fn needs_port(&self, role: &Role) -> bool {
-        role.image.is_none() || role.serves_clients() && !self.test_commands
+        let has_clients = role.serves_clients() && !self.test_commands;
+        role.image.is_none() || has_clients
     }
 
     /// Returns the commands that are known to run outside a container, each with its key.
@@ -172,6 +176,7 @@ impl Description {
     pub(in crate::target::system) fn describe_images(&self) -> Option<String> {
         let each = self.image_digests.iter().map(|(source, digest)| {
             let name = source.rsplit('/').next().unwrap_or(source);
+            // This keeps `sha256:` and twelve digits.
             format!("{name} ({digest:.19})")
         });
         let all = Vec::from_iter(BTreeSet::from_iter(each));

@@ -9,14 +9,14 @@ impl Placeholders<'_> {
     /// Returns the arguments that replace `{flags}` in the node's command.
     pub(in crate::target::system) fn start_flags(&self, start: &Start) -> Vec<String> {
         let role = self.site.role(self.node);
-        let positional: &[String] = if start.joined.is_some() && role.join.is_some() {
+        let first_or_joiner_flags: &[String] = if start.joined.is_some() && role.join.is_some() {
             &[]
         } else if self.node == self.site.first_of_group(self.node) {
             &role.first_flags
         } else {
             &role.joiner_flags
         };
-        let mut flags = self.fill_all(positional);
+        let mut flags = self.fill_all(first_or_joiner_flags);
         flags.extend_from_slice(self.flags);
         if start.is_founder {
             flags.extend(self.fill_all(&role.founder_flags));
@@ -25,20 +25,21 @@ impl Placeholders<'_> {
     }
 }
 
-/// Checks that no role waits for itself through `after`.
+/// Checks that no role waits for itself through `after`. Each round removes the roles that cannot
+/// be part of a cycle. If roles remain and a round removes none, there is one.
 pub(super) fn check_order(roles: &[Role]) -> Result<(), SystemError> {
-    let mut waiting: Vec<&Role> = roles.iter().collect();
+    let mut candidates: Vec<&Role> = roles.iter().collect();
     loop {
-        let names: BTreeSet<&str> = waiting.iter().map(|role| role.name.as_str()).collect();
+        let names: BTreeSet<&str> = candidates.iter().map(|role| role.name.as_str()).collect();
         // A role is not part of a cycle if it waits for no role, or if no role waits for it.
-        let awaited: BTreeSet<&String> = waiting.iter().flat_map(|role| &role.after).collect();
-        waiting.retain(|role| {
+        let awaited: BTreeSet<&String> = candidates.iter().flat_map(|role| &role.after).collect();
+        candidates.retain(|role| {
             awaited.contains(&role.name)
                 && role.after.iter().any(|name| names.contains(name.as_str()))
         });
-        match waiting.first() {
+        match candidates.first() {
             None => return Ok(()),
-            Some(role) if waiting.len() == names.len() => {
+            Some(role) if candidates.len() == names.len() => {
                 let prefix = &role.prefix;
                 let names = Vec::from_iter(names).join(", ");
                 bail!("{prefix}after: the start order of {names} is circular; remove an entry");
