@@ -90,6 +90,7 @@ impl StepRunner<'_> {
             election,
             bound,
             demand: plan.faults.availability().unwrap_or_default(),
+            is_service_promised: plan.faults.availability().is_some(),
             // A request crosses several links before its client gives up.
             delay_max: DELAY_MAX.min(op_timeout / 20),
             served: BTreeSet::from_iter(served).into_iter().map(Node).collect(),

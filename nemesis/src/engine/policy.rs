@@ -54,6 +54,8 @@ pub struct Limits {
     pub bound: Duration,
     /// The faults under which it should serve.
     pub demand: Demand,
+    /// Whether the target promises that, so that an outage counts against it.
+    pub is_service_promised: bool,
     /// The longest packet delay under which it should serve.
     pub delay_max: Duration,
     /// The nodes to which clients send writes.

@@ -50,7 +50,7 @@ impl Engine<'_> {
                     return Ok(None);
                 }
                 silent_since_ns = self.now_ns();
-            } else if self.is_overdue(silent_since_ns, self.limits.bound) {
+            } else if self.is_outage(silent_since_ns) {
                 return Err(Break::Outage(Outage {
                     start_ns: silent_since_ns,
                     end_ns: self.now_ns(),
@@ -65,6 +65,16 @@ impl Engine<'_> {
             }
         }
         Ok(Some(longest_silence))
+    }
+
+    /// Returns true if the cluster has been silent for the bound. A busy machine extends that only
+    /// if it would accuse the target. Otherwise a few outages would use up the time of the run.
+    fn is_outage(&self, silent_since_ns: u64) -> bool {
+        if self.limits.is_service_promised {
+            self.is_overdue(silent_since_ns, self.limits.bound)
+        } else {
+            self.cluster.elapsed_since(silent_since_ns) >= self.limits.bound
+        }
     }
 
     /// Returns true if a wait that began at `start_ns`, and to which no service is owed, has lasted

@@ -42,11 +42,18 @@ struct Fake {
     heal_requested: Option<Duration>,
     /// Whether no fault is ever confirmed.
     is_immune: bool,
+    /// Whether the nodes get only half of the time.
+    is_busy: bool,
     injected: Vec<String>,
     events: Vec<StepEvent>,
 }
 
 impl DeadlineClock for Fake {
+    fn worked_since(&self, start_ns: u64) -> Duration {
+        let elapsed = self.elapsed_since(start_ns);
+        if self.is_busy { elapsed / 2 } else { elapsed }
+    }
+
     fn now_ns(&self) -> u64 {
         self.now.as_nanos().try_into().unwrap()
     }
@@ -162,6 +169,7 @@ fn settings() -> EngineSettings {
         election: Duration::from_secs(3),
         bound: BOUND,
         demand: Demand::CleanPartitions,
+        is_service_promised: true,
         delay_max: Duration::ZERO,
         served: Node::first(3).collect(),
     };
@@ -378,4 +386,21 @@ fn missed_setup_leaves_its_episode_without_rounds() {
     episode.setup = vec!["wait no leader within 1s".parse().unwrap()];
     let records = play_episodes(&mut Fake::default(), &[episode], None);
     assert!(records[0].rounds.is_empty() && records[0].halt.is_none());
+}
+
+#[test]
+fn busy_machine_extends_only_an_outage_that_would_be_a_violation() {
+    for (is_promised, length) in [(true, 2 * BOUND), (false, BOUND)] {
+        let mut settings = settings();
+        settings.limits.is_service_promised = is_promised;
+        let mut cluster = Fake {
+            is_busy: true,
+            serves_at: Duration::MAX,
+            ..Fake::default()
+        };
+        let steps = ["wait ok 1".parse().unwrap()];
+        let outcome = Engine::new(&settings, &mut cluster).run(&mut ListedSteps::new(&steps, 1));
+        assert!(matches!(outcome, Some(Err(Break::Outage(_)))));
+        assert_eq!(cluster.now, length);
+    }
 }
