@@ -15,6 +15,7 @@ mod connection;
 mod datagrams;
 mod engine;
 mod gate;
+mod multicast;
 mod redirect;
 
 use std::{
@@ -97,6 +98,7 @@ impl Relay {
                 .build()?;
             let engine = Engine::start(block, faults, tasks.handle());
             let machine: Arc<[_]> = machine_addresses().into();
+            let broadcasts: Arc<[_]> = multicast::broadcast_addresses(block).into();
             let namespaces = Node::first(nodes).map(|node| {
                 let other_handlers = other_handlers.clone();
                 Namespace::with_substitute(Arc::new(Redirector {
@@ -104,6 +106,7 @@ impl Relay {
                     mark: mark.of_node(node),
                     block,
                     machine: Arc::clone(&machine),
+                    broadcasts: Arc::clone(&broadcasts),
                     engine: Arc::clone(&engine),
                     others: Arc::new(move || other_handlers(node)),
                     sockets: BTreeMap::new(),

@@ -37,6 +37,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Unprivileged traffic_around_the_relay_voids_a_partition,
         Unprivileged local_datagram_to_an_unbound_socket_voids_a_partition,
         Unprivileged connected_datagram_socket_shows_the_nodes_address,
+        Unprivileged multicast_and_broadcast_fail_with_a_reason,
         Inside addresses_of_the_machine_lead_to_the_node_itself,
     ]
 }

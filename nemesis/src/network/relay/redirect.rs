@@ -8,7 +8,7 @@ use std::{
     fmt,
     fs::{self, File},
     io,
-    net::{IpAddr, SocketAddr, SocketAddrV4},
+    net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4},
     os::{fd::OwnedFd, unix::fs::MetadataExt as _},
     process::Command,
     sync::Arc,
@@ -18,6 +18,7 @@ use super::{
     address::{Block, Destination},
     argument::{Argument, answer},
     engine::Shared,
+    multicast::{is_group, join_rules},
 };
 use crate::{
     intercept::{Interceptor, filter},
@@ -40,6 +41,8 @@ pub(super) struct Redirector {
     pub(super) block: Block,
     /// The addresses of the machine's interfaces.
     pub(super) machine: Arc<[IpAddr]>,
+    /// The broadcast addresses of the subnets that a node can see.
+    pub(super) broadcasts: Arc<[Ipv4Addr]>,
     pub(super) engine: Shared,
     /// Returns the other handlers for the system calls of the node.
     pub(super) others: Arc<dyn Fn() -> Vec<Box<dyn Interceptor>> + Send + Sync>,
@@ -109,6 +112,7 @@ impl Interceptor for Redirector {
             .map(CallRule::from)
             .into_iter()
             .chain(conditional)
+            .chain(join_rules())
             .collect()
     }
 
@@ -139,6 +143,12 @@ impl Redirector {
         let [_, second, third, fourth, fifth, sixth] = call.args;
         let int = |argument: u64| argument & u64::from(u32::MAX);
         if call.number == libc::SYS_setsockopt {
+            if join_rules()
+                .iter()
+                .any(|rule| rule.matches(call.number, &call.args))
+            {
+                return Ok(self.deny_group(libc::ENODEV));
+            }
             // Every address becomes an IPv4 address, which an IPv6-only socket could not use.
             return Ok(SyscallReply::FakeSuccess);
         }
@@ -172,9 +182,22 @@ impl Redirector {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
         for argument in arguments.iter().flatten() {
+            if is_group(argument.address.ip(), &self.broadcasts) {
+                return Ok(self.deny_group(libc::ENETUNREACH));
+            }
             self.send(argument, socket_of(call).map_or(0, |(_, inode)| inode))?;
         }
         Ok(SyscallReply::Continue)
+    }
+
+    /// Fails a call that needs multicast or broadcast with `errno`, and records the reason.
+    fn deny_group(&self, errno: i32) -> SyscallReply {
+        let denial = format!(
+            "ordeal denied a socket call of {}, because multicast and broadcast need namespaces",
+            self.node
+        );
+        lock(&self.engine).denial = Some(denial);
+        SyscallReply::Errno(errno)
     }
 
     /// Handles the calls that pass no address in.
@@ -206,6 +229,9 @@ impl Redirector {
     }
 
     fn bind(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+        if is_group(argument.address.ip(), &self.broadcasts) {
+            return Ok(self.deny_group(libc::EADDRNOTAVAIL));
+        }
         let Some(ip) = self
             .block
             .bound(self.node, argument.address.ip(), &self.machine)
@@ -277,6 +303,9 @@ impl Redirector {
     /// Connects a UDP socket. Programs do that to learn the address at which others can reach them,
     /// so the socket shows the node's unless it leads to the loopback interface.
     fn connect_udp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+        if is_group(argument.address.ip(), &self.broadcasts) {
+            return Ok(self.deny_group(libc::ENETUNREACH));
+        }
         let reply = self.send(argument, inode)?;
         let peer = argument.address;
         let leaves_loopback = match peer.ip().to_canonical() {

@@ -8,7 +8,10 @@ use ordeal_nemesis::{
     network::{CLIENT_ADDRESS, Network, NetworkError},
     sandbox::Sandbox,
 };
-use rustix::net::{AddressFamily, SocketType};
+use rustix::{
+    io::Errno,
+    net::{AddressFamily, SocketType},
+};
 
 use super::{cut, datagram_sockets, receive, relay, send};
 use crate::support::{self, N1, N2, PORT, in_node, matched};
@@ -77,4 +80,34 @@ pub(super) fn addresses_of_the_machine_lead_to_the_node_itself(sandbox: &Sandbox
     let address = other.local_addr().unwrap();
     in_node(&relay, N1, move || TcpStream::connect(address)).unwrap();
     other.accept().unwrap();
+}
+
+pub(super) fn multicast_and_broadcast_fail_with_a_reason(mark: Mark) {
+    let relay = relay(mark);
+    in_node(&relay, N1, || {
+        let group = Ipv4Addr::new(239, 7, 7, 7);
+        let socket = UdpSocket::bind(("0.0.0.0", PORT)).unwrap();
+        socket.set_broadcast(true).unwrap();
+        let joined = socket.join_multicast_v4(&group, &Ipv4Addr::LOCALHOST);
+        assert_eq!(
+            Errno::from_io_error(&joined.unwrap_err()),
+            Some(Errno::NODEV)
+        );
+        for ip in [
+            group,
+            Ipv4Addr::BROADCAST,
+            Ipv4Addr::new(127, 255, 255, 255),
+        ] {
+            let of_send = socket.send_to(b"hello", (ip, PORT)).unwrap_err();
+            let of_connect = socket.connect((ip, PORT)).unwrap_err();
+            for error in [of_send, of_connect] {
+                assert_eq!(
+                    Errno::from_io_error(&error),
+                    Some(Errno::NETUNREACH),
+                    "{ip}"
+                );
+            }
+        }
+    });
+    assert!(relay.denial().unwrap().contains("multicast"));
 }
