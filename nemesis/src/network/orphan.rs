@@ -7,6 +7,7 @@
 use std::{
     fs, io,
     net::Ipv4Addr,
+    path::Path,
     time::{Duration, Instant},
 };
 
@@ -35,20 +36,25 @@ pub(super) fn await_orphans(namespace: &Namespace, node: Node) -> Result<(), Net
 /// Makes the kernel give up early on the connections of the address `own`, and waits until it has.
 fn expire_orphans(own: Ipv4Addr) -> io::Result<()> {
     const RETRIES: &str = "/proc/sys/net/ipv4/tcp_orphan_retries";
-    let original = fs::read_to_string(RETRIES)?;
     // With one retry, the kernel gives up after about half a second.
-    fs::write(RETRIES, "1")?;
-    let began = Instant::now();
-    let result = loop {
-        if !table("tcp")?.lines().any(|line| is_open(line, own)) {
-            break Ok(());
+    with_setting(Path::new(RETRIES), "1", || {
+        let began = Instant::now();
+        while table("tcp")?.lines().any(|line| is_open(line, own)) {
+            if began.elapsed() > DEADLINE {
+                return Err(io::Error::from(io::ErrorKind::TimedOut));
+            }
+            std::thread::sleep(POLL_INTERVAL);
         }
-        if began.elapsed() > DEADLINE {
-            break Err(io::Error::from(io::ErrorKind::TimedOut));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    };
-    fs::write(RETRIES, original.trim())?;
+        Ok(())
+    })
+}
+
+/// Runs `work` with the setting at `path` changed to `value`, and restores it even after an error.
+fn with_setting(path: &Path, value: &str, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let original = fs::read_to_string(path)?;
+    fs::write(path, value)?;
+    let result = work();
+    fs::write(path, original.trim())?;
     result
 }
 
@@ -74,6 +80,18 @@ fn is_open(line: &str, own: Ipv4Addr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn setting_is_restored_after_an_error() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), "8").unwrap();
+        let result = with_setting(file.path(), "1", || {
+            assert_eq!(fs::read_to_string(file.path()).unwrap(), "1");
+            Err(io::Error::from(io::ErrorKind::NotFound))
+        });
+        assert_eq!(result.unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert_eq!(fs::read_to_string(file.path()).unwrap(), "8");
+    }
 
     #[test]
     fn only_live_remote_connections_count_as_open() {
