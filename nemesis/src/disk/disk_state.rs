@@ -8,12 +8,15 @@ use std::{
 
 use nix::errno::Errno;
 
-use super::{DiskFaultId, DiskFaultKind, volume::Volume};
+use super::{DiskFaultId, DiskFaultKind, page_store::PAGE, volume::Volume};
 use crate::clock::WallClock;
 
 /// The default capacity of a disk in bytes. It ensures that a runaway node gets ENOSPC instead of
 /// filling the machine's disk.
 pub const DEFAULT_CAPACITY: u64 = 4 << 30;
+
+/// The least free space in bytes that statvfs(3) reports as room: one block.
+pub(super) const ROOM_MIN: u64 = PAGE as u64;
 
 #[derive(Debug)]
 pub(super) struct DiskState {
@@ -155,6 +158,12 @@ impl DiskState {
         if needed == 0 {
             return 0;
         }
+        needed.min(self.measure_space(needed))
+    }
+
+    /// Returns the free space in bytes. Counts the request as affected by each fault that leaves
+    /// less than `needed`.
+    fn measure_space(&mut self, needed: u64) -> u64 {
         let used = self.volume.allocated();
         let free_under_fault = |active: &ActiveDiskFault| {
             let capacity = active.capacity;
@@ -165,13 +174,13 @@ impl DiskState {
         self.faults
             .values()
             .map(free_under_fault)
-            .fold(needed.min(free), u64::min)
+            .fold(free, u64::min)
     }
 
-    /// Returns the free space in bytes. A fault that reduces it has affected the request, because a
-    /// server may stop writing before any write fails.
+    /// Returns the free space in bytes. A fault that leaves no room has affected the request,
+    /// because a server may stop writing before any write fails.
     pub(super) fn free_space(&mut self) -> u64 {
-        self.space_for(self.capacity)
+        self.measure_space(ROOM_MIN)
     }
 
     /// Applies the active faults to the creation of a directory entry, which uses no space but

@@ -8,8 +8,9 @@ use proptest::prelude::*;
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
-    Directories, Keep,
+    Directories, DiskFaultId, DiskFaultKind, Keep,
     change::FileChange,
+    disk_state::DiskState,
     page_store::PageStore,
     volume::{Attributes, InodeKind, NewInode, ROOT, Volume},
 };
@@ -192,4 +193,14 @@ fn excess_unsynced_data_is_written_back() {
     let writes = "write a 0 1 1048576;".repeat(17);
     apply(&mut volume, &format!("create a; {writes} crash /"));
     assert_eq!(contents(&volume)["a"], Some(vec![1; 1 << 20]));
+}
+
+#[test]
+fn space_query_is_a_hit_only_without_room() {
+    let mut state = DiskState::new(empty(Directories::Journalled));
+    let id = DiskFaultId(1);
+    state.install(id, DiskFaultKind::FullAfter(8));
+    assert_eq!((state.free_space(), state.hits(id)), (8192, Some(0)));
+    apply(&mut state.volume, "create a; write a 0 7 8000");
+    assert_eq!((state.free_space(), state.hits(id)), (192, Some(1)));
 }

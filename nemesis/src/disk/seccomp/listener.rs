@@ -15,7 +15,11 @@ use super::{
     syscall_target::is_below,
 };
 use crate::{
-    disk::{DiskFaultId, DiskFaultKind, disk_state::ActiveDiskFault, lock},
+    disk::{
+        DiskFaultId, DiskFaultKind,
+        disk_state::{ActiveDiskFault, ROOM_MIN},
+        lock,
+    },
     intercept::Interceptor,
     sys::{self, CallRule, Syscall, SyscallReply},
 };
@@ -123,7 +127,7 @@ fn decide(filtered: &FilteredDisk, call: &Syscall) -> SyscallVerdict {
     verdict
 }
 
-/// Adds the effect of the fault `active` on `call` to `verdict`. Returns false if it has none.
+/// Adds the effect of the fault `active` on `call` to `verdict`. Returns true if it is a hit.
 fn apply(
     filtered: &FilteredDisk,
     active: &ActiveDiskFault,
@@ -148,7 +152,9 @@ fn apply(
             verdict.errno = Some(libc::EIO);
         }
         DiskFaultKind::Full | DiskFaultKind::FullAfter(_) if operation == DiskOperation::Statfs => {
-            verdict.free_space = Some(free_space().min(verdict.free_space.unwrap_or(u64::MAX)));
+            let free = free_space();
+            verdict.free_space = Some(free.min(verdict.free_space.unwrap_or(u64::MAX)));
+            return free < ROOM_MIN;
         }
         DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => {
             let needed = growth(call, target, &lock(&filtered.reservations));
