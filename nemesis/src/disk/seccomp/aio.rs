@@ -15,9 +15,14 @@ const IOCB_CMD_PREADV: u64 = 7;
 const IOCB_CMD_PWRITEV: u64 = 8;
 
 /// Returns the calls that `call` amounts to: its requests if it is `io_submit`, or else itself.
+/// In the result, `pwrite64` has flags in its last argument, as `pwritev2` does.
 pub(super) fn requests(call: &Syscall) -> Vec<Syscall> {
     if call.number != libc::SYS_io_submit {
-        return vec![*call];
+        let mut plain = *call;
+        if plain.number == libc::SYS_pwrite64 {
+            plain.args[5] = 0;
+        }
+        return vec![plain];
     }
     let [_, count, list, ..] = call.args;
     let pointers = (0..count.min(REQUESTS_MAX))
@@ -35,8 +40,8 @@ fn request(call: &Syscall, pointer: u64) -> Option<Syscall> {
     let descriptor = word(2)? >> 32;
     let number = match opcode {
         IOCB_CMD_PREAD => libc::SYS_pread64,
-        IOCB_CMD_PWRITE if flags == 0 => libc::SYS_pwrite64,
-        IOCB_CMD_PWRITE | IOCB_CMD_PWRITEV => libc::SYS_pwritev2,
+        IOCB_CMD_PWRITE => libc::SYS_pwrite64,
+        IOCB_CMD_PWRITEV => libc::SYS_pwritev2,
         IOCB_CMD_FSYNC => libc::SYS_fsync,
         IOCB_CMD_FDSYNC => libc::SYS_fdatasync,
         IOCB_CMD_PREADV => libc::SYS_preadv,

@@ -61,9 +61,10 @@ const WRITES: [(i64, SyscallTarget); 8] = [
     (libc::SYS_splice, Descriptor(2)),
 ];
 
-const ALLOCATIONS: [(i64, SyscallTarget); 8] = [
+const ALLOCATIONS: [(i64, SyscallTarget); 9] = [
     (libc::SYS_fallocate, Descriptor(0)),
     (libc::SYS_ftruncate, Descriptor(0)),
+    (libc::SYS_truncate, Name(None, 0)),
     (libc::SYS_openat, Opened(Some(0), 1, 2)),
     (libc::SYS_openat2, Opened(Some(0), 1, 2)),
     (libc::SYS_mkdirat, NewName(Some(0), 1)),
@@ -142,7 +143,7 @@ impl DiskOperation {
         let matches = match (self, target) {
             (Self::SyncedWrite, Descriptor(arg)) => syscall_target::is_synced(call, arg),
             (_, Mapped(..)) => call.args[2] & word(libc::MS_SYNC) != 0,
-            (_, Opened(_, _, flags)) => syscall_target::has_create_flag(call, flags),
+            (_, Opened(_, _, flags)) => syscall_target::has_open_flag(call, flags, libc::O_CREAT),
             _ => true,
         };
         matches.then_some(target)

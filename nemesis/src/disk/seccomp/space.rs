@@ -6,13 +6,13 @@ use std::{
     fs::{self, File},
     ops::Range,
     os::unix::fs::{FileExt, MetadataExt},
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
 use rustix::fs::{SeekFrom, seek, statfs};
 
-use super::syscall_target::descriptor;
+use super::syscall_target::{descriptor, has_open_flag, resolve_path};
 use crate::{disk::ranges::Ranges, sys::Syscall};
 
 /// A file's inode and creation time. The time tells it from a deleted file with the same inode.
@@ -25,20 +25,29 @@ pub(super) struct Reservations(BTreeMap<FileId, Ranges>);
 impl Reservations {
     /// Records the effect of `call`, which is about to be executed.
     pub(super) fn note(&mut self, call: &Syscall) {
-        if ![libc::SYS_fallocate, libc::SYS_ftruncate].contains(&call.number) {
-            return;
+        if call.number == libc::SYS_fallocate {
+            self.note_fallocate(call);
+        } else if !self.0.is_empty()
+            && let Some((path, length)) = truncation(call)
+            && let Ok(file) = fs::metadata(path)
+            && length <= file.size()
+            && let Some(reserved) = self.0.get_mut(&id_of(&file))
+        {
+            reserved.remove(&(length..u64::MAX));
         }
+    }
+
+    /// Records the effect of `fallocate(fd, mode, offset, length)`.
+    fn note_fallocate(&mut self, call: &Syscall) {
         let Ok(file) = fs::metadata(descriptor(call, 0)) else {
             return;
         };
         let reserved = self.0.entry(id_of(&file)).or_default();
-        // The calls are `fallocate(fd, mode, offset, length)` and `ftruncate(fd, length)`.
         let range = call.args[2]..call.args[2].saturating_add(call.args[3]);
-        match call.number {
-            libc::SYS_ftruncate if call.args[1] > file.size() => {}
-            libc::SYS_ftruncate => reserved.remove(&(call.args[1]..u64::MAX)),
-            _ if call.int(1) & libc::FALLOC_FL_PUNCH_HOLE != 0 => reserved.remove(&range),
-            _ => reserved.insert(range),
+        if call.int(1) & libc::FALLOC_FL_PUNCH_HOLE == 0 {
+            reserved.insert(range);
+        } else {
+            reserved.remove(&range);
         }
     }
 
@@ -76,6 +85,23 @@ impl Reservations {
         });
         sizes.sum()
     }
+}
+
+/// Returns the file whose length `call` sets, if any, and its new length.
+fn truncation(call: &Syscall) -> Option<(PathBuf, u64)> {
+    let truncates = |flags_arg| has_open_flag(call, flags_arg, libc::O_TRUNC);
+    Some(match call.number {
+        libc::SYS_ftruncate => (descriptor(call, 0), call.args[1]),
+        libc::SYS_truncate => (resolve_path(call, None, 0)?, call.args[1]),
+        libc::SYS_openat | libc::SYS_openat2 if truncates(2) => {
+            (resolve_path(call, Some(0), 1)?, 0)
+        }
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_open if truncates(1) => (resolve_path(call, None, 0)?, 0),
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_creat => (resolve_path(call, None, 0)?, 0),
+        _ => return None,
+    })
 }
 
 #[allow(clippy::disallowed_types, reason = "the time only identifies a file")]

@@ -112,20 +112,28 @@ pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Op
     Some(directory.join(path.file_name()?))
 }
 
-/// Returns true if the open flags in argument `flags` include `O_CREAT`.
-pub(super) fn has_create_flag(call: &Syscall, flags: usize) -> bool {
+/// Returns true if the open flags in argument `flags` include `flag`.
+pub(super) fn has_open_flag(call: &Syscall, flags: usize, flag: i32) -> bool {
     let flags = match call.number {
         // The flags are the first field of the `open_how` struct that the argument points to.
         libc::SYS_openat2 => read_u64(call, call.args[flags]).unwrap_or(0),
         _ => call.args[flags],
     };
-    flags & word(libc::O_CREAT) != 0
+    flags & word(flag) != 0
+}
+
+/// Returns the `RWF_` flags of `call`, which must come from [`super::aio::requests`].
+pub(super) fn write_flags(call: &Syscall) -> u64 {
+    match call.number {
+        libc::SYS_pwrite64 | libc::SYS_pwritev2 => call.args[5],
+        _ => 0,
+    }
 }
 
 /// Returns true if a write through the descriptor in argument `arg` is synchronous.
 pub(super) fn is_synced(call: &Syscall, arg: usize) -> bool {
     let sync_flags = word(libc::RWF_DSYNC | libc::RWF_SYNC);
-    let has_sync_flag = call.number == libc::SYS_pwritev2 && call.args[5] & sync_flags != 0;
+    let has_sync_flag = write_flags(call) & sync_flags != 0;
     // `O_SYNC` includes the `O_DSYNC` bit.
     has_sync_flag
         || flags_and_position(call, arg).is_some_and(|(flags, _)| flags & word(libc::O_DSYNC) != 0)

@@ -32,6 +32,8 @@ fn assert_full_disk(root: &Path, fill: impl FnOnce()) {
     fallocate(&grown, plain, 0, MIB).unwrap();
     fallocate(&truncated, plain, 0, MIB).unwrap();
     truncated.set_len(0).unwrap();
+    fallocate(create("reopened"), plain, 0, MIB).unwrap();
+    let reopened = create("reopened");
     sparse.set_len(MIB).unwrap();
     fill();
 
@@ -51,6 +53,7 @@ fn assert_full_disk(root: &Path, fill: impl FnOnce()) {
             succeeds,
         ),
         ("write into a hole", write(&sparse), no_space),
+        ("write after O_TRUNC", write(&reopened), no_space),
         ("reserve a hole", reserve(&sparse), no_space),
         (
             "write into a truncated reservation",
