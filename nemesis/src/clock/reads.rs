@@ -95,13 +95,18 @@ fn execute_skewed(call: &Syscall, ahead_ns: i64) -> Option<SyscallReply> {
             };
             let mut modes = [0; 4];
             memory.read_exact_at(&mut modes, address).ok()?;
+            let modes = u32::from_ne_bytes(modes);
             // A call that adjusts the clock is the kernel's to permit or to refuse.
-            if u32::from_ne_bytes(modes) != 0 {
+            if ![0, libc::ADJ_OFFSET_SS_READ].contains(&modes) {
                 return None;
             }
             let mut kernel_clock = KernelClock::read().ok()?;
             kernel_clock.shift(ahead_ns);
             write(address, kernel_clock.words())?;
+            if modes == libc::ADJ_OFFSET_SS_READ {
+                // The offset after the modes is the remainder of an adjtime(3). A node has none.
+                write(address, &[i64::from(modes), 0])?;
+            }
             kernel_clock.state
         }
     };

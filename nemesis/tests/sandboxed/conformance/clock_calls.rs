@@ -197,7 +197,7 @@ pub(crate) fn reads_follow_the_skew(sandbox: &Sandbox) {
         let before = node_seconds() - 1;
         node.start();
         let (log, expected) = (node.log(), before..=node_seconds());
-        let reads = Vec::from_iter(log.lines().rev().skip(1).take(5));
+        let reads = Vec::from_iter(log.lines().rev().skip(1).take(6));
         for read in reads {
             let seconds = read.rsplit(' ').next().unwrap().parse().unwrap();
             assert!(expected.contains(&seconds), "{read}, expected {expected:?}");

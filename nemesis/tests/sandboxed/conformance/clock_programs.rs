@@ -97,11 +97,14 @@ pub(crate) fn waits_for_a_deadline(args: &[String]) {
 pub(crate) fn reads_without_the_vdso(args: &[String]) {
     let (mut precise, mut micro, mut state) = ([0_i64; 2], [0_i64; 2], [0_i64; 26]);
     let realtime = i64::from(libc::CLOCK_REALTIME);
+    let mut slew = [0_i64; 26];
+    slew[0] = i64::from(libc::ADJ_OFFSET_SS_READ);
     // SAFETY: each array has the size of the structure that its call fills.
     let seconds = unsafe {
         libc::syscall(libc::SYS_clock_gettime, realtime, precise.as_mut_ptr());
         libc::syscall(libc::SYS_gettimeofday, micro.as_mut_ptr(), 0_u64);
         libc::adjtimex(state.as_mut_ptr().cast());
+        libc::adjtimex(slew.as_mut_ptr().cast());
         libc::syscall(libc::SYS_time, 0_u64)
     };
     let path = format!("{}/{}", args[0], std::process::id());
@@ -111,6 +114,7 @@ pub(crate) fn reads_without_the_vdso(args: &[String]) {
         ("clock_gettime", precise[0]),
         ("gettimeofday", micro[0]),
         ("adjtimex", state[9]),
+        ("ADJ_OFFSET_SS_READ", slew[9]),
         ("time", seconds),
         ("mtime", modified),
     ] {
