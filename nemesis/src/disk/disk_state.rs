@@ -95,6 +95,15 @@ impl DiskState {
         Duration::from_nanos(self.clock.now_ns().try_into().unwrap_or_default())
     }
 
+    /// Sets the modification and change times of inode `number` to the present.
+    pub(super) fn mark_modified(&mut self, number: u64) -> Result<(), Errno> {
+        let now = self.now();
+        let attributes = &mut self.volume.inode_mut(number)?.attributes;
+        attributes.modified = now;
+        attributes.changed = now;
+        Ok(())
+    }
+
     pub(super) fn install(&mut self, id: DiskFaultId, kind: DiskFaultKind) {
         let active = ActiveDiskFault::new(kind, || self.volume.allocated());
         self.faults.insert(id, active);

@@ -125,10 +125,7 @@ impl FuseServer {
                 state.volume.change(number, FileChange::Submit)?;
             }
         }
-        let now = state.now();
-        let attributes = &mut state.volume.inode_mut(number)?.attributes;
-        attributes.modified = now;
-        attributes.changed = now;
+        state.mark_modified(number)?;
         Ok(bytes.len())
     }
 
@@ -149,7 +146,8 @@ impl FuseServer {
         let range = at..at.checked_add(length).ok_or(Errno::EFBIG)?;
         state.write()?;
         if mode == PUNCH {
-            return state.volume.change(number, FileChange::Zero(range));
+            state.volume.change(number, FileChange::Zero(range))?;
+            return state.mark_modified(number);
         }
         let file = state.volume.file(number)?;
         let file_length = file.current().len();
@@ -166,6 +164,6 @@ impl FuseServer {
                 .change(number, FileChange::Zero(range.clone()))?;
         }
         state.volume.file_mut(number)?.allocation.reserve(range);
-        Ok(())
+        state.mark_modified(number)
     }
 }

@@ -83,6 +83,13 @@ fn assert_rare_calls(root: &Path) {
         .write_at(&[1; 100], 3);
     assert_eq!(errno(unaligned), Some(libc::EINVAL));
 
+    let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    for mode in [FallocateFlags::empty(), punch] {
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        fallocate(&file, mode, 0, 4096).unwrap();
+        assert_ne!(file.metadata().unwrap().mtime(), 0, "{mode:?}");
+    }
+
     fs::remove_file(root.join("new")).unwrap();
     file.write_all(b"still open").unwrap();
     assert_eq!(file.metadata().unwrap().nlink(), 0);
