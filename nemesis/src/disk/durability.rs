@@ -54,8 +54,18 @@ impl Volume {
         }
     }
 
+    /// Handles the opening of file `number`, which keeps its space until it is closed.
+    pub(super) fn open(&mut self, number: u64) {
+        if let Some(inode) = self.inodes.get_mut(&number) {
+            inode.handles += 1;
+        }
+    }
+
     /// Handles the closing of a descriptor of file `number`.
     pub(super) fn close(&mut self, number: u64) {
+        if let Some(inode) = self.inodes.get_mut(&number) {
+            inode.handles = inode.handles.saturating_sub(1);
+        }
         let file = self.file_mut(number);
         if file.is_ok_and(|file| std::mem::take(&mut file.was_emptied)) {
             self.submit_replacement(number);
@@ -179,6 +189,7 @@ impl Volume {
         };
         for inode in self.inodes.values_mut() {
             inode.lookups = 0;
+            inode.handles = 0;
             inode.links = 0;
         }
         self.persist(surviving_edits);

@@ -188,6 +188,7 @@ impl FuseServer {
 
     fn open_file(&self, number: u64) -> Result<FileHandle, Errno> {
         let failed_syncs = self.state()?.volume.file(number)?.failed_syncs();
+        self.state()?.volume.open(number);
         let mut handles = lock(&self.handles);
         handles.next += 1;
         let handle = handles.next;

@@ -39,10 +39,13 @@ impl Volume {
         }
     }
 
-    /// Returns the number of bytes allocated for all files.
+    /// Returns the number of bytes allocated for the files that have a name or are open. The lookup
+    /// count cannot tell, because later requests may overtake the one that lowers it.
     pub(super) fn allocated(&self) -> u64 {
         let sizes = self.inodes.values().map(|inode| match &inode.kind {
-            InodeKind::File(file) => file.allocation.bytes(),
+            InodeKind::File(file) if inode.links > 0 || inode.handles > 0 => {
+                file.allocation.bytes()
+            }
             _ => 0,
         });
         sizes.sum()

@@ -204,3 +204,18 @@ fn space_query_is_a_hit_only_without_room() {
     apply(&mut state.volume, "create a; write a 0 7 8000");
     assert_eq!((state.free_space(), state.hits(id)), (192, Some(1)));
 }
+
+#[test]
+fn space_is_free_before_an_unlink_is_durable() {
+    let mut volume = empty(Directories::Journalled);
+    apply(&mut volume, "create a; write a 0 7 4096; fsync a");
+    let number = inode_at(&volume, "a").unwrap();
+    volume.look_up(number);
+    volume.open(number);
+    apply(&mut volume, "unlink a");
+    assert_eq!(volume.allocated(), 4096);
+    volume.close(number);
+    assert_eq!(volume.allocated(), 0);
+    apply(&mut volume, "crash /");
+    assert_eq!(volume.allocated(), 4096);
+}

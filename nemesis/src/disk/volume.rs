@@ -55,6 +55,8 @@ pub(super) struct Inode {
     pub(super) links: u32,
     /// The FUSE lookup count: the number of references that the kernel holds.
     pub(super) lookups: u64,
+    /// The number of open handles of a file.
+    pub(super) handles: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -154,6 +156,7 @@ impl Volume {
             extended_attributes: BTreeMap::new(),
             links: 0,
             lookups: 0,
+            handles: 0,
         };
         self.inodes.insert(number, inode);
         self.unlinked.insert(number);
