@@ -14,7 +14,8 @@ use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, 
 use crate::target::Target;
 use crate::target::Targets;
 use crate::time::clock::RunClock;
-use ordeal_nemesis::doctor::Row;
+use ordeal_nemesis::FaultClass;
+use ordeal_nemesis::doctor::{Row, examine};
 use ordeal_nemesis::internal::{
     choose_disks, choose_network, enter_unprivileged, examine_unprivileged, namespace_obstacle,
 };
@@ -230,15 +231,25 @@ fn select_backends<T>(
 /// A disk backend, and the reason for choosing it.
 type DiskChoice = (DiskKind, String);
 
+/// Selects the simulated disk for the plan's clock faults, if it is available. They also work
+/// without it, so a failed probe is not an error.
+fn disk_for_clocks(plan: &Plan, sandbox: &Sandbox) -> Option<DiskChoice> {
+    if !plan.wants_skewed_file_times() {
+        return None;
+    }
+    let rows = examine(sandbox, &[FaultClass::PowerLoss].into());
+    let reason = "fuse: file times follow clock faults";
+    let is_available = rows.iter().all(Row::is_available);
+    is_available.then(|| (DiskKind::Fuse, reason.to_owned()))
+}
+
 /// Selects the disk backend. Also returns the results of its probes.
 fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
     match plan.backends.disk {
         DiskSetting::Backend(preference) => {
             let (choice, rows) = choose_disks(sandbox, preference, &plan.possible_faults().needs());
-            Ok((
-                choice.map(|choice| (choice.backend.into(), choice.to_string())),
-                rows,
-            ))
+            let choice = choice.map(|choice| (DiskKind::from(choice.backend), choice.to_string()));
+            Ok((choice.or_else(|| disk_for_clocks(plan, sandbox)), rows))
         }
         DiskSetting::Real(real) => {
             let unavailable = |error| Failure::usage(format!("cannot use --disk {real}: {error}"));

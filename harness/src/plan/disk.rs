@@ -11,7 +11,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, try_from = "String")]
 pub(crate) enum DiskSetting {
-    /// The backend for disk faults. It is used only if the plan has any.
+    /// The backend for disk faults. It is used only if the plan has any, or to skew file times.
     Backend(DiskBackendPreference),
     /// A real file system for each node.
     Real(FileSystem),
@@ -71,6 +71,16 @@ impl Draft {
 }
 
 impl Plan {
+    /// Returns true if the plan has a clock fault and permits the simulated disk, which is the only
+    /// one whose file times follow a node's clock.
+    pub(crate) fn wants_skewed_file_times(&self) -> bool {
+        let permits_fuse = matches!(
+            self.backends.disk,
+            DiskSetting::Backend(DiskBackendPreference::Auto | DiskBackendPreference::Fuse)
+        );
+        permits_fuse && self.sets_clocks()
+    }
+
     /// Returns the capacity of each node's disk in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
         let declared = self
@@ -182,6 +192,21 @@ mod tests {
         ] {
             assert_eq!(ext4.lacks(&fault.parse().unwrap()), lacks, "{fault}");
             assert!(!DiskSetting::default().lacks(&fault.parse().unwrap()));
+        }
+    }
+
+    #[test]
+    fn clock_faults_want_the_simulated_disk_unless_another_is_chosen() {
+        for (disk, fault, expected) in [
+            ("auto", "clock n1: +5s", true),
+            ("fuse", "clock n1: +5s", true),
+            ("seccomp", "clock n1: +5s", false),
+            ("ext4", "clock n1: +5s", false),
+            ("fuse", "kill n1", false),
+        ] {
+            let faults = format!("[{{ id = 1, at_ms = 1, for_ms = 9, fault = '{fault}' }}]");
+            let plan = plan(&format!("disk = '{disk}'; fault = {faults}")).unwrap();
+            assert_eq!(plan.wants_skewed_file_times(), expected, "{disk}, {fault}");
         }
     }
 }
