@@ -11,6 +11,7 @@ mod first_start;
 mod first_write;
 mod main_phase;
 mod roles;
+mod stall;
 mod test_commands;
 
 use super::audit::Audit;

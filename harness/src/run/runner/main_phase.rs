@@ -19,9 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// The time without a successful operation after which the warm-up has stalled.
-const WARM_UP_STALL: Duration = Duration::from_millis(900);
-
 const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
 const UNRECOVERED: &str = "the cluster did not recover from an episode";
 
@@ -64,26 +61,6 @@ impl Runner<'_> {
         self.control.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
         Ok(())
-    }
-
-    /// Warns once if clients wait in vain for [`WARM_UP_STALL`], and never returns.
-    async fn warn_of_a_stall(&self) {
-        let counters = &self.context.recorder.counters;
-        loop {
-            let [ok, fail, info] = counters.read();
-            let was_waiting = counters.in_flight() > 0;
-            sleep(WARM_UP_STALL).await;
-            let [ok_after, fail_after, info_after] = counters.read();
-            let has_tried = was_waiting || fail_after != fail || info_after != info;
-            if has_tried && ok_after == ok {
-                let warning = format!(
-                    "no operation has succeeded for {WARM_UP_STALL:?} of the warm-up, before any \
-                     fault; see the nodes' logs"
-                );
-                self.live.log("warning", warning);
-                return std::future::pending().await;
-            }
-        }
     }
 
     /// Creates a connected session for each worker. This precedes the timed phases, because
