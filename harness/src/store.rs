@@ -17,7 +17,7 @@ pub(crate) use alarm::Alarm;
 pub(crate) use approvals::{Approvals, is_of_another_user};
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
-pub(crate) use hosts::add_host_names;
+pub(crate) use hosts::{add_host_names, add_machine_name};
 pub(crate) use log::tail;
 pub(crate) use node_logs::{
     JOURNAL_FILE, LOG_TIMES_FILE, LogLine, LogMark, MessageRecord, NodeLogs,

@@ -1,22 +1,61 @@
 //! The sandbox's `/etc/hosts`, which is a file in the run directory.
 
 use nix::mount::{MsFlags, mount};
+use nix::unistd::gethostname;
 use std::path::Path;
 use std::{fs, io};
+
+const HOSTS: &str = "/etc/hosts";
 
 /// Puts `lines` at the start of `/etc/hosts`, within the sandbox's mount namespace only.
 ///
 /// # Errors
 /// If the file cannot be written or mounted.
 pub(crate) fn add_host_names(run_dir: &Path, lines: &str) -> io::Result<()> {
-    let hosts = "/etc/hosts";
     let path = run_dir.join("hosts");
     let is_mounted = path.exists();
-    fs::write(&path, [lines.as_bytes(), &fs::read(hosts)?].concat())?;
+    fs::write(&path, [lines.as_bytes(), &fs::read(HOSTS)?].concat())?;
     // A second mount would make the file a mount point, which cannot be removed with its directory.
     if !is_mounted {
         let none = None::<&str>;
-        mount(Some(&path), hosts, none, MsFlags::MS_BIND, none)?;
+        mount(Some(&path), HOSTS, none, MsFlags::MS_BIND, none)?;
     }
     Ok(())
+}
+
+/// Maps this machine's name to a loopback address, as Debian does, because its real address does
+/// not exist in the nodes' network namespaces.
+///
+/// # Errors
+/// If the file cannot be read, written or mounted.
+pub(crate) fn add_machine_name(run_dir: &Path) -> io::Result<()> {
+    let name = gethostname()?.to_string_lossy().into_owned();
+    if maps_to_loopback(&fs::read_to_string(HOSTS)?, &name) {
+        return Ok(());
+    }
+    add_host_names(run_dir, &format!("127.0.1.1 {name}\n"))
+}
+
+/// Returns true if `hosts` gives `name` an IPv4 loopback address.
+fn maps_to_loopback(hosts: &str, name: &str) -> bool {
+    hosts.lines().any(|line| {
+        let mut words = line
+            .split_whitespace()
+            .take_while(|word| !word.starts_with('#'));
+        words.next().is_some_and(|ip| ip.starts_with("127."))
+            && words.any(|word| word.eq_ignore_ascii_case(name))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_on_loopback_lines_are_mapped() {
+        let hosts = "127.0.0.1\tlocalhost alias # box\n172.17.0.2 box\n";
+        assert!(maps_to_loopback(hosts, "alias"));
+        assert!(!maps_to_loopback(hosts, "box"));
+        assert!(!maps_to_loopback(hosts, "local"));
+    }
 }

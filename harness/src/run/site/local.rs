@@ -9,7 +9,7 @@ use crate::run::guard::disk_full_error;
 use crate::run::load_monitor::{CpuMeter, meter_of};
 use crate::run::reboot::machines;
 use crate::run::setting::{RunSetting, Site, Watchers};
-use crate::store::add_host_names;
+use crate::store::{add_host_names, add_machine_name};
 use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
@@ -40,7 +40,7 @@ pub(crate) enum Isolation {
 /// This machine, and the backends that were selected on it.
 pub(crate) struct LocalSite {
     pub(crate) isolation: Isolation,
-    /// The disk backend, if the plan has disk faults or asks for a real file system.
+    /// The disk backend, if the plan's faults use one or it asks for a real file system.
     pub(crate) disks: Option<DiskKind>,
 }
 
@@ -212,6 +212,9 @@ fn prepare_files(
     prepared.map_err(RunError::Unfit)?;
     if plan.capabilities().needs_host_names {
         name_hosts(setting, addresses).map_err(RunError::Hosts)?;
+    } else if setting.site.has_private_namespaces() {
+        // Few nodes use the name, so a machine that forbids the mount can still run the others.
+        drop(add_machine_name(setting.directory.path()));
     }
     Ok(())
 }
