@@ -50,13 +50,17 @@ impl FileOutcome {
     }
 
     fn status(&self) -> &'static str {
-        let [valid, undecided, failed, rejected] = STATUSES;
-        match self.exit() {
-            Exit::Valid => valid,
-            Exit::Violated | Exit::NoProgress => failed,
-            Exit::Usage | Exit::Harness => rejected,
-            _ => undecided,
-        }
+        status_of(self.exit())
+    }
+}
+
+fn status_of(exit: Exit) -> &'static str {
+    let [valid, undecided, failed, rejected] = STATUSES;
+    match exit {
+        Exit::Valid | Exit::Known => valid,
+        Exit::Violated | Exit::NoProgress => failed,
+        Exit::Usage | Exit::Harness => rejected,
+        Exit::Undecided | Exit::Interrupted(_) => undecided,
     }
 }
 
@@ -172,4 +176,14 @@ pub(super) fn table(outcomes: &[FileOutcome]) -> String {
     let files = counted(outcomes.len(), "file");
     let _ = writeln!(text, "\n{files}: {}", counts.join(", "));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn run_with_only_known_findings_is_listed_as_valid() {
+        assert_eq!(status_of(Exit::Known), "valid");
+    }
 }
