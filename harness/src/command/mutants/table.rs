@@ -3,6 +3,7 @@
 use super::{Mutant, MutantOutcome};
 use crate::args::MutantsArgs;
 use crate::finding::axis::Axis;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 /// The formatted results, and whether they meet `--at-least` without a false alarm.
@@ -167,18 +168,10 @@ pub(super) fn placed(page: &str, table: &str) -> Result<String, String> {
 
 /// Lists the checks that detected a defect, each with its number of runs.
 fn detectors(hits: &[&&MutantOutcome]) -> String {
-    let axes = [
-        Axis::Consistency,
-        Axis::Durability,
-        Axis::Progress,
-        Axis::Trace,
-    ];
-    let counted = axes.into_iter().filter_map(|axis| {
-        let count = hits.iter().filter(|run| run.by.contains(&axis));
-        match count.count() {
-            0 => None,
-            count => Some(format!("{axis} {count}")),
-        }
+    let axes: BTreeSet<&Axis> = hits.iter().flat_map(|run| &run.by).collect();
+    let counted = axes.into_iter().map(|axis| {
+        let count = hits.iter().filter(|run| run.by.contains(axis)).count();
+        format!("{axis} {count}")
     });
     counted.collect::<Vec<_>>().join(", ")
 }
@@ -293,5 +286,11 @@ mod tests {
             left(outcome(Some("a"), 1, &[Axis::Trace], 5)),
             [(true, 1), (true, 2)]
         );
+    }
+
+    #[test]
+    fn every_violated_axis_is_a_detector() {
+        let hit = outcome(Some("a"), 1, &[Axis::Trace, Axis::Assertions], 5);
+        assert_eq!(detectors(&[&&hit]), "assertions 1, trace 1");
     }
 }
