@@ -5,7 +5,7 @@ use super::Plan;
 use crate::maelstrom::Measurements;
 use crate::output::node_names::NodeNames;
 use crate::target::system::{Description, Logs, Role, UnsupportedOperation};
-use crate::target::{Raft, Target as _, Times};
+use crate::target::{Raft, Target as _, Times, replaces_raft};
 use ordeal_nemesis::Node;
 use ordeal_workloads::WorkloadName;
 use std::time::Duration;
@@ -64,8 +64,6 @@ impl Plan {
                 .unsupported
                 .contains(&UnsupportedOperation::Cas)
         };
-        let replaces_raft =
-            |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
         let has_history = !system.is_some_and(|system| system.test_commands);
         Capabilities {
             has_history,
@@ -84,7 +82,7 @@ impl Plan {
             reports_leader: system.is_none_or(Description::reports_leader),
             needs_polls_for_admin: is_described,
             declares_admin_commands: is_described,
-            needs_promotion: has_bundled_api && self.cluster.node_flags.iter().any(replaces_raft),
+            needs_promotion: has_bundled_api && replaces_raft(&self.cluster.node_flags),
         }
     }
 
@@ -195,6 +193,7 @@ mod tests {
             "needs_promotion"
         );
         assert_eq!(of("node_flags = ['--replication=raft']"), "");
+        assert_eq!(of("node_flags = ['--replication', 'raft']"), "");
         let described = "[system]; name = 'kv'; workloads = ['register']; port = 1; \
                          command = ['kv']; client = { command = ['c'], unsupported = ['cas'] }";
         assert!(

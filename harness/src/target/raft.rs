@@ -15,6 +15,7 @@ use super::{
 };
 use crate::compat;
 use admin::RaftAdministrator;
+pub(crate) use admin::replaces_raft;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::internal::Demand;
 use ordeal_workloads::{Request, WorkloadName};

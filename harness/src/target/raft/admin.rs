@@ -20,12 +20,18 @@ pub(super) fn flag_value<'a>(flags: &'a [String], name: &str) -> Option<&'a str>
     args.filter_map(value).next_back()
 }
 
+/// Returns true if `flags` select a replication mode other than Raft.
+pub(crate) fn replaces_raft(flags: &[String]) -> bool {
+    flag_value(flags, "--replication").is_some_and(|mode| mode != "raft")
+}
+
 /// Returns the admin commands that nodes started with `flags` support: all of them under Raft, and
 /// none in the other replication modes.
 pub(super) fn supported_commands(flags: &[String]) -> BTreeSet<AdminCommandKind> {
-    match flag_value(flags, "--replication") {
-        None | Some("raft") => AdminCommandKind::ALL.into(),
-        Some(_) => BTreeSet::new(),
+    if replaces_raft(flags) {
+        BTreeSet::new()
+    } else {
+        AdminCommandKind::ALL.into()
     }
 }
 

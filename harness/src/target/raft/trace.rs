@@ -3,7 +3,7 @@
 
 use crate::finding::check::Check;
 use crate::finding::facts::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
-use crate::target::{self, Auditor, NodeSpec};
+use crate::target::{self, Auditor, NodeSpec, replaces_raft};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::path::{Path, PathBuf};
 use target_node::trace::audit::{FINDINGS_MAX, Invariant, TraceError, Traces, Violation};
@@ -17,10 +17,8 @@ const ANOMALIES_MAX: usize = 100;
 /// Returns the flag that makes `node` write a trace. Returns `None` for a custom binary, which may
 /// not support the flag, for replication modes other than Raft, and if the user passed `--trace`.
 pub(super) fn flag(node: &NodeSpec<'_>) -> Option<String> {
-    let prevents_audit = |flag: &String| {
-        flag.starts_with("--trace") || flag.starts_with("--replication") && !flag.ends_with("=raft")
-    };
-    let is_audited = node.binary.is_none() && !node.flags.iter().any(prevents_audit);
+    let has_own_trace = node.flags.iter().any(|flag| flag.starts_with("--trace"));
+    let is_audited = node.binary.is_none() && !has_own_trace && !replaces_raft(node.flags);
     let path = node.data_dir.parent()?.join(FILE);
     is_audited.then(|| format!("--trace={}", path.display()))
 }
