@@ -18,6 +18,7 @@ pub(crate) fn spaced(names: impl IntoIterator<Item: fmt::Display>) -> String {
 /// Formats `words` as `a, b or c`.
 pub(crate) fn listed(words: &[&str]) -> String {
     match words {
+        [only] => (*only).to_owned(),
         [all @ .., last] => format!("{} or {last}", all.join(", ")),
         [] => String::new(),
     }
@@ -130,3 +131,14 @@ macro_rules! stored_as_text {
 }
 
 pub(crate) use stored_as_text;
+
+#[cfg(test)]
+mod tests {
+    use super::listed;
+
+    #[test]
+    fn single_word_is_listed_without_a_conjunction() {
+        assert_eq!(listed(&["a"]), "a");
+        assert_eq!(listed(&["a", "b", "c"]), "a, b or c");
+    }
+}
