@@ -172,9 +172,41 @@ impl Plan {
             longest_ms = longest_ms.max(millis(self.election_timeout()));
         }
         if self.external().is_some() {
+            if self.classes().contains_key(&FaultKind::Partition) {
+                longest_ms = longest_ms.max(millis(self.faults.timed_waits()));
+            }
             let backoff = Duration::from_secs(longest_ms.div_ceil(1000)).min(BACKOFF_MAX);
             self.phases.recovery_bound =
                 Span(self.phases.recovery_bound.0 + backoff).min(bound_max);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::plan;
+
+    const SCENARIO: &str = "
+        [system]
+        name = 'kv'
+        workloads = ['register']
+        port = 1
+        client.command = ['c', '{prefix}']
+        [system.external]
+        nodes = [{ address = '127.0.0.1' }, { address = '127.0.0.2' }, { address = '127.0.0.3' }]
+        kill = { inject = ['a'], confirm = ['b'], heal = ['c'] }
+        partition = { inject = ['a'], confirm = ['b'], heal = ['c'] }
+        [scenario]
+        name = 'x'
+        summary = 'x'
+        step = [{ inject = 'FAULT n1' }, { wait = '7s' }, { heal = 'all' }]";
+
+    #[test]
+    fn recovery_bound_grows_by_the_waits_of_a_scenario_with_a_partition() {
+        let bound_s = |fault: &str| {
+            let plan = plan(&SCENARIO.replace("FAULT", fault)).unwrap();
+            plan.phases.recovery_bound.0.as_secs()
+        };
+        assert_eq!(bound_s("isolate"), bound_s("kill") + 7);
     }
 }
