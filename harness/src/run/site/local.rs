@@ -100,10 +100,12 @@ impl Site for LocalSite {
             clocks: clocks.clone(),
         };
         let on_exit = move |mut exit: UnexpectedExit| {
-            exit.panic = relay
-                .as_ref()
-                .and_then(|relay| relay.denial())
-                .or(exit.panic);
+            if let Some(denial) = relay.as_ref().and_then(|relay| relay.denial()) {
+                exit.panic = Some(match exit.panic.take() {
+                    Some(panic) => format!("{panic}; earlier, {denial}"),
+                    None => denial,
+                });
+            }
             if let Some(full) = disk_full_error(&exit, disk_kind, &directory) {
                 directory.alarm().raise(full);
             }
