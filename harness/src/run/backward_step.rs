@@ -1,5 +1,8 @@
-//! Selects the nodes that get a restart before a failed recovery counts, because the heal of a
-//! clock fault has [stepped their clock back](FaultReport::backward_step_end_ns).
+//! Finds the nodes that the heal of a clock fault may have stalled.
+//!
+//! Healing a clock that was ahead steps it back. A process may then stall until its clock has
+//! [made up for the step](FaultReport::backward_step_end_ns). If the cluster does not recover, such
+//! nodes therefore get a restart before the failure counts.
 
 use crate::plan::Plan;
 use ordeal_nemesis::internal::FaultReport;
@@ -15,6 +18,8 @@ pub(super) struct SteppedBack(Mutex<BTreeSet<Node>>);
 impl SteppedBack {
     /// Returns the nodes that may still be stalled at `time_ns`, because the heal of one of
     /// `faults` stepped back the clock of their current process. Omits those that tolerate no kill.
+    ///
+    /// Also records the returned nodes, which [`Self::fact`] reports as restarted.
     pub(super) fn select(
         &self,
         faults: &[FaultReport],
@@ -22,10 +27,12 @@ impl SteppedBack {
         plan: &Plan,
         nodes: &dyn Lifecycle,
     ) -> Vec<Node> {
-        let lasting = faults
-            .iter()
-            .filter(|fault| fault.backward_step_end_ns() > Some(time_ns));
-        let mut selected: BTreeSet<Node> = lasting
+        let stalling_faults = faults.iter().filter(|fault| {
+            fault
+                .backward_step_end_ns()
+                .is_some_and(|end_ns| end_ns > time_ns)
+        });
+        let mut selected: BTreeSet<Node> = stalling_faults
             .flat_map(|fault| fault.met_by.iter().copied())
             .filter_map(|(node, pid)| (nodes.state(node) == State::Running { pid }).then_some(node))
             .collect();

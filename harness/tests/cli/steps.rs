@@ -34,7 +34,10 @@ fn array(lines: &[&str]) -> String {
             format!("'{line}', ")
         }
     });
-    format!("[{}'wait 1s', 'wait ok 20 or 20s']", String::from_iter(items))
+    format!(
+        "[{}'wait 1s', 'wait ok 20 or 20s']",
+        String::from_iter(items)
+    )
 }
 
 fn scenario(lines: &[&str]) -> String {

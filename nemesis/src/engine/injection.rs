@@ -1,4 +1,12 @@
 //! Executes `inject`, `admin` and `await`.
+//!
+//! A fault is *queued* until its injection begins, *installed* (or armed) once it is in place or
+//! watches for its trigger, and *confirmed* once there is evidence of its effect. It has *finished*
+//! when it is over, with or without that evidence. A confirmed or finished fault is *settled*.
+//!
+//! The [`Tempo`] decides how a step waits. Adaptive steps use `await_installation` and
+//! `await_confirmation`, which move on when their time is up. Verified steps use `verify_injected`
+//! and `verify_confirmed`, which then report the step as missed.
 
 use std::time::Duration;
 
@@ -47,7 +55,8 @@ impl Engine<'_> {
         Ok(format!("fault {id} is armed"))
     }
 
-    /// Executes `admin`.
+    /// Executes `admin`, which sends an admin command such as `transfer`, or a membership change
+    /// such as `grow`. An upgrade takes the path of a membership change.
     pub(super) fn send_command(&mut self, text: &Template) -> Outcome {
         let command = self.resolve_fault(text)?;
         let id = self.start_fault(&command, None, None)?;
@@ -58,8 +67,10 @@ impl Engine<'_> {
                 self.await_installation(id, &command)?;
                 if command.class() == FaultKind::Admin {
                     self.await_confirmation(id, self.patience())?;
+                    // The command leaves nothing to undo, so this only makes it finish.
                     self.cluster.heal(&[id]);
                 } else {
+                    // A membership change stays open: a heal would restore the original members.
                     self.await_confirmation(id, self.limits.bound)?;
                 }
             }
@@ -106,6 +117,8 @@ impl Engine<'_> {
         let mut lasts = lasts.map(|time| self.length(time));
         match (self.tempo, fault.class()) {
             // Adaptive steps have no fixed times that could keep damage away from other faults.
+            // Wait, up to a deadline, until all nodes have caught up, so that the damaged disk does
+            // not hold the only copy of an acknowledged write.
             (Tempo::Adaptive, FaultKind::Damage) => self.await_catch_up()?,
             // An admin command leaves nothing active, so it need not last until a heal.
             (Tempo::Verified, FaultKind::Admin) => lasts = lasts.or(Some(COMMAND_DURATION)),

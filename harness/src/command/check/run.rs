@@ -14,10 +14,14 @@ use std::path::{Path, PathBuf};
 /// Returns the directory of the finished run at `path`, or `None` if there is none or `args` select
 /// a model, workload or format. In that case only the history is checked.
 pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
-    let is_history_only = args.selects_model() || args.workload.is_some() || args.format.is_some();
-    let is_history_only = is_history_only || args.workload_file.is_some();
-    let run = Some(path).filter(|path| path.is_dir() && !is_history_only);
-    run.and_then(resolve_run).filter(|run| is_finished(run))
+    let is_history_only = args.selects_model()
+        || args.workload.is_some()
+        || args.format.is_some()
+        || args.workload_file.is_some();
+    if is_history_only || !path.is_dir() {
+        return None;
+    }
+    resolve_run(path).filter(|run| is_finished(run))
 }
 
 /// Replaces the guarantees in `plan` with those that `args` request.
@@ -35,6 +39,8 @@ fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
 /// Computes the verdict of `run` again from its stored evidence.
 pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let mut opened = Evidence::open(run)?;
+    // An error is reported only after `refuse_level`, whose message is more useful for a custom
+    // workload: it has no levels at all.
     let flags_result = apply_flags(&mut opened.evidence.plan, args);
     if let Some(file) = &args.known {
         opened.evidence.record.known = known::applicable(&opened.evidence.plan, Some(file))?;

@@ -19,6 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
+/// Makes the status line measure progress in episodes instead of time.
+const NO_PLANNED_LENGTH: Duration = Duration::ZERO;
+
 const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
 const UNRECOVERED: &str = "the cluster did not recover from an episode";
 
@@ -37,12 +40,13 @@ impl Runner<'_> {
         let planned = if self.plan.faults.policy().is_timed {
             self.plan.phases.time.0 + warm_up
         } else {
-            Duration::ZERO
+            NO_PLANNED_LENGTH
         };
         self.live.begin(planned, self.plan.faults.episodes().len());
         tokio::select! {
             _ = async { tokio::join!(sleep(warm_up), self.use_each_workload()) } => {}
             () = self.setting.interrupt.requested() => {}
+            // This never returns, so the warning does not end the warm-up.
             () = self.warn_of_a_stall() => {}
         }
         // Faults would only obscure a crash that needed none.
@@ -58,6 +62,7 @@ impl Runner<'_> {
         {
             tokio::task::spawn_blocking(move || disks.flush()).await??;
         }
+        // Cancelling this token announces that the main phase has begun.
         self.control.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
         Ok(())
@@ -96,12 +101,14 @@ impl Runner<'_> {
         let allowed = self.setting.time_for_faults();
         let shortened = allowed.filter(|allowed| *allowed < self.plan.phases.time.0);
         let end = Instant::now() + shortened.unwrap_or(self.plan.phases.time.0);
+        // The run's time limit is recorded only if it cuts the phase short.
+        let cutting_limit = self.setting.limit.filter(|_| shortened.is_some());
         let lost_files = Arc::default();
         let injection = self.inject(Arc::clone(&lost_files))?;
         self.record.interrupted = tokio::select! {
             biased;
             () = sleep_until(end) => {
-                self.record.limit = shortened.and(self.setting.limit).map(|limit| limit.total);
+                self.record.limit = cutting_limit.map(|limit| limit.total);
                 None
             }
             // Before the stop signal, a worker exits only if it cannot create a client.

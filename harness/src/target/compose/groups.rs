@@ -1,5 +1,8 @@
 //! Decides which services replicate each other: those whose image, command, role and dependencies
 //! agree.
+//!
+//! The heuristics look for words in names and values. A vocabulary, such as [`SETS`], is a list of
+//! words separated by spaces, and [`has_word`] matches any one of them.
 
 use super::Import;
 use super::relations::reachable;
@@ -14,6 +17,8 @@ const SETS: &str = "shard cluster replset set group scope";
 /// Words for settings that are expected to differ between replicas.
 const PER_REPLICA: &str = "zone rack region dc datacenter locality az priority weight heap memory \
     mem opts log debug verbose ui password user";
+/// Words of a script that waits for a peer or joins it.
+const WAIT_OR_JOIN: &str = "sleep join";
 /// Words for settings that identify a node.
 const IDENTITIES: &str = "id name host hostname node addr address dir path file key token uuid";
 
@@ -52,7 +57,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
                 && other.origin == service.origin
         };
         let mut matching_group = None;
-        let mut reason = None;
+        let mut last_difference = None;
         for group in groups
             .iter_mut()
             .filter(|group| is_similar(group.services[0]))
@@ -62,39 +67,44 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
                 let what = difference(service, other, services)?;
                 Some(format!("{} and {name} differ in {what}", service.name))
             };
-            reason = group.services.iter().find_map(differs);
-            if reason.is_none() {
+            let Some(found) = group.services.iter().find_map(differs) else {
                 matching_group = Some(group);
                 break;
-            }
+            };
+            last_difference = Some(found);
+        }
+        if let Some(group) = matching_group {
+            group.services.push(service);
+            continue;
         }
         let advice = "so they are in different groups; if they replicate each other, set `group`";
         import
             .notes
-            .extend(reason.map(|reason| format!("{reason}, {advice}")));
-        match matching_group {
-            Some(group) => group.services.push(service),
-            None => groups.push(Group {
-                services: vec![service],
-            }),
-        }
+            .extend(last_difference.map(|reason| format!("{reason}, {advice}")));
+        groups.push(Group {
+            services: vec![service],
+        });
     }
     groups
 }
 
 /// Returns the difference that gives two services of one image different roles, if there is one.
 fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
-    let is_numbered = stem(&a.name) == stem(&b.name);
+    // As in `db1` and `db2`.
+    let share_name_stem = stem(&a.name) == stem(&b.name);
     // A replica's script may wait for a peer or join it, and run the image's default command.
-    let is_delayed = |replica: &Service, other: &Service| {
+    let only_waits_or_joins = |replica: &Service, other: &Service| {
         let mut texts = replica.arguments().cloned().chain(replica.script());
-        is_numbered && !other.has_command() && texts.any(|text| has_word(&text, "sleep join"))
+        share_name_stem && !other.has_command() && texts.any(|text| has_word(&text, WAIT_OR_JOIN))
     };
-    if !a.settings.runs_same_program(&b.settings) && !is_delayed(a, b) && !is_delayed(b, a) {
+    if !a.settings.runs_same_program(&b.settings)
+        && !only_waits_or_joins(a, b)
+        && !only_waits_or_joins(b, a)
+    {
         return Some("their command".to_owned());
     }
     let mut names = a.settings.values.keys().chain(b.settings.values.keys());
-    if let Some(name) = names.find(|name| defines_role(name, [a, b], is_numbered, all)) {
+    if let Some(name) = names.find(|name| defines_role(name, [a, b], share_name_stem, all)) {
         return Some(format!("the setting {name}"));
     }
     let needed_images = |service: &Service| {
@@ -105,14 +115,15 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
             needed.filter(|other| other.kind == Kind::Server && other.origin != service.origin);
         BTreeSet::from_iter(foreign.map(|other| &other.origin))
     };
-    let is_ordered = a.ancestors.contains(&b.name) || b.ancestors.contains(&a.name);
-    let is_layered = is_ordered && !is_numbered && !are_peers(a, b);
-    if needed_images(a) != needed_images(b) || is_layered {
+    let one_depends_on_other = a.ancestors.contains(&b.name) || b.ancestors.contains(&a.name);
+    // A dependency suggests two tiers, unless it only orders the start of replicas.
+    let are_separate_tiers = one_depends_on_other && !share_name_stem && !are_peers(a, b);
+    if needed_images(a) != needed_images(b) || are_separate_tiers {
         return Some("their dependencies".to_owned());
     }
     let peer_sets = linked_peers(a, all).zip(linked_peers(b, all));
-    let is_apart = peer_sets.is_some_and(|(a, b)| a.is_disjoint(&b));
-    is_apart.then(|| "the peers that they name".to_owned())
+    let have_disjoint_peers = peer_sets.is_some_and(|(a, b)| a.is_disjoint(&b));
+    have_disjoint_peers.then(|| "the peers that they name".to_owned())
 }
 
 /// Returns true if two services name the same cluster, or if one only joins the other.
@@ -148,9 +159,9 @@ fn linked_peers(service: &Service, all: &[Service]) -> Option<BTreeSet<String>> 
 }
 
 /// Returns true if the setting `name` gives the two services different roles, as `MODE=primary`,
-/// `--shard=2` or a `--replicaof db1` on one side does, but not `NODE_ID=2`. `is_numbered` says
-/// that their names differ only in a counter.
-fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Service]) -> bool {
+/// `--shard=2` or a `--replicaof db1` on one side does, but not `NODE_ID=2`. `share_name_stem`
+/// says that their names differ only in a counter.
+fn defines_role(name: &str, pair: [&Service; 2], share_name_stem: bool, all: &[Service]) -> bool {
     let values = pair.map(|service| service.settings.values.get(name));
     let is_host = |host: &str| all.iter().any(|service| service.has_host(host));
     // A line of a configuration file may be an element of a list of peers.
@@ -200,13 +211,13 @@ fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Servi
     if switches_role || follows_peer || names_role {
         return true;
     }
-    let names_itself = |index: usize| {
+    let has_host_and_port = |index: usize| {
         addresses(texts[index]).any(|address| address.port.is_some() && is_host(address.host))
     };
     let identifies_node = is_set_in_both && is_identity && !is_value_shared.contains(&true)
-        || !is_set_in_both && (names_itself(0) || names_itself(1));
-    let is_extra = || !is_set_in_both && name_same_set(pair[0], pair[1]);
+        || !is_set_in_both && (has_host_and_port(0) || has_host_and_port(1));
+    let is_optional_within_set = || !is_set_in_both && name_same_set(pair[0], pair[1]);
     // Numbered services count as replicas, unless each of the two values has several nodes.
-    let forms_classes = || !is_value_shared.contains(&false) && !is_extra();
-    !names_peer && !identifies_node && (!is_numbered || forms_classes())
+    let splits_into_groups = || !is_value_shared.contains(&false) && !is_optional_within_set();
+    !names_peer && !identifies_node && (!share_name_stem || splits_into_groups())
 }

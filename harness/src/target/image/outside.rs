@@ -20,8 +20,8 @@ use std::sync::Arc;
 /// The paths that hold no data in any image: logs, caches and pid files.
 const SCRATCH: [&str; 4] = ["/run", "/var/run", "/var/log", "/var/cache"];
 
-/// The path of a file in a container, its length and its checksum. A configuration file that an
-/// entrypoint writes at every start thus does not count as changed.
+/// The path of a file in a container, its length and its checksum. The modification time is left
+/// out, so that a file that an entrypoint rewrites identically at every start counts as unchanged.
 type Version = (PathBuf, u64, u32);
 
 /// A node that runs in a container.
@@ -67,7 +67,9 @@ fn versions(Watched { home, scratch, .. }: &Watched) -> BTreeSet<Version> {
         if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
             return None;
         }
-        if file.metadata().ok()?.modified().ok()? == PROVIDED {
+        // The launcher marks the files that it provides with a special modification time.
+        let is_from_launcher = file.metadata().ok()?.modified().ok()? == PROVIDED;
+        if is_from_launcher {
             return None;
         }
         let mut checksum = CrcWriter::new(io::sink());
@@ -103,7 +105,8 @@ impl Disks for WatchedDisks {
         let lost = self.disks.lose_power(node, keep, seed)?;
         let mut outside = versions(container);
         if files(&container.home.join("data")).is_empty() {
-            // Even unchanged and shared files are then the only data that the node can have.
+            // The node's disk is empty, so any data must be elsewhere. Suspect also the files that
+            // are unchanged since the flush, and those in shared directories.
             let shared = container
                 .shared
                 .iter()

@@ -1,10 +1,11 @@
 //! Forwards one TCP connection in both directions, under the faults of its edges.
 //!
 //! ```text
-//!  sender ─▶ gate ─▶ read ─▶ taps ─▶ reset? rate, delay ─▶ queue ─▶ write ─▶ receiver
+//!  sender ─▶ read ─▶ taps ─▶ reset? rate, delay ─▶ queue ─▶ partition? ─▶ write ─▶ receiver
 //! ```
 //!
 //! The data of one read counts as one packet. The end of the stream and a reset take the same path.
+//! A partition holds them all back until it is healed.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -31,8 +32,23 @@ const SHAPED_READ: usize = 4096;
 /// The time by which reads precede a slow link, so that coarse timers do not leave it idle.
 const READ_AHEAD: Duration = Duration::from_millis(3);
 
-/// The result of one read: data, which is empty at the end of the stream, or `None` for a reset.
-type Piece = Option<Box<[u8]>>;
+/// The result of one read.
+enum Piece {
+    /// At least one byte.
+    Data(Box<[u8]>),
+    /// The orderly end of the stream.
+    End,
+    Reset,
+}
+
+impl Piece {
+    fn size(&self) -> usize {
+        match self {
+            Self::Data(bytes) => bytes.len(),
+            Self::End | Self::Reset => 0,
+        }
+    }
+}
 
 /// The reason why a connection is over.
 pub(super) enum Closed {
@@ -65,10 +81,12 @@ impl Connection {
             let mut has_read_all = false;
             for number in (0..=u32::MAX).cycle() {
                 let piece = self.read(edge, &mut from, has_read_all).await;
-                let size = piece.as_ref().map_or(0, |bytes| bytes.len());
-                let is_reset = piece.is_none();
+                let size = piece.size();
+                let is_reset = matches!(piece, Piece::Reset);
                 has_read_all = size == 0;
-                let [transmitted, due] = loop {
+                // The piece has passed the rate limits at `departure`, which paces the next read.
+                // After the delays, it reaches the receiver at `arrival`.
+                let [departure, arrival] = loop {
                     let passage = changes.borrow().cross(edge, ports, Some(number), size);
                     match passage {
                         Ok(times) => break times,
@@ -77,7 +95,8 @@ impl Connection {
                         Err(Stop::Withheld) => drop(changes.changed().await),
                     }
                 };
-                let can_skip_queue = window.available_permits() == WINDOW && due <= Instant::now();
+                let can_skip_queue =
+                    window.available_permits() == WINDOW && arrival <= Instant::now();
                 if can_skip_queue && changes.borrow().on(edge).cuts.is_empty() {
                     self.deliver(edge, piece, to).await?;
                     continue;
@@ -85,18 +104,18 @@ impl Connection {
                 // The extra byte makes an empty piece count too, so that nothing overtakes it.
                 let window_share =
                     window.acquire_many(u32::try_from(size + 1).expect("reads are short"));
-                drop(queue.send((due, piece, window_share.await)));
+                drop(queue.send((arrival, piece, window_share.await)));
                 if is_reset {
                     break;
                 }
-                self.wait(edge, transmitted - READ_AHEAD).await;
+                self.wait(edge, departure - READ_AHEAD).await;
             }
             Ok(())
         };
         let deliver = async {
             let mut changes = self.matrix.subscribe();
-            while let Some((due, piece, _window_share)) = queued.recv().await {
-                self.wait(edge, due).await;
+            while let Some((arrival, piece, _window_share)) = queued.recv().await {
+                self.wait(edge, arrival).await;
                 // A partition also stops what is still on its way.
                 drop(changes.wait_for(|matrix| matrix.on(edge).passes()).await);
                 self.deliver(edge, piece, to).await?;
@@ -108,7 +127,13 @@ impl Connection {
 
     /// Returns the flag of the socket from which the direction `edge` reads.
     fn is_broken(&self, edge: Edge) -> &AtomicBool {
-        &self.is_broken[usize::from(edge.from < edge.to)]
+        // The two directions have their endpoints in opposite order, so each gets its own flag.
+        let [descending, ascending] = &self.is_broken;
+        if edge.from < edge.to {
+            ascending
+        } else {
+            descending
+        }
     }
 
     /// Waits until `time`, unless the packet faults of `edge` are healed earlier.
@@ -124,26 +149,35 @@ impl Connection {
     async fn read(&self, edge: Edge, from: &mut ReadHalf<'_>, has_read_all: bool) -> Piece {
         if has_read_all {
             drop(from.ready(Interest::ERROR).await);
-            return None;
+            return Piece::Reset;
         }
-        from.readable().await.ok()?;
+        if from.readable().await.is_err() {
+            return Piece::Reset;
+        }
         let is_shaped = !self.matrix.borrow().on(edge).links.is_empty();
         let mut bytes = Vec::with_capacity(if is_shaped { SHAPED_READ } else { 1 << 16 });
-        let size = from.read_buf(&mut bytes).await.ok()?;
-        let is_reset = size == 0 && self.is_broken(edge).load(Relaxed);
-        (!is_reset).then(|| bytes.into())
+        match from.read_buf(&mut bytes).await {
+            Ok(0) if !self.is_broken(edge).load(Relaxed) => Piece::End,
+            Ok(0) | Err(_) => Piece::Reset,
+            Ok(_) => Piece::Data(bytes.into()),
+        }
     }
 
     /// Writes `piece` to the socket `to`. An error means that the connection is over.
     async fn deliver(&self, edge: Edge, piece: Piece, to: &TcpStream) -> Result<(), Closed> {
-        let mut rest = piece.as_deref().ok_or(Closed::Reset)?;
-        if rest.is_empty() {
-            // If the connection has failed, the other direction reads that.
-            let _ = shutdown(to, Shutdown::Write);
-            if self.is_half_closed.swap(true, Relaxed) {
-                return Err(Closed::InOrder);
+        let bytes = match piece {
+            Piece::Data(bytes) => bytes,
+            Piece::Reset => return Err(Closed::Reset),
+            Piece::End => {
+                // If the connection has failed, the other direction reads that.
+                let _ = shutdown(to, Shutdown::Write);
+                if self.is_half_closed.swap(true, Relaxed) {
+                    return Err(Closed::InOrder);
+                }
+                return Ok(());
             }
-        }
+        };
+        let mut rest: &[u8] = &bytes;
         while !rest.is_empty() {
             let write = || Ok(send(to, rest, SendFlags::NOSIGNAL)?);
             let sent = to.async_io(Interest::WRITABLE, write).await;

@@ -2,6 +2,9 @@
 //!
 //! The address is changed in the caller's memory, and the kernel then executes the call. Taking
 //! over the socket instead would need `pidfd_getfd`, which containers deny.
+//!
+//! A seccomp filter suspends each call. The *seccomp listener* is the file descriptor on which
+//! ordeal receives the call and replies to it.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +36,7 @@ use crate::{
 };
 
 /// What a node has in place of a network namespace. A copy handles the socket calls of each of its
-/// process trees, and of each thread that stands inside it.
+/// process trees, and of each thread that has called [`SubstituteNamespace::enter`].
 #[derive(Clone)]
 pub(super) struct Redirector {
     pub(super) node: Endpoint,
@@ -46,9 +49,11 @@ pub(super) struct Redirector {
     pub(super) engine: Shared,
     /// Returns the other handlers for the system calls of the node.
     pub(super) others: Arc<dyn Fn() -> Vec<Box<dyn Interceptor>> + Send + Sync>,
-    /// The sockets that have been bound or connected, by inode. Each has its answer to
-    /// `getsockname`, unless the kernel gives that. The port 0 stands for the one that the kernel
-    /// has chosen for a UDP socket.
+    /// The sockets that have been bound or connected, by inode, with the answer to `getsockname`:
+    ///
+    /// - `None`: the kernel answers.
+    /// - An address with port 0: that IP address, with the port that the kernel chose (UDP only).
+    /// - Any other address: exactly that address.
     pub(super) sockets: BTreeMap<u64, Option<SocketAddr>>,
 }
 
@@ -57,8 +62,9 @@ const SOCKETS_MAX: usize = 1 << 16;
 
 impl SubstituteNamespace for Redirector {
     fn enter(&self) -> io::Result<()> {
-        match filter(vec![Box::new(self.clone())], true)?.install() {
-            // The thread has inherited the node's listener.
+        let is_required = true;
+        match filter(vec![Box::new(self.clone())], is_required)?.install() {
+            // The thread has inherited the node's seccomp listener.
             Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Ok(()),
             result => result,
         }
@@ -68,7 +74,8 @@ impl SubstituteNamespace for Redirector {
         sys::mark_before_exec(command, self.mark.number());
         let mut interceptors = (self.others)();
         interceptors.push(Box::new(self.clone()));
-        filter(interceptors, true).map(|filter| filter.install_before_exec(command))
+        let is_required = true;
+        filter(interceptors, is_required).map(|filter| filter.install_before_exec(command))
     }
 
     fn mark(&self) -> Mark {
@@ -103,7 +110,10 @@ impl Interceptor for Redirector {
         let conditional = [
             // Argument 5 is the length of the address.
             CallRule::from(libc::SYS_sendto).unless(5, 0),
+            // Argument 2 holds the flags. `HANDOVER` marks the call that sends the seccomp listener
+            // to ordeal, which cannot reply before it has received that.
             CallRule::from(libc::SYS_sendmsg).unless(2, sys::HANDOVER.bits()),
+            // Arguments 1 and 2 are the level and the name of the option.
             CallRule::from(libc::SYS_setsockopt)
                 .only_if(1, libc::IPPROTO_IPV6)
                 .only_if(2, libc::IPV6_V6ONLY),
@@ -116,7 +126,7 @@ impl Interceptor for Redirector {
             .collect()
     }
 
-    fn handle(&mut self, listener: &OwnedFd, call: &Syscall) {
+    fn handle(&mut self, seccomp_listener: &OwnedFd, call: &Syscall) {
         let reply = self.decide(call).unwrap_or_else(|error| {
             // A call that cannot be redirected must not bypass the relay.
             if error.kind() == io::ErrorKind::PermissionDenied {
@@ -133,7 +143,7 @@ impl Interceptor for Redirector {
             lock(&self.engine).expect_socket();
         }
         // The reply fails only if the caller has exited.
-        let _ = sys::reply_to_syscall(listener, call.id, reply);
+        let _ = sys::reply_to_syscall(seccomp_listener, call.id, reply);
     }
 }
 

@@ -1,4 +1,11 @@
 //! The order in which roles start, and the arguments that depend on how a node starts.
+//!
+//! - The *first* node of a group has the lowest number. It gets `first_flags` at every start.
+//! - Every other node is a *joiner*, and gets `joiner_flags` at every start.
+//! - The *founder* creates the group, and also gets `founder_flags`. It is the first node at the
+//!   first start, and the node that `recover` selects after the whole group was down.
+//! - An *added* node has entered the group through a membership change. If its role has a `join`
+//!   command, the node runs that instead of `command`.
 
 use super::super::{Placeholders, SystemError};
 use super::Role;
@@ -9,7 +16,9 @@ impl Placeholders<'_> {
     /// Returns the arguments that replace `{flags}` in the node's command.
     pub(in crate::target::system) fn start_flags(&self, start: &Start) -> Vec<String> {
         let role = self.site.role(self.node);
-        let first_or_joiner_flags: &[String] = if start.joined.is_some() && role.join.is_some() {
+        let runs_join_command = start.joined.is_some() && role.join.is_some();
+        let first_or_joiner_flags: &[String] = if runs_join_command {
+            // That command already says how to join.
             &[]
         } else if self.node == self.site.first_of_group(self.node) {
             &role.first_flags
