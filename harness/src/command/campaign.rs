@@ -164,7 +164,7 @@ impl Request<'_> {
         let resume = self.resume_command(directory, &cases);
         let schedule = Schedule::new(&self.campaign, cases, self.shard, targets);
         let mut state =
-            start::resume_or_archive(directory, current, known, &schedule, &self.campaign)?;
+            start::resume_or_archive(directory, current, &known, &schedule, &self.campaign)?;
         let runner = CampaignRunner::new(directory, &self.campaign, options, &state, started)?;
         runner.announce(&schedule, &resume);
         let result = runner.work(&schedule)?;

@@ -65,7 +65,7 @@ pub(crate) fn record_history(
 ) -> Result<Recording<Event, u64>, StoreError> {
     let set_index = |event: &mut Event, index| event.index = index;
     start(directory, "history.jsonl", set_index, |count, _| {
-        *count += 1
+        *count += 1;
     })
 }
 

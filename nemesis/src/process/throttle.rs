@@ -67,7 +67,7 @@ impl Supervisor {
         let thread = thread::Builder::new()
             .name(format!("slow {}", self.node))
             .spawn(move || {
-                supervisor.run_duty_cycle(&thread_tree, percent, &thread_stop, &thread_stats)
+                supervisor.run_duty_cycle(&thread_tree, percent, &thread_stop, &thread_stats);
             })
             .map_err(|source| self.call("thread creation", source))?;
         process.slowed = true;

@@ -54,7 +54,7 @@ pub(super) fn current_state(
 pub(super) fn resume_or_archive(
     directory: &Path,
     mut current: State,
-    known: KnownByTarget,
+    known: &KnownByTarget,
     schedule: &Schedule<'_>,
     campaign: &Campaign,
 ) -> Result<State, Failure> {
@@ -68,7 +68,7 @@ pub(super) fn resume_or_archive(
             current.started.clone_from(&stored.state.started);
             current.finished.clone_from(&stored.state.finished);
             let journal = directory.join(campaign::JOURNAL);
-            let outcomes = campaign::to_lines(rejudge::outcomes(stored, &known));
+            let outcomes = campaign::to_lines(rejudge::outcomes(stored, known));
             confined::replace(&journal, outcomes).map_err(writing(directory))?;
         } else {
             require_healed(directory)?;
