@@ -33,6 +33,13 @@ pub trait Admin: Send + Sync {
     fn supports(&self, _kind: AdminCommandKind) -> bool {
         true
     }
+
+    /// Restarts `member` if it has exited because it was asked to leave, although the cluster never
+    /// removed it. Returns true if it did so.
+    #[doc(hidden)]
+    fn restart_if_left(&self, _member: Node) -> bool {
+        false
+    }
 }
 
 /// An admin command that was rejected or whose outcome is unknown.

@@ -1,11 +1,12 @@
 //! The fault backend for admin commands. It also starts the nodes that a membership change adds.
 
 use super::nodes::Nodes;
-use super::roster::{Roster, Standing, transitions};
+use super::roster::{Roster, Standing, has_left, transitions};
 use crate::target::parts::{Task, TaskError};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, AdminCommand, AdminCommandKind, AdminError, NodeStatus};
-use ordeal_nemesis::process::Lifecycle;
+use ordeal_nemesis::process::internal::Ending;
+use ordeal_nemesis::process::{Lifecycle, State};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -210,6 +211,19 @@ impl Admin for Administration {
             let order = "report its status".to_owned();
             AdminError::Unclear { node, order, why }
         })
+    }
+
+    fn restart_if_left(&self, member: Node) -> bool {
+        let State::Died(exit) = self.nodes.state(member) else {
+            return false;
+        };
+        if !has_left(self.roster.get(member), Ending::of(&exit)) {
+            return false;
+        }
+        // It is still a voter, so it keeps its data.
+        self.roster
+            .set(member, Some(Standing::Starting(Instant::now())));
+        self.nodes.start(member).is_ok()
     }
 
     fn supports(&self, kind: AdminCommandKind) -> bool {

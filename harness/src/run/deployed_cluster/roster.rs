@@ -7,6 +7,7 @@
 use crate::run::cluster_view::ClusterView;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommand;
+use ordeal_nemesis::process::internal::Ending;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -79,9 +80,21 @@ pub(super) fn transitions(
     }
 }
 
+/// Returns true if a node with this `standing` and `ending` has obeyed a request to leave.
+pub(super) fn has_left(standing: Option<Standing>, ending: Ending) -> bool {
+    standing == Some(Standing::Outside) && matches!(ending, Ending::Code(0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_clean_exit_after_a_removal_is_a_departure() {
+        assert!(has_left(Some(Standing::Outside), Ending::Code(0)));
+        assert!(!has_left(Some(Standing::Outside), Ending::Code(2)));
+        assert!(!has_left(None, Ending::Code(0)));
+    }
 
     #[test]
     fn only_a_removed_node_is_started_empty_when_it_is_wanted() {

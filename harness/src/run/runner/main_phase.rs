@@ -175,7 +175,11 @@ impl Runner<'_> {
         let nodes = &self.deployed.nodes;
         let announce = |node| self.live.announce_revival(node);
         let mut has_restarted = self.cluster.revival.restart_waiting(&**nodes, &announce);
+        let admin = self.deployed.fault_backends().admin;
         for node in Node::first(self.plan.cluster.nodes) {
+            if let Some(admin) = &admin {
+                has_restarted |= admin.restart_if_left(node);
+            }
             let State::Died(exit) = nodes.state(node) else {
                 continue;
             };

@@ -122,7 +122,10 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         let State::Died(exit) = nodes.state(node) else {
             return true;
         };
-        if cluster.revival.is_waiting(node) {
+        let admin = self.context.backends.admin.as_deref();
+        if cluster.revival.is_waiting(node)
+            || admin.is_some_and(|admin| admin.restart_if_left(node))
+        {
             return true;
         }
         let time = cluster.mortality.lock().time_of(&exit);

@@ -215,13 +215,15 @@ impl Injection<'_> {
         let start = Instant::now();
         let is_hopeless =
             || driver.is_overdue(start, driver.timeouts.members) || driver.observer.is_dead();
-        self.change_to(
-            admin,
-            &self.original_members(),
-            may_hide_change,
-            &is_hopeless,
-        )
-        .map_err(|change| format!("failed to restore the original members: {}", change.reason))
+        let original = self.original_members();
+        let restored = self.change_to(admin, &original, may_hide_change, &is_hopeless);
+        let members = restored.map_err(|change| {
+            format!("failed to restore the original members: {}", change.reason)
+        })?;
+        for member in original {
+            admin.restart_if_left(member);
+        }
+        Ok(members)
     }
 
     /// Returns the committed membership as reported by the leader, waiting for any pending change.
