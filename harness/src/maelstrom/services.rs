@@ -6,11 +6,14 @@
 //! - `lww-kv` has several replicas, among which the last write wins.
 //! - `lin-tso` issues increasing timestamps.
 
-use super::translation::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+
+// Two of Maelstrom's error codes.
+pub(super) const KEY_DOES_NOT_EXIST: i64 = 20;
+pub(super) const PRECONDITION_FAILED: i64 = 22;
 
 /// The ids of the services.
 pub(super) const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];

@@ -1,5 +1,6 @@
 //! Translates ordeal's requests into message bodies, and the bodies of replies into outcomes.
 
+use super::services::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 use super::settings::MaelstromWorkload::{
     self, Broadcast, GCounter, GSet, LinKv, PnCounter, TxnListAppend,
 };
@@ -10,8 +11,6 @@ use serde_json::{Value, json};
 
 /// The error codes that promise that an operation has not happened and never will.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
-pub(super) const KEY_DOES_NOT_EXIST: i64 = 20;
-pub(super) const PRECONDITION_FAILED: i64 = 22;
 
 /// Returns the name of the log that `request` accesses.
 fn log_name(request: &Request) -> String {

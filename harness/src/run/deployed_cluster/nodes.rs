@@ -1,7 +1,7 @@
 //! Starts nodes with the command that their situation requires: as founders after an outage, as new
 //! members, or in another version.
 //!
-//! The founder of a group is the node that starts it anew, and that the other members join.
+//! The founder of a group is the node that starts it first, and that the other members join.
 
 use crate::external::concurrently;
 use crate::run::deployment::{Deployment, StepResult, UndoRecorder};
