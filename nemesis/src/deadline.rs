@@ -1,4 +1,4 @@
-//! The one clock for deadlines.
+//! The one clock for deadlines, and the one wait for a cluster to recover.
 //!
 //! Every wait whose timeout counts against a cluster ends at a [`Deadline`]. A busy machine
 //! therefore makes such a wait longer, but does not change its result.
@@ -33,6 +33,26 @@ impl DeadlineClock for RealTime {
     }
 }
 
+/// Something that waits for a cluster: the engine, a schedule or the final probe.
+pub trait Waiter {
+    /// Returns the clock on which its deadlines pass.
+    fn clock(&self) -> &dyn DeadlineClock;
+
+    /// Blocks until the cluster's state may have changed. Returns false if the run is ending.
+    fn pause(&mut self) -> bool;
+}
+
+/// The reason why a wait ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WaitEnd {
+    /// The cluster reached the awaited state.
+    Reached,
+    /// It had all of its time, and did not.
+    Overdue,
+    /// The run ended first, so the wait says nothing about the cluster.
+    Stopped,
+}
+
 /// The end of a wait for the cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct Deadline {
@@ -51,5 +71,75 @@ impl Deadline {
         // The first condition follows from the second, but is cheaper.
         clock.elapsed_since(self.start_ns) >= self.limit
             && clock.worked_since(self.start_ns) >= self.limit
+    }
+
+    /// Waits until `is_reached`. A cluster is overdue only if it has been examined after the
+    /// deadline, so a delay of the waiter never counts against it.
+    pub fn wait<W: Waiter>(
+        self,
+        waiter: &mut W,
+        mut is_reached: impl FnMut(&mut W) -> bool,
+    ) -> WaitEnd {
+        loop {
+            let has_passed = self.has_passed(waiter.clock());
+            if is_reached(waiter) {
+                return WaitEnd::Reached;
+            }
+            if has_passed {
+                return WaitEnd::Overdue;
+            }
+            if !waiter.pause() {
+                return WaitEnd::Stopped;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A machine on which the cluster works for half of the time. Each pause lasts a second.
+    struct BusyMachine {
+        seconds: u64,
+        run_ends_at: u64,
+    }
+
+    impl DeadlineClock for BusyMachine {
+        fn now_ns(&self) -> u64 {
+            self.seconds * 1_000_000_000
+        }
+
+        fn worked_since(&self, start_ns: u64) -> Duration {
+            self.elapsed_since(start_ns) / 2
+        }
+    }
+
+    impl Waiter for BusyMachine {
+        fn clock(&self) -> &dyn DeadlineClock {
+            self
+        }
+
+        fn pause(&mut self) -> bool {
+            self.seconds += 1;
+            self.seconds < self.run_ends_at
+        }
+    }
+
+    #[test]
+    fn wait_lasts_until_the_cluster_has_had_its_time() {
+        for (recovers_at, run_ends_at, expected) in [
+            (10, 60, WaitEnd::Reached),
+            (11, 60, WaitEnd::Overdue),
+            (11, 8, WaitEnd::Stopped),
+        ] {
+            let mut machine = BusyMachine {
+                seconds: 0,
+                run_ends_at,
+            };
+            let deadline = Deadline::new(0, Duration::from_secs(5));
+            let end = deadline.wait(&mut machine, |machine| machine.seconds >= recovers_at);
+            assert_eq!(end, expected);
+        }
     }
 }

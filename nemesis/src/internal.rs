@@ -7,7 +7,7 @@ pub use crate::{
     backend::declared::{CustomStep, DeclaredFaults},
     clock::{ClockUsage, TimeInterface, UntranslatedUse},
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
-    deadline::{Deadline, DeadlineClock},
+    deadline::{Deadline, DeadlineClock, WaitEnd, Waiter},
     disk::{
         crash_points::CrashPoints,
         sink::{Sink, Writer},

@@ -10,6 +10,7 @@ mod every_workload;
 mod first_start;
 mod first_write;
 mod main_phase;
+mod recovery_watch;
 mod roles;
 mod stall;
 mod test_commands;

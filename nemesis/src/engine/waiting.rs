@@ -8,7 +8,7 @@ use super::{
     policy::Tempo,
 };
 use crate::{
-    deadline::Deadline,
+    deadline::{Deadline, DeadlineClock, WaitEnd, Waiter},
     step::{Observation, StepTime, Workload},
 };
 
@@ -18,6 +18,16 @@ const PATIENCE: u32 = 3;
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 /// How long a verified `hold` step waits for operations in flight. Their timeout is much shorter.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(70);
+
+impl Waiter for Engine<'_> {
+    fn clock(&self) -> &dyn DeadlineClock {
+        &*self.cluster
+    }
+
+    fn pause(&mut self) -> bool {
+        self.tick().is_ok()
+    }
+}
 
 impl Engine<'_> {
     /// Returns the time on the harness's clock.
@@ -68,16 +78,13 @@ impl Engine<'_> {
     pub(super) fn until_deadline(
         &mut self,
         limit: Duration,
-        mut is_done: impl FnMut(&mut Self) -> bool,
+        is_done: impl FnMut(&mut Self) -> bool,
     ) -> Flow<bool> {
-        let start_ns = self.now_ns();
-        while !is_done(self) {
-            if self.is_overdue(start_ns, limit) {
-                return Ok(false);
-            }
-            self.tick()?;
+        match Deadline::new(self.now_ns(), limit).wait(self, is_done) {
+            WaitEnd::Reached => Ok(true),
+            WaitEnd::Overdue => Ok(false),
+            WaitEnd::Stopped => Err(Break::Halt(Halt::Stopped)),
         }
-        Ok(true)
     }
 
     /// Waits until `is_done`, for at most `length` of real time.

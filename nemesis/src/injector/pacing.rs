@@ -15,6 +15,7 @@ use std::{
 
 use super::POLL_INTERVAL;
 use crate::{
+    deadline::{DeadlineClock, Waiter},
     fault::{
         DiskFaultKind, FaultKind, ScheduledFault,
         injection::{
@@ -165,6 +166,16 @@ pub(super) struct Pacer<'a> {
     has_elected: bool,
 }
 
+impl Waiter for Pacer<'_> {
+    fn clock(&self) -> &dyn DeadlineClock {
+        self.driver.deadline_clock
+    }
+
+    fn pause(&mut self) -> bool {
+        !self.driver.stop.wait_for(POLL_INTERVAL)
+    }
+}
+
 impl<'a> Pacer<'a> {
     pub(super) fn new(driver: &'a FaultDriver<'a>, pacing: &'a Pacing<'a>) -> Self {
         Self {
@@ -185,32 +196,40 @@ impl<'a> Pacer<'a> {
     /// Waits until `next`, which is due, may start, or until a stop is requested. Returns true if
     /// it had to wait.
     pub(super) fn wait(&mut self, next: &ScheduledFault) -> bool {
-        let awaits_recovery = self.awaits_recovery(next);
-        let is_held_up = || {
-            self.recent.iter().any(|earlier| earlier.holds_up(next))
-                || (awaits_recovery && self.is_recovering())
-        };
-        let has_to_wait = is_held_up();
-        while is_held_up() && !self.driver.stop.wait_for(POLL_INTERVAL) {}
+        let mut has_waited = self.is_held_up(next);
+        while self.is_held_up(next) && self.pause() {}
+        if self.awaits_recovery(next) {
+            has_waited |= self.await_recovery();
+        }
         self.has_elected |= self.recent.iter().any(|earlier| earlier.has_elected());
-        has_to_wait
+        has_waited
     }
 
-    /// Returns true if a fault is still running, or if the cluster has yet to recover from the last
-    /// one and still has time to do so.
-    fn is_recovering(&self) -> bool {
-        let ends = self.recent.iter().map(|fault| fault.end.get());
-        let Some(ends) = ends.collect::<Option<Vec<_>>>() else {
-            return true;
-        };
-        let timeouts = &self.driver.timeouts;
-        let last = ends.into_iter().max_by_key(|end| end.time);
-        last.is_some_and(|last| {
-            let lacks_leader = self.pacing.has_leader && self.lacks_leader();
-            let is_unrecovered = lacks_leader || (self.pacing.writes)() <= last.writes;
-            let timeout = timeouts.leader.max(timeouts.serving);
-            is_unrecovered && !self.driver.is_overdue(last.time, timeout)
+    /// Returns true if an earlier fault keeps `next` from starting.
+    fn is_held_up(&self, next: &ScheduledFault) -> bool {
+        self.recent.iter().any(|earlier| {
+            let is_running = earlier.end.get().is_none();
+            earlier.holds_up(next) || (is_running && self.awaits_recovery(next))
         })
+    }
+
+    /// Gives the cluster its time to recover from the last fault. Returns true if it needed any.
+    fn await_recovery(&mut self) -> bool {
+        let ends = self.recent.iter().filter_map(|fault| fault.end.get());
+        let Some(&last) = ends.max_by_key(|end| end.time) else {
+            return false;
+        };
+        let has_recovered = |pacer: &mut Self| {
+            let lacks_leader = pacer.pacing.has_leader && pacer.lacks_leader();
+            !lacks_leader && (pacer.pacing.writes)() > last.writes
+        };
+        let timeouts = self.driver.timeouts;
+        let deadline = self
+            .driver
+            .deadline(last.time, timeouts.leader.max(timeouts.serving));
+        let has_to_wait = !has_recovered(self) && !deadline.has_passed(self.clock());
+        deadline.wait(self, has_recovered);
+        has_to_wait
     }
 
     /// Returns true if some group has no leader.

@@ -1,5 +1,6 @@
 //! The phases after the last heal: the recovery probe and the final reads.
 
+use super::recovery_watch::RecoveryWatch;
 use super::{Runner, next_probe};
 use crate::checks::member_doubt;
 use crate::evidence::NodeStatus;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 /// The delay before a failed request of the recovery probe is retried.
 const PROBE_RETRY_DELAY: Duration = Duration::from_millis(25);
@@ -109,12 +111,18 @@ impl Runner<'_> {
         let start = clock.real.now().max(last_heal);
         let deadline = Deadline::new(start.0, bound);
         let notice = self.announce_extension(start, bound);
+        let probing = CancellationToken::new();
+        let stalled_groups = spawn_blocking({
+            let watch = RecoveryWatch::new(self);
+            let probing = probing.clone();
+            move || watch.wait(deadline, &probing)
+        });
         self.record.served = tokio::select! {
             biased;
-            served = self.served(deadline) => served?,
+            served = self.served(probing) => served?,
             never = notice => match never {},
         };
-        self.record.stalled_groups = self.stalled_groups(deadline).await;
+        self.record.stalled_groups = stalled_groups.await?;
 
         let real_bound = clock
             .load
@@ -172,20 +180,20 @@ impl Runner<'_> {
         }
     }
 
-    /// Probes every node, and returns the time at which each served the probe.
-    async fn served(&mut self, deadline: Deadline) -> Result<Vec<Option<Time>>, RunError> {
-        let clock = self.load_monitor.clock.clone();
+    /// Probes every node until `probing` ends, and returns the time at which each served the probe.
+    async fn served(&mut self, probing: CancellationToken) -> Result<Vec<Option<Time>>, RunError> {
+        let _ends_probing = probing.clone().drop_guard();
+        let clock = self.setting.clock;
         let workload = self.setting.workload.clone();
         let probes = self.probes.clone();
         self.on_every_node(move |mut session, is_futile| {
-            let clock = clock.clone();
+            let probing = probing.clone();
             let workload = workload.clone();
             let probes = probes.clone();
             async move {
                 let probe = || workload.probes(next_probe(&probes));
-                let should_give_up = || is_futile() || deadline.has_passed(&clock);
-                let served =
-                    probe_until_served(&mut session, probe, clock.real, should_give_up).await;
+                let should_give_up = || is_futile() || probing.is_cancelled();
+                let served = probe_until_served(&mut session, probe, clock, should_give_up).await;
                 (session, served)
             }
         })

@@ -1,14 +1,10 @@
-//! Starts a cluster's roles in their order, and checks that each group works again after the last
-//! heal.
+//! Starts a cluster's roles in their order.
 
 use super::Runner;
-use crate::finding::facts::StalledGroup;
 use crate::run::error::RunError;
 use crate::target::parts::Task;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::backend::Observer as _;
-use ordeal_nemesis::internal::Deadline;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -160,44 +156,6 @@ impl Runner<'_> {
             within: self.setting.parts.target.times().start,
             last,
             logs: self.logs(),
-        }
-    }
-
-    /// Waits until every node responds and every group that reports a leader has one, for at most
-    /// `deadline`. Returns the groups for which that did not happen.
-    ///
-    /// The clients' probes show this for a single group, but a probe reaches only one shard.
-    pub(super) async fn stalled_groups(&self, deadline: Deadline) -> Vec<StalledGroup> {
-        let topology = self.plan.topology();
-        let stalled = |group: &str| {
-            let mut silent = topology.members(Some(group));
-            let leads = |node: &Node| self.cluster.view(*node).is_some_and(|view| view.leads);
-            let lacks_leader = topology.reports_leader(group) && !silent.iter().any(leads);
-            silent.retain(|node| self.cluster.view(*node).is_none());
-            (lacks_leader || !silent.is_empty()).then(|| StalledGroup {
-                group: group.to_owned(),
-                silent,
-                lacks_leader,
-            })
-        };
-        let is_covered_by_probes =
-            topology.roles.len() <= 1 && self.plan.capabilities().has_history;
-        let mut groups = topology.groups();
-        if is_covered_by_probes {
-            groups.clear();
-        }
-        loop {
-            let stalls: Vec<StalledGroup> =
-                groups.iter().filter_map(|group| stalled(group)).collect();
-            groups.retain(|group| stalls.iter().any(|stall| stall.group == *group));
-            let has_died = |node: &Node| self.deployed.nodes.has_died(*node);
-            let is_permanent = |stall: &StalledGroup| stall.silent.iter().any(has_died);
-            let is_late =
-                deadline.has_passed(&self.load_monitor.clock) || self.setting.is_out_of_time()();
-            if stalls.iter().all(is_permanent) || self.cluster.is_dead() || is_late {
-                return stalls;
-            }
-            sleep(POLL_INTERVAL).await;
         }
     }
 }

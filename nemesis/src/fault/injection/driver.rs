@@ -71,8 +71,14 @@ impl FaultDriver<'_> {
 
     /// Returns true if the nodes have had `timeout` since `start`. A busy machine extends it.
     pub(crate) fn is_overdue(&self, start: Instant, timeout: Duration) -> bool {
+        self.deadline(start, timeout)
+            .has_passed(self.deadline_clock)
+    }
+
+    /// Returns the deadline by which the nodes have had `timeout` since `start`.
+    pub(crate) fn deadline(&self, start: Instant, timeout: Duration) -> Deadline {
         let elapsed_ns = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let start_ns = self.deadline_clock.now_ns().saturating_sub(elapsed_ns);
-        Deadline::new(start_ns, timeout).has_passed(self.deadline_clock)
+        Deadline::new(start_ns, timeout)
     }
 }
