@@ -16,6 +16,7 @@ mod datagrams;
 mod engine;
 mod gate;
 mod multicast;
+mod ports;
 mod redirect;
 
 use std::{

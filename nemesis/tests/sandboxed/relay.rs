@@ -38,6 +38,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Unprivileged local_datagram_to_an_unbound_socket_voids_a_partition,
         Unprivileged connected_datagram_socket_shows_the_nodes_address,
         Unprivileged multicast_and_broadcast_fail_with_a_reason,
+        Inside ports_conflict_as_in_a_namespace,
         Inside addresses_of_the_machine_lead_to_the_node_itself,
     ]
 }

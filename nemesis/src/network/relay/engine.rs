@@ -29,6 +29,7 @@ use super::{
     connection::{Closed, Connection},
     datagrams::Datagrams,
     gate::Gate,
+    ports::Ports,
 };
 use crate::{
     network::{
@@ -65,6 +66,7 @@ pub(super) struct Engine {
     /// The routes that have been used or offered, each with its entrance while that is open.
     entrances: BTreeMap<Route, Weak<Gate>>,
     pub(super) datagrams: Datagrams,
+    pub(super) ports: Ports,
     /// The inodes of the sockets by which nodes have connected to themselves.
     pub(super) own_connections: BTreeSet<u64>,
     /// The reason why a node's system call was denied, if one was.
@@ -90,6 +92,7 @@ impl Engine {
                 gates: Vec::new(),
                 entrances: BTreeMap::new(),
                 datagrams: Datagrams::default(),
+                ports: Ports::default(),
                 own_connections: BTreeSet::new(),
                 denial: None,
                 failures: 0,

@@ -9,10 +9,10 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    fs::{self, File},
+    fs::File,
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4},
-    os::{fd::OwnedFd, unix::fs::MetadataExt as _},
+    os::fd::OwnedFd,
     process::Command,
     sync::Arc,
 };
@@ -22,14 +22,12 @@ use super::{
     argument::{Argument, answer},
     engine::Shared,
     multicast::{is_group, join_rules},
+    ports::{Binding, PortOption, SOCKETS_MAX, socket_of, with_port},
 };
 use crate::{
     intercept::{Interceptor, filter},
     mark::Mark,
-    network::{
-        namespace::SubstituteNamespace,
-        sockets::{Protocol, read_table},
-    },
+    network::{namespace::SubstituteNamespace, sockets::Protocol},
     node::{Edge, Endpoint},
     sync::lock,
     sys::{self, CallRule, Syscall, SyscallReply},
@@ -56,9 +54,6 @@ pub(super) struct Redirector {
     /// - Any other address: exactly that address.
     pub(super) sockets: BTreeMap<u64, Option<SocketAddr>>,
 }
-
-/// The number of sockets that are remembered. Nothing announces that one has been closed.
-const SOCKETS_MAX: usize = 1 << 16;
 
 impl SubstituteNamespace for Redirector {
     fn enter(&self) -> io::Result<()> {
@@ -113,15 +108,12 @@ impl Interceptor for Redirector {
             // Argument 2 holds the flags. `HANDOVER` marks the call that sends the seccomp listener
             // to ordeal, which cannot reply before it has received that.
             CallRule::from(libc::SYS_sendmsg).unless(2, sys::HANDOVER.bits()),
-            // Arguments 1 and 2 are the level and the name of the option.
-            CallRule::from(libc::SYS_setsockopt)
-                .only_if(1, libc::IPPROTO_IPV6)
-                .only_if(2, libc::IPV6_V6ONLY),
         ];
         always
             .map(CallRule::from)
             .into_iter()
             .chain(conditional)
+            .chain(PortOption::ALL.map(PortOption::rule))
             .chain(join_rules())
             .collect()
     }
@@ -153,14 +145,7 @@ impl Redirector {
         let [_, second, third, fourth, fifth, sixth] = call.args;
         let int = |argument: u64| argument & u64::from(u32::MAX);
         if call.number == libc::SYS_setsockopt {
-            if join_rules()
-                .iter()
-                .any(|rule| rule.matches(call.number, &call.args))
-            {
-                return Ok(self.deny_group(libc::ENODEV));
-            }
-            // Every address becomes an IPv4 address, which an IPv6-only socket could not use.
-            return Ok(SyscallReply::FakeSuccess);
+            return Ok(self.set_option(call));
         }
         let memory = &call.memory()?;
         let (arguments, flags) = match call.number {
@@ -179,8 +164,8 @@ impl Redirector {
                 let argument = Argument::read(memory, second, third);
                 return match argument.and_then(|argument| Some((argument, socket_of(call)?))) {
                     None => Ok(SyscallReply::Continue),
-                    Some((argument, (_, inode))) if number == libc::SYS_bind => {
-                        self.bind(&argument, inode)
+                    Some((argument, socket)) if number == libc::SYS_bind => {
+                        self.bind(&argument, socket)
                     }
                     Some((argument, (Protocol::Tcp, inode))) => self.connect_tcp(&argument, inode),
                     Some((argument, (Protocol::Udp, inode))) => self.connect_udp(&argument, inode),
@@ -198,6 +183,19 @@ impl Redirector {
             self.send(argument, socket_of(call).map_or(0, |(_, inode)| inode))?;
         }
         Ok(SyscallReply::Continue)
+    }
+
+    fn set_option(&self, call: &Syscall) -> SyscallReply {
+        let Some(option) = PortOption::of(call) else {
+            // The other intercepted options join a group.
+            return self.deny_group(libc::ENODEV);
+        };
+        lock(&self.engine).ports.set_option(option, call);
+        match option {
+            // Every address becomes an IPv4 address, which an IPv6-only socket could not use.
+            PortOption::V6Only => SyscallReply::FakeSuccess,
+            PortOption::ReuseAddress | PortOption::ReusePort => SyscallReply::Continue,
+        }
     }
 
     /// Fails a call that needs multicast or broadcast with `errno`, and records the reason.
@@ -219,6 +217,9 @@ impl Redirector {
             (libc::SYS_listen, Some((Protocol::Tcp, _))) if known.is_none() => {
                 return SyscallReply::Errno(libc::EDESTADDRREQ);
             }
+            (libc::SYS_listen, Some((_, inode))) if lock(&self.engine).ports.is_taken(inode) => {
+                return SyscallReply::Errno(libc::EADDRINUSE);
+            }
             (libc::SYS_getsockname, Some((_, inode))) => known
                 .copied()
                 .flatten()
@@ -238,7 +239,11 @@ impl Redirector {
         self.sockets.insert(inode, local);
     }
 
-    fn bind(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+    fn bind(
+        &mut self,
+        argument: &Argument<'_>,
+        (protocol, inode): (Protocol, u64),
+    ) -> io::Result<SyscallReply> {
         if is_group(argument.address.ip(), &self.broadcasts) {
             return Ok(self.deny_group(libc::EADDRNOTAVAIL));
         }
@@ -248,6 +253,15 @@ impl Redirector {
         else {
             return Ok(SyscallReply::Errno(libc::EADDRNOTAVAIL));
         };
+        let binding = Binding {
+            node: self.node,
+            protocol,
+            requested: argument.address,
+            real: ip,
+        };
+        if !lock(&self.engine).ports.bind(inode, binding) {
+            return Ok(SyscallReply::Errno(libc::EADDRINUSE));
+        }
         // The kernel has yet to choose a port for 0.
         let has_port = argument.address.port() > 0;
         self.remember(inode, has_port.then_some(argument.address));
@@ -363,26 +377,4 @@ impl Redirector {
         drop(engine);
         ip.map_or(Ok(SyscallReply::Continue), |ip| argument.replace(ip))
     }
-}
-
-/// Returns `address`, with the real port of the UDP socket `inode` if it has none.
-fn with_port(address: SocketAddr, inode: u64) -> Option<SocketAddr> {
-    if address.port() != 0 {
-        return Some(address);
-    }
-    let sockets = read_table("udp", None).ok()?;
-    let socket = sockets.iter().find(|socket| socket.inode == inode)?;
-    Some(SocketAddr::new(address.ip(), socket.local.port()))
-}
-
-/// Returns the protocol and the inode of the socket in the first argument of `call`. Any protocol
-/// other than TCP is treated like UDP.
-fn socket_of(call: &Syscall) -> Option<(Protocol, u64)> {
-    let descriptor = call.args[0] & u64::from(u32::MAX);
-    let path = format!("/proc/{}/fd/{descriptor}", call.thread);
-    let mut name = [0; 32];
-    let length = rustix::fs::getxattr(&path, "system.sockprotoname", &mut name).ok()?;
-    let is_tcp = name[..length].windows(3).any(|part| part == b"TCP");
-    let protocol = if is_tcp { Protocol::Tcp } else { Protocol::Udp };
-    Some((protocol, fs::metadata(path).ok()?.ino()))
 }

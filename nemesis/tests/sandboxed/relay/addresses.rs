@@ -1,6 +1,9 @@
 //! The addresses that a node learns from its sockets, and those of the machine.
 
-use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::{
+    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket},
+    os::fd::OwnedFd,
+};
 
 use ordeal_nemesis::{
     Edge,
@@ -10,7 +13,7 @@ use ordeal_nemesis::{
 };
 use rustix::{
     io::Errno,
-    net::{AddressFamily, SocketType},
+    net::{AddressFamily, SocketType, sockopt},
 };
 
 use super::{cut, datagram_sockets, receive, relay, send};
@@ -110,4 +113,55 @@ pub(super) fn multicast_and_broadcast_fail_with_a_reason(mark: Mark) {
         }
     });
     assert!(relay.denial().unwrap().contains("multicast"));
+}
+
+/// Opens a server's socket on `ip`, with the named `option`.
+fn serve(kind: SocketType, ip: &str, option: &str) -> Result<OwnedFd, Errno> {
+    let address = SocketAddr::new(ip.parse().unwrap(), PORT);
+    let family = if address.is_ipv4() {
+        AddressFamily::INET
+    } else {
+        AddressFamily::INET6
+    };
+    let socket = rustix::net::socket(family, kind, None)?;
+    match option {
+        "SO_REUSEADDR" => sockopt::set_socket_reuseaddr(&socket, true)?,
+        "SO_REUSEPORT" => sockopt::set_socket_reuseport(&socket, true)?,
+        "IPV6_V6ONLY" if address.is_ipv6() => sockopt::set_ipv6_v6only(&socket, true)?,
+        _ => {}
+    }
+    rustix::net::bind(&socket, &address)?;
+    if kind == SocketType::STREAM {
+        rustix::net::listen(&socket, 1)?;
+    }
+    Ok(socket)
+}
+
+/// Opens pairs of sockets on one port, and describes the result of each pair.
+fn results_of_sharing_a_port() -> Vec<String> {
+    let ips = ["0.0.0.0", "127.0.0.1", "127.0.0.2", "::"];
+    let mut results = Vec::new();
+    for kind in [SocketType::STREAM, SocketType::DGRAM] {
+        for option in ["", "SO_REUSEADDR", "SO_REUSEPORT", "IPV6_V6ONLY"] {
+            for first in ips {
+                let _holder = serve(kind, first, option).unwrap();
+                for second in ips {
+                    let error = serve(kind, second, option).err();
+                    results.push(format!("{kind:?} {option} {first} {second}: {error:?}"));
+                }
+            }
+        }
+    }
+    results
+}
+
+pub(super) fn ports_conflict_as_in_a_namespace(sandbox: &Sandbox) {
+    let _switch = support::switch(sandbox, 1);
+    let of_linux = results_of_sharing_a_port();
+    let relay = relay(support::mark_in_sandbox());
+    let _of_another_node = in_node(&relay, N2, || serve(SocketType::STREAM, "::", "")).unwrap();
+    let of_relay = in_node(&relay, N1, results_of_sharing_a_port);
+    for (actual, expected) in of_relay.iter().zip(&of_linux) {
+        assert_eq!(actual, expected);
+    }
 }

@@ -1,0 +1,181 @@
+//! Decides whether a node has already taken a port.
+//!
+//! A wildcard address and the addresses that it includes become different loopback addresses, so
+//! the kernel does not see that they conflict.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    os::unix::fs::{FileExt as _, MetadataExt as _},
+};
+
+use crate::{
+    network::sockets::{LISTENING, Protocol, read_table},
+    node::Endpoint,
+    sys::{CallRule, Syscall},
+};
+
+/// The number of sockets that are remembered. Nothing announces that one has been closed.
+pub(super) const SOCKETS_MAX: usize = 1 << 16;
+
+/// A socket option that lets two sockets have the same port.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum PortOption {
+    ReuseAddress,
+    ReusePort,
+    V6Only,
+}
+
+impl PortOption {
+    pub(super) const ALL: [Self; 3] = [Self::ReuseAddress, Self::ReusePort, Self::V6Only];
+
+    /// Returns the option that `call` sets, if any.
+    pub(super) fn of(call: &Syscall) -> Option<Self> {
+        let is_set = |option: &Self| option.rule().matches(call.number, &call.args);
+        Self::ALL.into_iter().find(is_set)
+    }
+
+    /// Returns the rule for the calls that set this option.
+    pub(super) fn rule(self) -> CallRule {
+        let (level, name) = match self {
+            Self::ReuseAddress => (libc::SOL_SOCKET, libc::SO_REUSEADDR),
+            Self::ReusePort => (libc::SOL_SOCKET, libc::SO_REUSEPORT),
+            Self::V6Only => (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY),
+        };
+        CallRule::from(libc::SYS_setsockopt)
+            .only_if(1, level)
+            .only_if(2, name)
+    }
+}
+
+/// A node's request to bind a socket.
+#[derive(Clone, Copy)]
+pub(super) struct Binding {
+    pub(super) node: Endpoint,
+    pub(super) protocol: Protocol,
+    pub(super) requested: SocketAddr,
+    /// The address that the kernel gets instead.
+    pub(super) real: Ipv4Addr,
+}
+
+#[derive(Default)]
+struct Socket {
+    reuses_address: bool,
+    reuses_port: bool,
+    is_v6_only: bool,
+    binding: Option<Binding>,
+}
+
+impl Socket {
+    /// Returns true if the socket is bound to a wildcard address that includes that of `other`.
+    fn includes(&self, other: Binding) -> bool {
+        let is_ipv4 = other.requested.ip().to_canonical().is_ipv4();
+        match self.binding.map(|own| own.requested.ip().to_canonical()) {
+            Some(IpAddr::V4(ip)) => ip.is_unspecified() && is_ipv4,
+            Some(IpAddr::V6(ip)) => ip.is_unspecified() && !(is_ipv4 && self.is_v6_only),
+            None => false,
+        }
+    }
+
+    /// Returns true if `holder` would keep this socket from its port, unknown to the kernel.
+    fn may_conflict_with(&self, holder: &Self) -> bool {
+        let (Some(wanted), Some(held)) = (self.binding, holder.binding) else {
+            return false;
+        };
+        let shares_address =
+            wanted.protocol == Protocol::Udp && self.reuses_address && holder.reuses_address;
+        let is_shared = shares_address || (self.reuses_port && holder.reuses_port);
+        (wanted.node, wanted.protocol) == (held.node, held.protocol)
+            && [0, wanted.requested.port()].contains(&held.requested.port())
+            && wanted.real != held.real
+            && (self.includes(held) || holder.includes(wanted))
+            && !is_shared
+    }
+}
+
+/// The options and addresses of the nodes' sockets, by inode.
+#[derive(Default)]
+pub(super) struct Ports(BTreeMap<u64, Socket>);
+
+impl Ports {
+    fn socket(&mut self, inode: u64) -> &mut Socket {
+        if self.0.len() >= SOCKETS_MAX {
+            self.0.pop_first();
+        }
+        self.0.entry(inode).or_default()
+    }
+
+    /// Records the value that `call` gives to `option`, if it can be read.
+    pub(super) fn set_option(&mut self, option: PortOption, call: &Syscall) {
+        let mut value = [0_u8; 4];
+        let read = call
+            .memory()
+            .and_then(|memory| memory.read_exact_at(&mut value, call.args[3]));
+        let (Ok(()), Some((_, inode))) = (read, socket_of(call)) else {
+            return;
+        };
+        let is_enabled = u32::from_ne_bytes(value) != 0;
+        let socket = self.socket(inode);
+        match option {
+            PortOption::ReuseAddress => socket.reuses_address = is_enabled,
+            PortOption::ReusePort => socket.reuses_port = is_enabled,
+            PortOption::V6Only => socket.is_v6_only = is_enabled,
+        }
+    }
+
+    /// Records the `binding` of the socket `inode`. Returns false if its port is taken.
+    pub(super) fn bind(&mut self, inode: u64, binding: Binding) -> bool {
+        self.socket(inode).binding = Some(binding);
+        !self.is_taken(inode)
+    }
+
+    /// Returns true if another socket has the port of the socket `inode`. The kernel lists a TCP
+    /// socket only once it listens, so `listen` must ask again.
+    pub(super) fn is_taken(&self, inode: u64) -> bool {
+        let Some(socket) = self.0.get(&inode) else {
+            return false;
+        };
+        let Some(wanted) = socket
+            .binding
+            .filter(|binding| binding.requested.port() > 0)
+        else {
+            return false;
+        };
+        let may_conflict = |holder: &Socket| socket.may_conflict_with(holder);
+        // Reading a table takes milliseconds.
+        if !self.0.values().any(may_conflict) {
+            return false;
+        }
+        let open = match wanted.protocol {
+            Protocol::Tcp => read_table("tcp", Some(LISTENING)),
+            Protocol::Udp => read_table("udp", None),
+        };
+        open.unwrap_or_default().iter().any(|row| {
+            row.local.port() == wanted.requested.port()
+                && self.0.get(&row.inode).is_some_and(may_conflict)
+        })
+    }
+}
+
+/// Returns `address`, with the real port of the UDP socket `inode` if it has none.
+pub(super) fn with_port(address: SocketAddr, inode: u64) -> Option<SocketAddr> {
+    if address.port() != 0 {
+        return Some(address);
+    }
+    let sockets = read_table("udp", None).ok()?;
+    let socket = sockets.iter().find(|socket| socket.inode == inode)?;
+    Some(SocketAddr::new(address.ip(), socket.local.port()))
+}
+
+/// Returns the protocol and the inode of the socket in the first argument of `call`. Any protocol
+/// other than TCP is treated like UDP.
+pub(super) fn socket_of(call: &Syscall) -> Option<(Protocol, u64)> {
+    let descriptor = call.args[0] & u64::from(u32::MAX);
+    let path = format!("/proc/{}/fd/{descriptor}", call.thread);
+    let mut name = [0; 32];
+    let length = rustix::fs::getxattr(&path, "system.sockprotoname", &mut name).ok()?;
+    let is_tcp = name[..length].windows(3).any(|part| part == b"TCP");
+    let protocol = if is_tcp { Protocol::Tcp } else { Protocol::Udp };
+    Some((protocol, fs::metadata(path).ok()?.ino()))
+}
