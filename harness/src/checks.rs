@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `checks/list.rs` has every check with its precondition. A check only adds findings, and sees
-//! none of another's. Only `checks/clock_doubt.rs` can make the violations of an axis unknown.
+//! none of another's. Only `checks/doubt.rs` can make the violations of an axis unknown.
 
 mod assertions;
 pub(crate) mod cause;
@@ -15,6 +15,7 @@ mod corrupt_reads;
 mod coverage;
 pub(crate) mod diagnosis;
 mod distinct;
+mod doubt;
 mod episodes;
 mod excuse;
 mod exercised;

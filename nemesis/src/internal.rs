@@ -38,7 +38,10 @@ pub use crate::{
     },
     mark::Mark,
     network::{
-        relay::Relay,
+        relay::{
+            Relay,
+            denial::{Denial, SocketInterface},
+        },
         tap::{Segment, Tap, TapVerdict},
     },
     proof::{

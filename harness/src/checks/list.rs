@@ -3,7 +3,7 @@
 
 use super::coverage;
 use super::survey::{Survey, final_reads};
-use super::{assertions, clock_doubt, page_cache, progress, steps, test_commands};
+use super::{assertions, clock_doubt, doubt, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
@@ -46,6 +46,7 @@ pub(super) const CHECKS: &[Row] = &[
     (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
     (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
     (Progress,    "clock_faults",     always,            Maybe(clock_doubt::finding)),
+    (Progress,    "denied_calls",     always,            Maybe(doubt::denied_calls)),
     (Progress,    "outages",          always,            Maybe(super::episodes::outages)),
     (Progress,    "expectations",     always,            Maybe(steps::expectations)),
     (Progress,    "availability",     is_measured,       Maybe(availability)),
@@ -91,11 +92,7 @@ pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, 
             }
         }
     }
-    let is_in_doubt = match axis {
-        Progress => clock_doubt::covers_progress(survey),
-        Assertions => clock_doubt::covers_assertions(survey),
-        _ => false,
-    };
+    let is_in_doubt = doubt::covers(axis, survey);
     for finding in &mut found {
         if is_in_doubt && finding.validity == Validity::Invalid {
             finding.validity = Validity::Unknown;

@@ -11,7 +11,7 @@ use crate::target::build::Build;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::EpisodeRecord;
-use ordeal_nemesis::internal::{CrashPoint, FaultReport};
+use ordeal_nemesis::internal::{CrashPoint, Denial, FaultReport};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
@@ -113,6 +113,9 @@ pub(crate) struct RunRecord {
     /// Whether sync(2) and syncfs(2) had no effect on the simulated disks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) sync_ignored: bool,
+    /// The socket calls that the relay refused although Linux allows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) denials: Vec<Denial>,
     /// The workloads that the target supports. Older runs did not record them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) declared_workloads: Vec<WorkloadName>,

@@ -35,8 +35,14 @@ pub(crate) use trace::{InvariantClass, TraceOutcome, TraceSummary, TraceViolatio
 
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::internal::{Denial, FaultReport};
 use serde::{Deserialize, Serialize};
+
+/// The result of the `denied_calls` check, which exists only if the relay refused a call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct DeniedCalls {
+    pub(crate) denials: Vec<Denial>,
+}
 
 /// A planned fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

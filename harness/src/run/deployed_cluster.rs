@@ -20,6 +20,7 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, FaultBackends};
 use ordeal_nemesis::clock::Clocks;
 use ordeal_nemesis::disk::Disks;
+use ordeal_nemesis::internal::Denial;
 use ordeal_nemesis::network::Network;
 use ordeal_nemesis::process::{Lifecycle, State};
 use parking_lot::Mutex;
@@ -158,6 +159,11 @@ impl DeployedCluster {
     /// See [`Deployment::irregularity`].
     pub(super) fn irregularity(&self) -> Option<(String, String)> {
         self.deployment.irregularity()
+    }
+
+    /// See [`Deployment::denials`].
+    pub(super) fn denials(&self) -> Vec<Denial> {
+        self.deployment.denials()
     }
 
     /// Returns the unexpected node exits so far.

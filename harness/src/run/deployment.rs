@@ -3,7 +3,7 @@
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::Clocks;
 use ordeal_nemesis::disk::{DiskError, Disks};
-use ordeal_nemesis::internal::CustomStep;
+use ordeal_nemesis::internal::{CustomStep, Denial};
 use ordeal_nemesis::network::Network;
 use ordeal_nemesis::process::{Lifecycle, UnexpectedExit};
 use std::net::Ipv4Addr;
@@ -34,6 +34,11 @@ pub trait Deployment: Send {
     /// when the network drops packets that no fault was meant to drop.
     fn irregularity(&self) -> Option<(String, String)> {
         None
+    }
+
+    /// Returns the socket calls that the network has refused although Linux allows them.
+    fn denials(&self) -> Vec<Denial> {
+        Vec::new()
     }
 
     /// Returns true if the run decides how a node starts: as a founder, as a new member or in

@@ -2,7 +2,7 @@
 
 use crate::leaks::{Machine, processes_with, send};
 use crate::script::{
-    DEADLINE, LIGHT, assert_contains, assert_error, fault_and_heal, script, wait_until,
+    DEADLINE, LIGHT, assert_contains, assert_error, assert_exit, fault_and_heal, script, wait_until,
 };
 use crate::{Finish, Results, has_text, ordeal, prerequisite, stderr, stdout, unshared};
 use nix::sys::signal::Signal;
@@ -13,6 +13,7 @@ use std::process::{Command, Stdio};
 tests! {
     run_falls_back_and_confirms_every_kind_of_fault: Unprivileged(12),
     daemon_dies_with_any_process_of_the_run: Unprivileged(6),
+    denied_multicast_leaves_the_run_undecided: Unprivileged(2),
     needs_of_namespaces_are_reported,
     port_of_another_program_is_never_used,
 }
@@ -129,4 +130,29 @@ fn port_of_another_program_is_never_used() {
     assert_error(&output, 64, &["port 8000"]);
     other.set_nonblocking(true).unwrap();
     assert!(other.accept().is_err());
+}
+
+/// A node that tries to bind a multicast address, and runs on.
+const MULTICASTING: &str = r#"#!/bin/sh
+python3 -c 'from socket import *; socket(type=SOCK_DGRAM).bind(("239.1.1.1", 0))' 2>/dev/null
+exec "$ORDEAL" "$@"
+"#;
+
+fn denied_multicast_leaves_the_run_undecided() {
+    prerequisite::python();
+    let results = Results::new();
+    let node = results.program("node", MULTICASTING);
+    let settings = format!("nodes = 1\nsandbox = 'unprivileged'\nnode_binary = '{node}'\n{LIGHT}");
+    let mut run = results.command(&[&results.plan(&script(&settings, "wait = 'ok 20'"))]);
+    run.env("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
+    let output = run.finish();
+    assert_exit(&output, 2);
+    assert_contains(
+        &crate::transcript(&output),
+        &["multicast", "--sandbox namespaces"],
+    );
+    assert_eq!(
+        results.json("course.json")["denials"][0]["interface"],
+        "multicast"
+    );
 }

@@ -13,6 +13,7 @@ mod address;
 mod argument;
 mod connection;
 mod datagrams;
+pub(crate) mod denial;
 mod engine;
 mod gate;
 mod multicast;
@@ -36,6 +37,7 @@ use tokio::{runtime, sync::oneshot};
 
 use self::{
     address::{BLOCKS, Block, machine_addresses},
+    denial::Denial,
     engine::{Engine, Shared},
     redirect::Redirector,
 };
@@ -127,9 +129,9 @@ impl Relay {
         start().map_err(failed("start"))
     }
 
-    /// Returns the reason why a node's system call was denied, if one was.
-    pub fn denial(&self) -> Option<String> {
-        lock(&self.engine).denial.clone()
+    /// Returns the interfaces that the nodes have tried to use in vain, once for each node.
+    pub fn denials(&self) -> Vec<Denial> {
+        lock(&self.engine).denials.iter().copied().collect()
     }
 
     /// Applies `change` to the fault table, and then the table to the relay's sockets.

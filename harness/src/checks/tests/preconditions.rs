@@ -262,3 +262,18 @@ fn test_commands_replace_the_checks_of_a_history() {
     );
     assert_eq!(findings(rules::stall), around("groups!", "faults"));
 }
+
+#[test]
+fn denied_call_leaves_any_run_undecided() {
+    let denials = json!([{ "node": "n2", "interface": "multicast" }]);
+    let verdict = expect("2 progress.denied_calls?", |run| {
+        run.record().denials = parse(denials.clone());
+    });
+    assert_eq!(verdict.progress.findings[1].details["denials"], denials);
+    let undecided = "2 consistency.*? durability.*? progress.recovery? progress.denied_calls?";
+    expect(undecided, |run| {
+        run.record().denials = parse(denials.clone());
+        run.record().served = vec![None; 3];
+        run.own = Some([(); 2].map(|()| Finding::new("*", Validity::Invalid, &"")));
+    });
+}

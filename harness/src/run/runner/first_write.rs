@@ -3,7 +3,7 @@
 
 use super::{Runner, next_probe};
 use crate::evidence::NodeDeath;
-use crate::finding::facts::NodeOutput;
+use crate::finding::facts::{DeniedCalls, NodeOutput};
 use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
 use ordeal_checker::history::{Outcome, Time};
@@ -59,6 +59,10 @@ impl Runner<'_> {
             let name = self.plan.node_names().of(Node(number));
             last_failure = format!("{write} failed on {name}: {}", error.0);
             sleep(RETRY_DELAY).await;
+        }
+        let denials = self.deployed.denials();
+        if !denials.is_empty() {
+            last_failure = format!("{last_failure}; {}", DeniedCalls { denials });
         }
         let logs = self.logs();
         Err(RunError::NeverServed {

@@ -1,5 +1,6 @@
 //! Deploys a cluster on this machine, in namespaces or on its loopback interface.
 
+use crate::finding::facts::DeniedCalls;
 use crate::plan::Plan;
 use crate::run::backoff;
 use crate::run::deployment::{Backends, Deployment, Fact, addresses};
@@ -14,7 +15,7 @@ use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskError, Disks};
-use ordeal_nemesis::internal::{Mark, create_relay};
+use ordeal_nemesis::internal::{Denial, Mark, Relay, create_relay};
 use ordeal_nemesis::network::{Backend, Network};
 use ordeal_nemesis::process::{NodeCommand, Processes, SpawnOptions, UnexpectedExit};
 use ordeal_nemesis::sandbox::Sandbox;
@@ -99,13 +100,9 @@ impl Site for LocalSite {
             prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
             clocks: clocks.clone(),
         };
+        let exit_relay = relay.clone();
         let on_exit = move |mut exit: UnexpectedExit| {
-            if let Some(denial) = relay.as_ref().and_then(|relay| relay.denial()) {
-                exit.panic = Some(match exit.panic.take() {
-                    Some(panic) => format!("{panic}; earlier, {denial}"),
-                    None => denial,
-                });
-            }
+            mention_denials(&mut exit, exit_relay.as_deref());
             if let Some(full) = disk_full_error(&exit, disk_kind, &directory) {
                 directory.alarm().raise(full);
             }
@@ -117,6 +114,7 @@ impl Site for LocalSite {
             facts: facts(plan, &*network, disk_kind),
             processes: Arc::new(processes),
             network,
+            relay,
             disks,
             clocks,
         }))
@@ -141,6 +139,8 @@ impl Site for LocalSite {
 struct LocalMachines {
     processes: Arc<Processes>,
     network: Arc<dyn Network>,
+    /// The network again, if it has no namespaces.
+    relay: Option<Arc<Relay>>,
     disks: Option<Arc<dyn Disks>>,
     clocks: Option<Arc<VdsoClocks>>,
     facts: Vec<Fact>,
@@ -166,6 +166,13 @@ impl Deployment for LocalMachines {
         Some(("unplanned packet loss".to_owned(), value))
     }
 
+    fn denials(&self) -> Vec<Denial> {
+        self.relay
+            .as_deref()
+            .map(Relay::denials)
+            .unwrap_or_default()
+    }
+
     /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the
     /// simulated disks.
     fn stop(&self) -> Result<(), DiskError> {
@@ -178,6 +185,20 @@ impl Deployment for LocalMachines {
         });
         self.disks.iter().try_for_each(|disks| disks.unload())
     }
+}
+
+/// Adds the denied calls to the message of `exit`. A run that ends during startup has no verdict
+/// that could name them.
+fn mention_denials(exit: &mut UnexpectedExit, relay: Option<&Relay>) {
+    let denials = relay.map(Relay::denials).unwrap_or_default();
+    if denials.is_empty() {
+        return;
+    }
+    let denied = DeniedCalls { denials };
+    exit.panic = Some(match exit.panic.take() {
+        Some(panic) => format!("{panic}; earlier, {denied}"),
+        None => denied.to_string(),
+    });
 }
 
 /// Returns the entries that describe the backends in reports.

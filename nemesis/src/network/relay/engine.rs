@@ -28,6 +28,7 @@ use super::{
     address::Block,
     connection::{Closed, Connection},
     datagrams::Datagrams,
+    denial::{Denial, SocketInterface},
     gate::Gate,
     ports::Ports,
 };
@@ -69,8 +70,7 @@ pub(super) struct Engine {
     pub(super) ports: Ports,
     /// The inodes of the sockets by which nodes have connected to themselves.
     pub(super) own_connections: BTreeSet<u64>,
-    /// The reason why a node's system call was denied, if one was.
-    pub(super) denial: Option<String>,
+    pub(super) denials: BTreeSet<Denial>,
     /// The number of the relay's own system calls that have failed.
     pub(super) failures: u64,
 }
@@ -94,7 +94,7 @@ impl Engine {
                 datagrams: Datagrams::default(),
                 ports: Ports::default(),
                 own_connections: BTreeSet::new(),
-                denial: None,
+                denials: BTreeSet::new(),
                 failures: 0,
             })
         });
@@ -104,6 +104,12 @@ impl Engine {
 
     pub(super) fn shared(&self) -> Shared {
         self.this.upgrade().expect("the caller has a reference")
+    }
+
+    /// Records that `caller` was not allowed to use `interface`.
+    pub(super) fn record_denial(&mut self, caller: Endpoint, interface: SocketInterface) {
+        self.denials
+            .extend(caller.node().map(|node| Denial { node, interface }));
     }
 
     /// Lists the nodes' sockets soon and often, because one is about to be opened.

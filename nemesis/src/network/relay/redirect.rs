@@ -20,6 +20,7 @@ use std::{
 use super::{
     address::{Block, Destination},
     argument::{Argument, answer},
+    denial::SocketInterface::{self, InaccessibleProcess, Multicast, UnboundListen},
     engine::Shared,
     multicast::{is_group, join_rules},
     ports::{Binding, PortOption, SOCKETS_MAX, socket_of, with_port},
@@ -119,23 +120,21 @@ impl Interceptor for Redirector {
     }
 
     fn handle(&mut self, seccomp_listener: &OwnedFd, call: &Syscall) {
-        let reply = self.decide(call).unwrap_or_else(|error| {
-            // A call that cannot be redirected must not bypass the relay.
-            if error.kind() == io::ErrorKind::PermissionDenied {
-                let denial = format!(
-                    "ordeal denied a socket call of {}, because it cannot access the process \
-                     ({error}); without namespaces, a node must keep its user and stay dumpable",
-                    self.node
-                );
-                lock(&self.engine).denial = Some(denial);
-            }
-            SyscallReply::Errno(libc::EPERM)
-        });
+        let decision = self.decide(call);
+        let is_inaccessible =
+            matches!(&decision, Err(error) if error.kind() == io::ErrorKind::PermissionDenied);
+        // A call that cannot be redirected must not bypass the relay.
+        let reply = decision.unwrap_or(SyscallReply::Errno(libc::EPERM));
         if [libc::SYS_bind, libc::SYS_listen].contains(&call.number) {
             lock(&self.engine).expect_socket();
         }
-        // The reply fails only if the caller has exited.
-        let _ = sys::reply_to_syscall(seccomp_listener, call.id, reply);
+        // The lock keeps the caller's exit from being reported before its denial.
+        let engine = is_inaccessible.then(|| lock(&self.engine));
+        // The reply fails only if the caller has exited, which also makes it inaccessible.
+        let is_alive = sys::reply_to_syscall(seccomp_listener, call.id, reply);
+        if is_alive && let Some(mut engine) = engine {
+            engine.record_denial(self.node, InaccessibleProcess);
+        }
     }
 }
 
@@ -178,7 +177,7 @@ impl Redirector {
         }
         for argument in arguments.iter().flatten() {
             if is_group(argument.address.ip(), &self.broadcasts) {
-                return Ok(self.deny_group(libc::ENETUNREACH));
+                return Ok(self.deny(Multicast, libc::ENETUNREACH));
             }
             self.send(argument, socket_of(call).map_or(0, |(_, inode)| inode))?;
         }
@@ -188,7 +187,7 @@ impl Redirector {
     fn set_option(&self, call: &Syscall) -> SyscallReply {
         let Some(option) = PortOption::of(call) else {
             // The other intercepted options join a group.
-            return self.deny_group(libc::ENODEV);
+            return self.deny(Multicast, libc::ENODEV);
         };
         lock(&self.engine).ports.set_option(option, call);
         match option {
@@ -198,13 +197,9 @@ impl Redirector {
         }
     }
 
-    /// Fails a call that needs multicast or broadcast with `errno`, and records the reason.
-    fn deny_group(&self, errno: i32) -> SyscallReply {
-        let denial = format!(
-            "ordeal denied a socket call of {}, because multicast and broadcast need namespaces",
-            self.node
-        );
-        lock(&self.engine).denial = Some(denial);
+    /// Fails a call that needs `interface` with `errno`, and records that.
+    fn deny(&self, interface: SocketInterface, errno: i32) -> SyscallReply {
+        lock(&self.engine).record_denial(self.node, interface);
         SyscallReply::Errno(errno)
     }
 
@@ -215,7 +210,7 @@ impl Redirector {
         let address = match (call.number, socket) {
             // An unbound socket would listen on all interfaces.
             (libc::SYS_listen, Some((Protocol::Tcp, _))) if known.is_none() => {
-                return SyscallReply::Errno(libc::EDESTADDRREQ);
+                return self.deny(UnboundListen, libc::EDESTADDRREQ);
             }
             (libc::SYS_listen, Some((_, inode))) if lock(&self.engine).ports.is_taken(inode) => {
                 return SyscallReply::Errno(libc::EADDRINUSE);
@@ -245,7 +240,7 @@ impl Redirector {
         (protocol, inode): (Protocol, u64),
     ) -> io::Result<SyscallReply> {
         if is_group(argument.address.ip(), &self.broadcasts) {
-            return Ok(self.deny_group(libc::EADDRNOTAVAIL));
+            return Ok(self.deny(Multicast, libc::EADDRNOTAVAIL));
         }
         let Some(ip) = self
             .block
@@ -328,7 +323,7 @@ impl Redirector {
     /// so the socket shows the node's unless it leads to the loopback interface.
     fn connect_udp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         if is_group(argument.address.ip(), &self.broadcasts) {
-            return Ok(self.deny_group(libc::ENETUNREACH));
+            return Ok(self.deny(Multicast, libc::ENETUNREACH));
         }
         let reply = self.send(argument, inode)?;
         let peer = argument.address;

@@ -7,7 +7,7 @@ use std::{
 
 use ordeal_nemesis::{
     Edge,
-    internal::Mark,
+    internal::{Denial, Mark, SocketInterface},
     network::{CLIENT_ADDRESS, Network, NetworkError},
     sandbox::Sandbox,
 };
@@ -112,7 +112,11 @@ pub(super) fn multicast_and_broadcast_fail_with_a_reason(mark: Mark) {
             }
         }
     });
-    assert!(relay.denial().unwrap().contains("multicast"));
+    let denial = Denial {
+        node: N1,
+        interface: SocketInterface::Multicast,
+    };
+    assert_eq!(relay.denials(), [denial]);
 }
 
 /// Opens a server's socket on `ip`, with the named `option`.
