@@ -1,6 +1,7 @@
 //! The sandbox's `/etc/hosts`, which is a file in the run directory.
 
-use nix::mount::{MsFlags, mount};
+use nix::errno::Errno;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::unistd::gethostname;
 use std::path::Path;
 use std::{fs, io};
@@ -16,11 +17,26 @@ pub(crate) fn add_host_names(run_dir: &Path, lines: &str) -> io::Result<()> {
     let is_mounted = path.exists();
     fs::write(&path, [lines.as_bytes(), &fs::read(HOSTS)?].concat())?;
     // A second mount would make the file a mount point, which cannot be removed with its directory.
-    if !is_mounted {
-        let none = None::<&str>;
-        mount(Some(&path), HOSTS, none, MsFlags::MS_BIND, none)?;
+    if !is_mounted && let Err(error) = mount_as_hosts(&path) {
+        fs::remove_file(&path)?;
+        return Err(error);
     }
     Ok(())
+}
+
+fn mount_as_hosts(path: &Path) -> io::Result<()> {
+    let none = None::<&str>;
+    loop {
+        match mount(Some(path), HOSTS, none, MsFlags::MS_BIND, none) {
+            // Nothing can be mounted on the mount of a deleted file, so that one must go.
+            Err(Errno::ENOENT) => umount2(HOSTS, MntFlags::MNT_DETACH).map_err(|errno| {
+                io::Error::other(format!(
+                    "cannot unmount the deleted file behind it ({errno})"
+                ))
+            })?,
+            result => return Ok(result?),
+        }
+    }
 }
 
 /// Maps this machine's name to a loopback address, as Debian does, because its real address does

@@ -36,6 +36,7 @@ mod leaks;
 mod level;
 mod lifecycle;
 mod limit;
+mod machine;
 mod maelstrom;
 mod manual;
 mod mode;
@@ -104,6 +105,7 @@ const MODULES: &[&[runner::Test]] = &[
     level::TESTS,
     lifecycle::TESTS,
     limit::TESTS,
+    machine::TESTS,
     maelstrom::TESTS,
     manual::TESTS,
     mode::TESTS,

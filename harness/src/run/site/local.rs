@@ -1,6 +1,7 @@
 //! Deploys a cluster on this machine, in namespaces or on its loopback interface.
 
 use crate::finding::facts::DeniedCalls;
+use crate::output::console::print_error_line;
 use crate::plan::Plan;
 use crate::run::backoff;
 use crate::run::deployment::{Backends, Deployment, Fact, addresses};
@@ -235,9 +236,14 @@ fn prepare_files(
     prepared.map_err(RunError::Unfit)?;
     if plan.capabilities().needs_host_names {
         name_hosts(setting, addresses).map_err(RunError::Hosts)?;
-    } else if setting.site.has_private_namespaces() {
+    } else if setting.site.has_private_namespaces()
+        && let Err(error) = add_machine_name(setting.directory.path())
+    {
         // Few nodes use the name, so a machine that forbids the mount can still run the others.
-        drop(add_machine_name(setting.directory.path()));
+        print_error_line(format!(
+            "ordeal: warning: cannot add this machine's name to the nodes' /etc/hosts: {error}; \
+             if they use that name, map it to 127.0.1.1 there"
+        ));
     }
     Ok(())
 }
