@@ -21,6 +21,7 @@ mod interrupt;
 mod limit;
 mod runner;
 mod setting;
+mod shared_memory;
 
 // The cluster and its monitors.
 mod audit;

@@ -2,9 +2,12 @@
 
 use crate::script::{LIGHT, assert_contains, script};
 use crate::{Finish, Results, prerequisite, unshared};
+use std::fs;
+use tempfile::TempDir;
 
 tests! {
     host_name_is_mapped_over_a_deleted_hosts_file: Cluster(2),
+    shared_memory_ends_with_a_run_that_is_stored_there: Cluster(2),
 }
 
 /// Writes a short plan whose only node first runs the shell command `probe`. Returns its path.
@@ -32,4 +35,18 @@ fn host_name_is_mapped_over_a_deleted_hosts_file() {
         &results.read("nodes/n1/log.txt"),
         &["127.0.1.1 box\n192.0.2.1 box"],
     );
+}
+
+fn shared_memory_ends_with_a_run_that_is_stored_there() {
+    // The node's program is elsewhere, because `/dev/shm` may be mounted with `noexec`.
+    let inputs = Results::new();
+    let results = Results(TempDir::new_in("/dev/shm").unwrap());
+    let temporary = TempDir::new_in("/dev/shm").unwrap();
+    let left = format!("{}-left", results.path().display());
+    let probe = format!("case $PWD in */n1) touch {left} && touch $TMPDIR/kept; esac");
+    let mut run = results.command(&[&plan_with(&inputs, &probe)]);
+    run.env("TMPDIR", temporary.path()).exits(0);
+    assert!(fs::remove_file(&left).is_err(), "{left} outlived the run");
+    assert!(temporary.path().join("kept").exists());
+    assert!(results.latest("verdict.json").exists());
 }

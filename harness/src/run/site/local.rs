@@ -11,6 +11,7 @@ use crate::run::guard::disk_full_error;
 use crate::run::load_monitor::{CpuMeter, meter_of};
 use crate::run::reboot::machines;
 use crate::run::setting::{RunSetting, Site, Watchers};
+use crate::run::shared_memory::{SharedMemory, needed_entries};
 use crate::store::{add_host_names, add_machine_name};
 use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
 use ordeal_nemesis::Node;
@@ -87,7 +88,9 @@ impl Site for LocalSite {
         let addresses = addresses(&*network);
         prepare_files(plan, setting, &addresses)?;
         let mut commands = commands(plan, setting, &addresses)?;
+        let mut shared_memory = None;
         if let Isolation::Namespaces(sandbox, _) = &self.isolation {
+            shared_memory = own_shared_memory(plan, &commands);
             let create = |kind: DiskKind| kind.create(plan, sandbox, &directory, clocks.clone());
             (disks, prepare) = disk_kind.map(create).transpose()?.unzip();
         } else {
@@ -118,6 +121,7 @@ impl Site for LocalSite {
             relay,
             disks,
             clocks,
+            _shared_memory: shared_memory,
         }))
     }
 
@@ -145,6 +149,8 @@ struct LocalMachines {
     disks: Option<Arc<dyn Disks>>,
     clocks: Option<Arc<VdsoClocks>>,
     facts: Vec<Fact>,
+    /// The last field, so that it is dropped after the backends.
+    _shared_memory: Option<SharedMemory>,
 }
 
 impl Deployment for LocalMachines {
@@ -246,6 +252,17 @@ fn prepare_files(
         ));
     }
     Ok(())
+}
+
+/// Gives the run its own `/dev/shm`, or warns that it cannot.
+fn own_shared_memory(plan: &Plan, commands: &BTreeMap<Node, NodeCommand>) -> Option<SharedMemory> {
+    SharedMemory::mount(&needed_entries(plan, commands)).unwrap_or_else(|error| {
+        print_error_line(format!(
+            "ordeal: warning: cannot give the run its own /dev/shm: {error}; remove the files \
+             that the nodes leave there"
+        ));
+        None
+    })
 }
 
 /// Adds the nodes' names to `/etc/hosts`, within the sandbox's mount namespace only.

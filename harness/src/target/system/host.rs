@@ -77,19 +77,7 @@ impl Host {
             mounts.extend(open_path(path).ok().map(|source| (source, path.as_path())));
         }
         for (source, target) in mounts {
-            if source.metadata()?.is_dir() {
-                fs::create_dir_all(target)?;
-            } else if !target.exists() {
-                File::create(target)?;
-            }
-            let source = format!("/proc/self/fd/{}", source.as_raw_fd());
-            mount(
-                Some(source.as_str()),
-                target,
-                none,
-                MsFlags::MS_BIND | MsFlags::MS_REC,
-                none,
-            )?;
+            bind_opened(&source, target)?;
         }
         Ok(())
     }
@@ -112,7 +100,27 @@ fn mount_shared_memory(home: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn open_path(path: &Path) -> io::Result<File> {
+/// Mounts `source`, whose path may be hidden by now, on `target`. Creates that if it is missing.
+pub(crate) fn bind_opened(source: &File, target: &Path) -> io::Result<()> {
+    let none = None::<&str>;
+    if source.metadata()?.is_dir() {
+        fs::create_dir_all(target)?;
+    } else if !target.exists() {
+        File::create(target)?;
+    }
+    let source = format!("/proc/self/fd/{}", source.as_raw_fd());
+    mount(
+        Some(source.as_str()),
+        target,
+        none,
+        MsFlags::MS_BIND | MsFlags::MS_REC,
+        none,
+    )?;
+    Ok(())
+}
+
+/// Opens `path` as the source for [`bind_opened`].
+pub(crate) fn open_path(path: &Path) -> io::Result<File> {
     File::options()
         .read(true)
         .custom_flags(nix::libc::O_PATH)
