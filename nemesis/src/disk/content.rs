@@ -43,6 +43,11 @@ impl Content {
         self.pages.contains_key(&page)
     }
 
+    /// Returns the number of the first stored page that is at least `page`.
+    pub(super) fn first_page_from(&self, page: u64) -> Option<u64> {
+        self.pages.range(page..).next().map(|(number, _)| *number)
+    }
+
     /// Reads `length` bytes at offset `at`, or fewer at the end of the file.
     pub(super) fn read(&self, at: u64, length: usize) -> Vec<u8> {
         let available = usize::try_from(self.len.saturating_sub(at)).unwrap_or(usize::MAX);

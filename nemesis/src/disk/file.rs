@@ -21,6 +21,7 @@ use super::{
     change::{FileChange, Moment, Pending},
     content::Content,
     page_store::{PAGE, PageStore},
+    ranges::Ranges,
     survival::apply_survivors,
 };
 
@@ -40,6 +41,8 @@ pub(super) struct File {
     volatile_bytes: u64,
     /// The pages that a failed fsync marked clean without writing them.
     unwritten: BTreeSet<u64>,
+    /// The numbers of the pages that the kernel has read, and may therefore have mapped.
+    cached: Ranges,
     failed_syncs: u64,
     /// Whether the file was created, or the journal has persisted its changes, since its last sync.
     /// ext4 may not have committed that yet, in which case an fdatasync commits the journal.
@@ -59,6 +62,7 @@ impl File {
             pending_bytes: 0,
             volatile_bytes: 0,
             unwritten: BTreeSet::new(),
+            cached: Ranges::default(),
             failed_syncs: 0,
             may_need_commit: true,
             was_emptied: false,
@@ -67,6 +71,35 @@ impl File {
 
     pub(super) fn current(&self) -> &Content {
         &self.current
+    }
+
+    /// Records that the kernel has read `bytes`.
+    pub(super) fn mark_cached(&mut self, bytes: Range<u64>) {
+        self.cached.insert(pages(bytes));
+    }
+
+    /// Returns the first offset from `at` that has data. As on ext4, a reservation is a hole.
+    ///
+    /// A store into mapped memory arrives only with its writeback. If the file `may_be_mapped`,
+    /// cached pages therefore count as data, because a copy that skips holes would lose them.
+    pub(super) fn next_data(&self, at: u64, may_be_mapped: bool) -> Option<u64> {
+        let page = at / PAGE as u64;
+        let stored = self.current.first_page_from(page);
+        let cached = self.cached.first_from(page).filter(|_| may_be_mapped);
+        let first = stored.into_iter().chain(cached).min()?;
+        let offset = at.max(first * PAGE as u64);
+        (offset < self.current.len()).then_some(offset)
+    }
+
+    /// Returns the first offset from `at` that has no [data](Self::next_data), which may be the end
+    /// of the file. Returns `None` unless `at` is within the file.
+    pub(super) fn next_hole(&self, at: u64, may_be_mapped: bool) -> Option<u64> {
+        let mut offset = at;
+        while self.next_data(offset, may_be_mapped) == Some(offset) {
+            offset = (offset + 1).next_multiple_of(PAGE as u64);
+        }
+        let len = self.current.len();
+        (at < len).then_some(offset.min(len))
     }
 
     /// Performs a lying write, which is visible to reads but never becomes durable.
@@ -89,6 +122,14 @@ impl File {
             self.queue(moment, FileChange::Write { at, bytes });
         }
         self.allocation.change(&change, self.current.len());
+        // The kernel drops the whole pages that are truncated or punched out.
+        let dropped = match &change {
+            FileChange::Resize(len) => *len..u64::MAX,
+            FileChange::Zero(range) => range.clone(),
+            FileChange::Write { .. } | FileChange::Submit => 0..0,
+        };
+        self.cached
+            .remove(&(dropped.start.div_ceil(PAGE as u64)..dropped.end / PAGE as u64));
         change.apply(&mut self.current);
         self.queue(moment, change);
     }
@@ -176,6 +217,7 @@ impl File {
         end: Moment,
         rng: &mut ChaCha8Rng,
     ) -> Option<u64> {
+        self.cached = Ranges::default();
         let is_clean = self.pending.is_empty() && self.unwritten.is_empty();
         if is_clean && self.volatile_bytes == 0 {
             return None;
@@ -263,6 +305,19 @@ mod tests {
         write(&mut file, 2, b"lost");
         file.change(2, FileChange::Resize(100));
         assert_eq!(lose(&file, Keep::Nothing, 0), (b"kept".to_vec(), Some(4)));
+    }
+
+    #[test]
+    fn cached_hole_is_data_while_it_may_be_mapped() {
+        let page = PAGE as u64;
+        let mut file = synced(b"");
+        file.change(2, FileChange::Resize(3 * page));
+        file.mark_cached(page..2 * page);
+        assert_eq!(file.next_data(0, false), None);
+        assert_eq!(file.next_data(0, true), Some(page));
+        assert_eq!(file.next_hole(page, true), Some(2 * page));
+        file.change(3, FileChange::Zero(0..2 * page));
+        assert_eq!(file.next_data(0, true), None);
     }
 
     #[test]

@@ -23,7 +23,7 @@ use std::{
 
 use fuser::{
     FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, Owner, RenameFlags,
-    ReplyCreate, ReplyEmpty, Request,
+    ReplyCreate, ReplyDirectory, ReplyEmpty, Request,
 };
 use nix::errno::Errno;
 
@@ -64,6 +64,8 @@ fn lock_if_powered(
 struct Handles {
     /// For each open file, the number of its failed fsyncs that the descriptor knows about.
     files: BTreeMap<u64, u64>,
+    /// The inode of each file that is open with `O_RDWR`, as a writable shared mapping requires.
+    mappable: BTreeMap<u64, u64>,
     /// Snapshots of open directories, which keep a listing consistent under concurrent changes.
     listings: BTreeMap<u64, Vec<(u64, FileType, OsString)>>,
     next: u64,
@@ -179,6 +181,27 @@ impl FuseServer {
         Ok(())
     }
 
+    /// Replies with the entries of the directory `number` that follow the first `from`.
+    fn reply_listing(&self, number: u64, handle: FileHandle, from: u64, mut reply: ReplyDirectory) {
+        // After rewinddir(3), a listing shows the current entries.
+        let is_stale = from == 0 || !lock(&self.handles).listings.contains_key(&handle.0);
+        if is_stale && let Err(errno) = self.list(number, handle) {
+            return reply.error(fuse_errno(errno));
+        }
+        let handles = lock(&self.handles);
+        let listing = handles
+            .listings
+            .get(&handle.0)
+            .map_or(&[][..], Vec::as_slice);
+        let rest = (1_u64..).zip(listing).filter(|(next, _)| *next > from);
+        for (next, (number, kind, name)) in rest {
+            if reply.add(INodeNo(*number), next, *kind, name) {
+                break;
+            }
+        }
+        reply.ok();
+    }
+
     fn open_directory(&self, number: u64) -> Result<FileHandle, Errno> {
         self.state()?.volume.directory(number)?;
         let mut handles = lock(&self.handles);
@@ -186,19 +209,30 @@ impl FuseServer {
         Ok(FileHandle(handles.next))
     }
 
-    fn open_file(&self, number: u64) -> Result<FileHandle, Errno> {
+    fn open_file(&self, number: u64, flags: i32) -> Result<FileHandle, Errno> {
         let failed_syncs = self.state()?.volume.file(number)?.failed_syncs();
         self.state()?.volume.open(number);
         let mut handles = lock(&self.handles);
         handles.next += 1;
         let handle = handles.next;
         handles.files.insert(handle, failed_syncs);
+        if flags & libc::O_ACCMODE == libc::O_RDWR {
+            handles.mappable.insert(handle, number);
+        }
         Ok(FileHandle(handle))
     }
 
+    fn close_file(&self, number: u64, handle: FileHandle) -> Result<(), Errno> {
+        let mut handles = lock(&self.handles);
+        handles.files.remove(&handle.0);
+        handles.mappable.remove(&handle.0);
+        drop(handles);
+        self.state().map(|mut state| state.volume.close(number))
+    }
+
     /// Opens the file that was just `created`, and replies with it.
-    fn reply_created(&self, created: Result<FileAttr, Errno>, reply: ReplyCreate) {
-        let opened = created.and_then(|file| Ok((file, self.open_file(file.ino.0)?)));
+    fn reply_created(&self, created: Result<FileAttr, Errno>, flags: i32, reply: ReplyCreate) {
+        let opened = created.and_then(|file| Ok((file, self.open_file(file.ino.0, flags)?)));
         match opened {
             Ok((file, handle)) => {
                 let flags = FopenFlags::FOPEN_KEEP_CACHE;

@@ -34,6 +34,14 @@ impl Ranges {
         }
     }
 
+    /// Returns the lowest offset in the set that is at least `at`.
+    pub(super) fn first_from(&self, at: u64) -> Option<u64> {
+        match self.ends.range(..=at).next_back() {
+            Some((_, end)) if *end > at => Some(at),
+            _ => self.ends.range(at..).next().map(|(start, _)| *start),
+        }
+    }
+
     /// Returns the parts of `range` that are not in the set, in ascending order.
     pub(super) fn gaps(&self, range: &Range<u64>) -> Vec<Range<u64>> {
         let mut gaps = Vec::new();

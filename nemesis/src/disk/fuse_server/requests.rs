@@ -5,8 +5,8 @@ use std::{ffi::OsStr, io, path::Path, time::SystemTime};
 use fuser::{
     BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, KernelConfig,
     LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow,
-    WriteFlags,
+    ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
+    TimeOrNow, WriteFlags,
 };
 use nix::errno::Errno;
 
@@ -188,13 +188,13 @@ impl Filesystem for FuseServer {
         name: &OsStr,
         mode: u32,
         _umask: u32,
-        _flags: i32,
+        flags: i32,
         _: bool,
         owner: Owner,
         reply: ReplyCreate,
     ) {
         let result = self.make(request, parent, name, NewInode::File, owner, mode);
-        self.reply_created(result, reply);
+        self.reply_created(result, flags, reply);
     }
 
     fn tmpfile(
@@ -203,7 +203,7 @@ impl Filesystem for FuseServer {
         _: INodeNo,
         mode: u32,
         _umask: u32,
-        _flags: i32,
+        flags: i32,
         _: bool,
         owner: Owner,
         reply: ReplyCreate,
@@ -215,11 +215,11 @@ impl Filesystem for FuseServer {
         };
         // The kernel expects one link, which it then removes.
         let created = self.enter(make).map(|file| FileAttr { nlink: 1, ..file });
-        self.reply_created(created, reply);
+        self.reply_created(created, flags, reply);
     }
 
-    fn open(&self, _: &Request, number: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        match self.open_file(number.0) {
+    fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        match self.open_file(number.0, flags.0) {
             Ok(handle) => reply.opened(handle, FopenFlags::FOPEN_KEEP_CACHE),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -235,9 +235,7 @@ impl Filesystem for FuseServer {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        lock(&self.handles).files.remove(&handle.0);
-        let closed = self.state().map(|mut state| state.volume.close(number.0));
-        reply_empty(closed, reply);
+        reply_empty(self.close_file(number.0, handle), reply);
     }
 
     fn read(
@@ -321,25 +319,9 @@ impl Filesystem for FuseServer {
         number: INodeNo,
         handle: FileHandle,
         from: u64,
-        mut reply: ReplyDirectory,
+        reply: ReplyDirectory,
     ) {
-        // After rewinddir(3), a listing shows the current entries.
-        let is_stale = from == 0 || !lock(&self.handles).listings.contains_key(&handle.0);
-        if is_stale && let Err(errno) = self.list(number.0, handle) {
-            return reply.error(fuse_errno(errno));
-        }
-        let handles = lock(&self.handles);
-        let listing = handles
-            .listings
-            .get(&handle.0)
-            .map_or(&[][..], Vec::as_slice);
-        let rest = (1_u64..).zip(listing).filter(|(next, _)| *next > from);
-        for (next, (number, kind, name)) in rest {
-            if reply.add(INodeNo(*number), next, *kind, name) {
-                break;
-            }
-        }
-        reply.ok();
+        self.reply_listing(number.0, handle, from, reply);
     }
 
     fn releasedir(
@@ -352,6 +334,21 @@ impl Filesystem for FuseServer {
     ) {
         lock(&self.handles).listings.remove(&handle.0);
         reply.ok();
+    }
+
+    fn lseek(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        at: i64,
+        whence: i32,
+        reply: ReplyLseek,
+    ) {
+        match self.seek(number.0, at, whence) {
+            Ok(offset) => reply.offset(offset),
+            Err(errno) => reply.error(fuse_errno(errno)),
+        }
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {

@@ -3,7 +3,7 @@
 use fuser::OpenFlags;
 use nix::errno::Errno;
 
-use super::FuseServer;
+use super::{FuseServer, lock};
 use crate::disk::{DiskFaultKind, change::FileChange};
 
 /// The alignment that `O_DIRECT` requires of offsets and lengths.
@@ -71,11 +71,32 @@ impl FuseServer {
         let flipped_bit = state.read()?;
         let size = usize::try_from(size).expect("32 bits fit");
         let mut bytes = state.volume.file(number)?.current().read(at, size);
+        state
+            .volume
+            .file_mut(number)?
+            .mark_cached(at..at + bytes.len() as u64);
         let bits = bytes.len() as u64 * 8;
         if let Some(bit) = flipped_bit.and_then(|flipped_bit| flipped_bit.checked_rem(bits)) {
             bytes[usize::try_from(bit / 8).expect("a read is small")] ^= 1 << (bit % 8);
         }
         Ok(bytes)
+    }
+
+    /// Finds the next data or hole. The kernel handles the other values of `whence` itself.
+    pub(super) fn seek(&self, number: u64, at: i64, whence: i32) -> Result<i64, Errno> {
+        let may_be_mapped = lock(&self.handles)
+            .mappable
+            .values()
+            .any(|inode| *inode == number);
+        let state = self.state()?;
+        let file = state.volume.file(number)?;
+        let at = u64::try_from(at).map_err(|_| Errno::ENXIO)?;
+        let found = match whence {
+            libc::SEEK_DATA => file.next_data(at, may_be_mapped),
+            libc::SEEK_HOLE => file.next_hole(at, may_be_mapped),
+            _ => return Err(Errno::EINVAL),
+        };
+        found.map(u64::cast_signed).ok_or(Errno::ENXIO)
     }
 
     /// Writes `bytes` to file `number` at offset `at`. Returns the number of bytes written: a write

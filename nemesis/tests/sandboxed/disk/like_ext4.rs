@@ -15,7 +15,7 @@ use ordeal_nemesis::{
     process::SpawnOptions,
     sandbox::Sandbox,
 };
-use rustix::fs::{Dir, FallocateFlags, fallocate, statvfs};
+use rustix::fs::{Dir, FallocateFlags, SeekFrom, fallocate, seek, statvfs};
 
 use super::{N1, errno, fixture};
 use crate::support::{self, case, eventually, single::Single};
@@ -95,6 +95,30 @@ fn assert_rare_calls(root: &Path) {
     assert_eq!(file.metadata().unwrap().nlink(), 0);
 }
 
+fn assert_holes(root: &Path) {
+    const PAGE: u64 = 4096;
+    let file = File::create(root.join("holes")).unwrap();
+    file.write_all_at(&MEBIBYTE[..3 * 4096], PAGE).unwrap();
+    let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    fallocate(&file, punch, 2 * PAGE, PAGE).unwrap();
+    fallocate(&file, FallocateFlags::empty(), 16 * PAGE, PAGE).unwrap();
+    file.write_all_at(b"end", MIB).unwrap();
+    let none = Err(rustix::io::Errno::NXIO);
+    for (at, data, hole) in [
+        (0, Ok(PAGE), Ok(0)),
+        (PAGE + 1, Ok(PAGE + 1), Ok(2 * PAGE)),
+        (2 * PAGE, Ok(3 * PAGE), Ok(2 * PAGE)),
+        (4 * PAGE, Ok(MIB), Ok(4 * PAGE)),
+        (MIB, Ok(MIB), Ok(MIB + 3)),
+        (MIB + 3, none, none),
+    ] {
+        assert_eq!(seek(&file, SeekFrom::Data(at)), data, "data from {at}");
+        assert_eq!(seek(&file, SeekFrom::Hole(at)), hole, "hole from {at}");
+    }
+    file.set_len(2 * MIB).unwrap();
+    assert_eq!(seek(&file, SeekFrom::Data(MIB + PAGE)), none);
+}
+
 pub(crate) fn ext4_gives_the_expected_results(sandbox: &Sandbox) {
     let directory = tempfile::tempdir().unwrap();
     let (root, paths) = (directory.path(), [(N1, directory.path().to_owned())]);
@@ -103,6 +127,7 @@ pub(crate) fn ext4_gives_the_expected_results(sandbox: &Sandbox) {
         mounted => mounted.unwrap(),
     };
     assert_rare_calls(root);
+    assert_holes(root);
     assert_full_disk(root, || {
         let filler = File::create(root.join("filler")).unwrap();
         // The blocks of the truncated file become free only with the next commit.
@@ -119,6 +144,7 @@ pub(crate) fn ext4_gives_the_expected_results(sandbox: &Sandbox) {
 pub(crate) fn simulated_disk_fills_like_ext4(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     assert_rare_calls(&fixture.path);
+    assert_holes(&fixture.path);
     assert_full_disk(&fixture.path, || {
         fixture.disks.install(N1, DiskFaultKind::Full).unwrap();
     });
