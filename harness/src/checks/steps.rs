@@ -26,6 +26,10 @@ fn failed_steps(steps: &[StepEvent], status: StepStatus) -> Vec<FailedStep> {
     failed.collect()
 }
 
+fn has_run(event: &StepEvent) -> bool {
+    matches!(event.what, StepStatus::Met | StepStatus::Failed)
+}
+
 fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
     steps.iter().map(|step| Anomaly::new(kind, step)).collect()
 }
@@ -35,8 +39,7 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
     let planned = evidence.plan.faults.steps().len();
     let steps = &evidence.steps;
     let interrupted = evidence.record.interrupted.is_some();
-    let has_run = |event: &&StepEvent| matches!(event.what, StepStatus::Met | StepStatus::Failed);
-    let completed = steps.iter().filter(has_run).count();
+    let completed = steps.iter().filter(|event| has_run(event)).count();
     let missed = failed_steps(steps, StepStatus::Missed);
     let (validity, outcome) = match missed.first().cloned() {
         None if completed == planned => (Validity::Valid, ScenarioOutcome::Completed),
@@ -63,16 +66,13 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let step = |number: usize| evidence.plan.faults.all_steps().nth(number.checked_sub(1)?);
     let is_expectation = |step: &Step| matches!(step, Step::Expect { .. });
-    let planned = evidence
-        .plan
-        .faults
-        .all_steps()
-        .filter(|step| is_expectation(step));
-    // Episodes that fill a set time evaluate their steps repeatedly.
-    let evaluated = evidence.steps.iter().filter(|event| {
-        event.what == StepStatus::Begun && step(event.step).is_some_and(is_expectation)
-    });
-    let expected = planned.count().max(evaluated.count());
+    let is_planned = evidence.plan.faults.all_steps().any(is_expectation);
+    // A run may end before a step, and episodes that fill a set time repeat theirs.
+    let evaluated = evidence
+        .steps
+        .iter()
+        .filter(|event| has_run(event) && step(event.step).is_some_and(is_expectation));
+    let expected = evaluated.count();
     let failed = failed_steps(&evidence.steps, StepStatus::Failed);
     let forbids_success = |failed: &FailedStep| match step(failed.step) {
         Some(Step::Expect { that, .. }) => matches!(that, Condition::NoOk(_)),
@@ -102,7 +102,7 @@ pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Find
     let mut finding = Check::Expectations.finding(validity, &facts);
     finding.anomalies = anomalies("expectation_failed", &failed);
     finding.statistics = [("expected".into(), expected.into())].into();
-    (expected > 0).then_some(finding)
+    is_planned.then_some(finding)
 }
 
 /// Returns the overload during the whole main phase, or else during the `failed` step.

@@ -277,3 +277,16 @@ fn denied_call_leaves_any_run_undecided() {
         run.own = Some([(); 2].map(|()| Finding::new("*", Validity::Invalid, &"")));
     });
 }
+
+#[test]
+fn only_evaluated_expectations_are_counted() {
+    for (status, count) in [("met", 1), ("failed", 1), ("begun", 0), ("missed", 0)] {
+        let mut run = Run::clean();
+        run.expect(status);
+        let verdict = run.verdict();
+        assert_eq!(
+            verdict.progress.findings[1].details["expected"], count,
+            "{status}"
+        );
+    }
+}

@@ -202,7 +202,7 @@ pub(crate) struct ProbeCutShort {}
 /// The result of the `expectations` check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Expectations {
-    /// The number of `expect` steps in the scenario.
+    /// The number of times that an `expect` step was evaluated.
     pub(crate) expected: usize,
     pub(crate) failed: usize,
     /// The first expectation that failed.
