@@ -53,7 +53,30 @@ impl DeadlineClock for LoadAwareClock {
 
     fn worked_since(&self, start_ns: u64) -> Duration {
         let now = self.real.now();
-        let end = self.timer_due.lock().map_or(now, |due| due.min(now));
-        self.load.lock().worked(Time(start_ns), end)
+        let timer_due = *self.timer_due.lock();
+        worked(&self.load.lock(), Time(start_ns), now, timer_due)
+    }
+}
+
+/// Returns the working time from `start` to `now`. None passes while the timer is overdue.
+fn worked(load: &MachineLoad, start: Time, now: Time, timer_due: Option<Time>) -> Duration {
+    load.worked(start, timer_due.map_or(now, |due| due.min(now)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::MS;
+
+    #[test]
+    fn suspension_counts_toward_no_deadline_before_it_is_recorded() {
+        let load = MachineLoad::default();
+        let due = Some(Time(1500 * MS));
+        for (now_ms, timer_due, worked_ms) in
+            [(1250, due, 250), (9000, due, 500), (9000, None, 8000)]
+        {
+            let actual = worked(&load, Time(1000 * MS), Time(now_ms * MS), timer_due);
+            assert_eq!(actual, Duration::from_millis(worked_ms));
+        }
     }
 }

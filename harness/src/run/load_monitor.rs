@@ -182,15 +182,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn suspension_counts_toward_no_deadline_before_it_is_recorded() {
-        let monitor = LoadMonitor::start(RunClock::start(), Box::new(CpuTime::default));
-        sleep(TICK / 10).await;
-        let start_ns = monitor.clock.now_ns();
-        std::thread::sleep(4 * TICK);
-        assert!(monitor.clock.worked_since(start_ns) <= TICK);
-    }
-
-    #[tokio::test]
     async fn blocked_runtime_is_detected_as_overload() {
         let clock = RunClock::start();
         let load_monitor = LoadMonitor::start(clock, Box::new(CpuTime::default));
