@@ -76,7 +76,7 @@ pub(crate) fn summaries() -> Vec<(&'static str, String)> {
             .ok()
             .and_then(|draft| draft.scenario);
         let table = table.expect("built-in scenarios are valid");
-        (*name, format!("{} (exit {})", table.summary, table.exit))
+        (*name, format!("{} (exit {})", table.summary, table.exit()))
     });
     summaries.collect()
 }

@@ -58,8 +58,10 @@ impl fmt::Display for Scenario {
 pub(crate) struct ScenarioDraft {
     name: String,
     pub(super) summary: String,
-    #[serde(default)]
-    pub(super) exit: u8,
+    exit: Option<Spanned<u8>>,
+    /// The line number of `exit`.
+    #[serde(skip)]
+    exit_line: usize,
     #[serde(default)]
     step: Vec<Spanned<WrittenStep>>,
     #[serde(skip)]
@@ -109,19 +111,28 @@ impl Origin {
     }
 
     fn error(&self, Problem { step, message }: Problem) -> PlanError {
-        PlanError::Invalid(format!(
-            "{}, line {}: {message}",
-            self.file,
-            self.line(step)
-        ))
+        self.error_at(self.line(step), &message)
+    }
+
+    fn error_at(&self, line: usize, message: &str) -> PlanError {
+        PlanError::Invalid(format!("{}, line {line}: {message}", self.file))
     }
 }
 
 impl ScenarioDraft {
-    /// Records the line number of each step in `text`, the contents of `file`.
+    /// Returns the expected exit code.
+    pub(super) fn exit(&self) -> u8 {
+        self.exit.as_ref().map_or(0, |exit| *exit.get_ref())
+    }
+
+    /// Records the line numbers of `exit` and of each step in `text`, the contents of `file`.
     pub(super) fn locate(&mut self, file: &str, text: &str) {
         let line_ends = Vec::from_iter(text.match_indices('\n').map(|(offset, _)| offset));
         let line_at = |offset: usize| 1 + line_ends.partition_point(|end| *end < offset);
+        self.exit_line = self
+            .exit
+            .as_ref()
+            .map_or(1, |exit| line_at(exit.span().start));
         let lines = self.step.iter().map(|step| line_at(step.span().start));
         self.origin = Origin {
             file: file.to_owned(),
@@ -151,9 +162,10 @@ impl ScenarioDraft {
         if faults > 0 {
             return Err(PlanError::ScenarioConflict("[[fault]] tables"));
         }
-        if self.exit > Exit::NoProgress.code() {
-            let message = format!("exit must be 0, 1, 2 or 3, got {}", self.exit);
-            return Err(self.origin.error(Problem::in_scenario(message)));
+        let exit = self.exit();
+        if exit > Exit::NoProgress.code() {
+            let message = format!("exit must be 0, 1, 2 or 3, got {exit}");
+            return Err(self.origin.error_at(self.exit_line, &message));
         }
         let (script, origin) = self
             .expand()
@@ -162,7 +174,7 @@ impl ScenarioDraft {
         Ok(Scenario {
             name: self.name,
             summary: self.summary,
-            exit: self.exit,
+            exit,
             script,
         })
     }
