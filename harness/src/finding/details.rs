@@ -3,6 +3,8 @@
 //! `verdict.json` stores facts as `details`, in a released format. Each reader declares only the
 //! fields that it needs, so it also accepts the files of older versions. To read the facts of one
 //! check of the harness, use `details.get()` with their own type instead.
+//!
+//! The tests give each reader the output of its real writer, so a renamed field fails them.
 
 use super::facts::ShortTime;
 use ordeal_checker::finding::{Anomaly, Finding};
@@ -125,15 +127,133 @@ pub(crate) fn lists_observer_first(anomaly: &Anomaly) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::finding::facts::{FailedOperation, NodeDiagnosis};
+    use crate::finding::facts::{
+        FailedOperation, FailedStep, FaultCoverage, FaultOutcome, NodeDiagnosis,
+    };
+    use crate::tests::{events_of, verdict_of};
+    use ordeal_checker::check::{CheckOptions, check_file};
     use ordeal_checker::finding::Validity;
-    use serde_json::json;
+    use ordeal_workloads::WorkloadName;
+    use ordeal_workloads::check::DEFAULT_BUDGET;
+    use ordeal_workloads::internal::{Levels, checks_at};
+    use serde_json::{Value, json};
+
+    /// Returns the checker's finding about successful, sequential `operations`.
+    fn checked(operations: &[(&str, Value)]) -> Finding {
+        let mut lines = Vec::new();
+        for (process, (f, value)) in operations.iter().enumerate() {
+            for kind in ["invoke", "ok"] {
+                let event = json!({ "process": process, "type": kind, "f": f, "value": value });
+                lines.push(format!("{event}\n"));
+            }
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("history.jsonl");
+        std::fs::write(&path, lines.concat()).unwrap();
+        check_file(&path, &CheckOptions::default()).unwrap().finding
+    }
 
     #[test]
-    fn variant_is_recognized_among_other_fields() {
-        let facts = json!({ "type": "too_few_requests", "requests": 5 });
+    fn search_reports_its_blamed_and_blocked_operations() {
+        let finding = checked(&[("write", json!(1)), ("write", json!(2)), ("read", json!(1))]);
+        let anomaly = &finding.anomalies[0];
+        assert_eq!(blamed_count(anomaly), 1);
+        assert!(is_from_search(anomaly) && lists_observer_first(anomaly));
+        assert!(!has_no_order(anomaly));
+    }
+
+    #[test]
+    fn fractured_read_of_two_writers_has_no_order() {
+        let finding = checked(&[
+            ("txn", json!([["w", 1, 1], ["w", 2, 1]])),
+            ("txn", json!([["w", 1, 2], ["w", 2, 2]])),
+            ("txn", json!([["r", 1, 1], ["r", 2, 2]])),
+        ]);
+        assert!(finding.anomalies.iter().any(has_no_order));
+    }
+
+    #[test]
+    fn log_reports_a_poll_without_a_result() {
+        let send = ("send", json!([["send", 1, [0, 5]]]));
+        let finding = checked(&[send, ("poll", json!([["poll"]]))]);
+        assert!(lacks_poll_results(&finding));
+    }
+
+    #[test]
+    fn write_is_kept_if_another_final_read_has_it() {
+        for (workload, script, is_kept) in [
+            (
+                "register",
+                "write 1 ok; write 2 ok; final read null 1",
+                false,
+            ),
+            (
+                "register",
+                "write 1 ok; write 2 ok; final read null 1; final read null 2",
+                true,
+            ),
+            (
+                "counter",
+                "add 10 ok; add 2 ok; final read null 10; final read null 12",
+                true,
+            ),
+        ] {
+            let verdict = verdict_of(workload, &events_of(script));
+            let anomaly = &verdict.durability.findings[0].anomalies[0];
+            assert_eq!(is_write_kept(anomaly), is_kept, "{script}");
+        }
+    }
+
+    #[test]
+    fn unused_component_of_a_mix_has_too_few_requests() {
+        let findings = verdict_of("mixed", &[]).durability.findings;
+        let unused = findings
+            .iter()
+            .find(|finding| has_too_few_requests(finding))
+            .unwrap();
+        assert_eq!(outcome_name(unused).unwrap(), "too_few_requests");
+        assert!(!is_permitted(unused));
+    }
+
+    #[test]
+    fn wrong_total_is_permitted_at_read_committed() {
+        let bank: WorkloadName = "bank".parse().unwrap();
+        let levels = Levels::from([(bank, "read-committed".parse().unwrap())]);
+        let mut events =
+            events_of(r#"read null {"0":1,"1":1,"2":1,"3":1,"4":1,"5":1,"6":1,"7":1}"#);
+        for event in &mut events {
+            event.key = None;
+        }
+        let checks = checks_at(&*bank.build(2), &levels);
+        let mut results = checks
+            .iter()
+            .map(|check| check.run(&events[..], &DEFAULT_BUDGET).unwrap());
+        assert!(results.any(|result| is_permitted(&result.finding)));
+    }
+
+    #[test]
+    fn short_time_is_read_from_the_coverage_of_faults() {
+        let facts = FaultCoverage {
+            classes: [].into(),
+            outcome: FaultOutcome::Confirmed,
+            short_time: Some(ShortTime {
+                unstarted: 1,
+                suggested_s: 40,
+            }),
+        };
         let finding = Finding::new("", Validity::Valid, &facts);
-        assert!(has_too_few_requests(&finding) && !is_permitted(&finding));
+        assert_eq!(short_time(&finding).unwrap().suggested_s, 40);
+    }
+
+    #[test]
+    fn time_is_read_from_a_failed_step() {
+        let facts = FailedStep {
+            step: 1,
+            text: String::new(),
+            observed: String::new(),
+            time: Time(7),
+        };
+        assert_eq!(time(&Anomaly::new("", &facts)), Some(Time(7)));
     }
 
     #[test]
