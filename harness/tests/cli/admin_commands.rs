@@ -1,12 +1,13 @@
 //! Tests admin commands against the bundled node. The test verifies their effects independently of
 //! the harness, in the nodes' own logs.
 
-use crate::script::{LIGHT, script};
-use crate::{Array, Results};
+use crate::script::{LIGHT, assert_exit, script};
+use crate::{Array, Results, prerequisite};
 use serde_json::Value;
 
 tests! {
     admin_commands_take_effect_on_the_nodes: Cluster(10),
+    member_that_left_without_being_removed_is_restarted: Cluster(7),
 }
 
 const STEPS: &str = "
@@ -120,4 +121,19 @@ fn assert_uncommitted_change_is_discarded(logs: &[String; 3]) {
     };
     assert_eq!(configurations(leader).last(), Some(&"1,2,3"), "{leader}");
     assert!(leader.contains("stepped down in term"), "{leader}");
+}
+
+fn member_that_left_without_being_removed_is_restarted() {
+    prerequisite::python();
+    let results = Results::new();
+    let target = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leaving");
+    let fault = "{ id = 1, at_ms = 500, for_ms = 1000, fault = 'shrink n3' }";
+    let plan = results.plan(&format!(
+        "{LIGHT}\nnodes = 3\ntime = '3s'\nfault = [{fault}]"
+    ));
+    // The run is undecided, because its only fault is never confirmed.
+    assert_exit(&results.run(&[&plan, "--target", target]), 2);
+    results.assert_validity("progress", "valid");
+    let log = results.read("nodes/n3/log.txt");
+    assert_eq!(words_after(&log, "has_data="), ["False", "True"], "{log}");
 }

@@ -1,0 +1,30 @@
+"""Sends operations to n1, and a removal to the member itself, which exits without a response."""
+
+import json
+import socket
+import sys
+
+own_ip, first_ip = sys.argv[1:]
+
+
+def send(ip, line):
+    with socket.create_connection((ip, 8080), 5) as server:
+        server.sendall(line.encode())
+        return json.loads(server.makefile().readline())
+
+
+def perform(request, line):
+    if request["f"] == "status":
+        send(own_ip, line)
+        return {"is_leader": own_ip == first_ip, "members": ["n1", "n2", "n3"]}
+    return send(request["value"]["ip"] if request["f"] == "remove-member" else first_ip, line)
+
+
+print("ready", flush=True)
+for line in sys.stdin:
+    request = json.loads(line)
+    try:
+        response = {"ok": perform(request, line)}
+    except (OSError, ValueError) as error:
+        response = {"info": repr(error)}
+    print(json.dumps({"id": request["id"], **response}), flush=True)

@@ -1,0 +1,22 @@
+"""Keeps registers in memory, and exits with 0 when it is asked to leave."""
+
+import json
+import socket
+import sys
+from pathlib import Path
+
+marker = Path(sys.argv[1], "marker")
+print(f"started has_data={marker.exists()}", flush=True)
+marker.touch()
+values = {}
+listener = socket.create_server(("0.0.0.0", 8080))
+while True:
+    with listener.accept()[0] as client:
+        match json.loads(client.makefile().readline() or "null"):
+            case {"f": "remove-member"}:
+                sys.exit(0)
+            case {"f": "write", "key": key, "value": value}:
+                values[key] = value
+                client.sendall(b"null\n")
+            case {**request}:
+                client.sendall(json.dumps(values.get(request.get("key"))).encode() + b"\n")
