@@ -205,6 +205,7 @@ impl<'a> Runner<'a> {
         let observers = self.observers;
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployed.irregularity());
+        record.denials = deployed.denials();
         record.facts.extend(self.cluster.stepped_back.fact());
         let points = deployed
             .disks
