@@ -98,6 +98,7 @@ pub trait Target: Send + Sync {
 
     /// Returns true if `flag`, one of [`Target::variations`], lets a node start under any memory
     /// limit. Runs with memory faults omit such a flag, because the faults would have no effect.
+    /// Of the default runs, only every fifth seed does.
     fn saves_memory(&self, _flag: &str) -> bool {
         false
     }

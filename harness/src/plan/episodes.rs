@@ -408,4 +408,19 @@ mod tests {
             assert_eq!(plan(&one.to_toml()).unwrap().faults, one.faults);
         }
     }
+
+    #[test]
+    fn most_default_plans_rotate_their_logs() {
+        for (text, expected) in [
+            ("seed = 1", true),
+            ("seed = 5", false),
+            ("seed = 1; nemesis = 'memory'", false),
+        ] {
+            let flags = plan(text).unwrap().cluster.node_flags;
+            let rotates = flags
+                .iter()
+                .any(|flag| flag.starts_with("--log-file-bytes"));
+            assert_eq!(rotates, expected, "{text}");
+        }
+    }
 }

@@ -42,6 +42,8 @@ const RECOVERY: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600)
 const PROMOTE_AFTER: RangeInclusive<Span> = Span::from_millis(50)..=Span::from_secs(600);
 const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32;
 const RATE: RangeInclusive<u32> = 1..=100_000;
+/// One in this many default plans omits the flags that save memory.
+const MEMORY_SEED_PERIOD: u64 = 5;
 
 impl Draft {
     /// Validates the draft, fills in the defaults and generates the fault schedule.
@@ -76,13 +78,7 @@ impl Draft {
         if !has_recovery_bound {
             plan.allow_for_tcp_backoff(*RECOVERY.end());
         }
-        // A random flag that saves memory would leave the memory faults without effect.
-        if has_random_flags
-            && plan
-                .possible_faults()
-                .classes()
-                .contains(&FaultKind::Memory)
-        {
+        if has_random_flags && favors_memory_faults(&plan) {
             plan.cluster
                 .node_flags
                 .retain(|flag| !target.saves_memory(flag));
@@ -332,6 +328,17 @@ impl Draft {
             None => Ok(()),
         }
     }
+}
+
+/// Returns true if `plan` does without the random flags that could leave its memory faults without
+/// effect. Every default plan has such a fault, so there the flags usually take precedence.
+fn favors_memory_faults(plan: &Plan) -> bool {
+    let is_default = plan.injection.nemesis == Nemesis::Mixed && !plan.faults.episodes().is_empty();
+    let has_memory_fault = plan
+        .possible_faults()
+        .classes()
+        .contains(&FaultKind::Memory);
+    has_memory_fault && (!is_default || plan.seed.is_multiple_of(MEMORY_SEED_PERIOD))
 }
 
 fn check_promote_after(after: Option<Span>) -> Result<Option<Span>, PlanError> {
