@@ -158,7 +158,7 @@ pub trait Target: Send + Sync {
     }
 
     /// Returns the range of cluster sizes among which the seed of a default run chooses, or `None`
-    /// for a fixed size.
+    /// for three or five nodes.
     fn sizes(&self) -> Option<std::ops::RangeInclusive<u32>> {
         None
     }

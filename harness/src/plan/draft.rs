@@ -78,7 +78,7 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) fault_interval: Option<SpanRange>,
     /// Number of nodes [default: 5, or the total of the target's roles; for episodes, the seed
-    /// selects a size if the target declares a range]
+    /// selects a size, usually 3]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
     /// Run the nodes in namespaces, or unprivileged: on loopback addresses, without power loss,

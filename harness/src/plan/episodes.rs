@@ -67,7 +67,7 @@ impl Draft {
     }
 
     /// Returns true if the plan will consist of episodes.
-    fn has_episodes(&self, model: &ClusterModel) -> bool {
+    pub(super) fn has_episodes(&self, model: &ClusterModel) -> bool {
         let own = self.theme.iter().flatten().map(|theme| theme.name.as_str());
         let themes = Vec::from_iter(own.chain(THEMES.iter().map(|(name, _)| *name)));
         let mut names = self

@@ -3,7 +3,9 @@
 use std::ops::RangeInclusive;
 
 /// The smallest cluster that tolerates the loss of a node.
-const TOLERANT: u32 = 3;
+pub(super) const TOLERANT: u32 = 3;
+/// The smallest cluster that tolerates the loss of two nodes.
+pub(super) const LARGE: u32 = 5;
 
 /// Returns the sizes in `range` that seeds select, the usual one first. Two nodes tolerate no more
 /// than one, so they occur only as an end of the range.
@@ -26,20 +28,28 @@ fn usual_size(range: &RangeInclusive<u32>) -> u32 {
 ///
 /// | seeds | size |
 /// |---|---|
-/// | 1, 4, 7, … | the usual one, in which a bare majority is smallest |
-/// | 2, 5, 8, … | the largest |
+/// | 2, 11, 20, … | the largest |
 /// | 3, 6, 9, … | each of [`sizes`] in turn |
+/// | all others | the usual one, which is cheap, and in which a bare majority is smallest |
 pub(super) fn size(range: &RangeInclusive<u32>, seed: u64) -> u32 {
-    match seed % 3 {
-        1 => usual_size(range),
+    match seed % 9 {
         2 => *range.end(),
-        _ => {
+        0 | 3 | 6 => {
             let sizes = sizes(range);
             // Seed 3 has turn 0, and seed 0 wraps around.
             let turn = (seed / 3).wrapping_sub(1);
             let index = turn % sizes.len() as u64;
             sizes[usize::try_from(index).expect("the remainder is less than a length")]
         }
+        _ => usual_size(range),
+    }
+}
+
+/// Returns the size for `seed` if the target declares no range, and so may need an odd size.
+pub(super) fn undeclared_size(seed: u64) -> u32 {
+    match size(&(TOLERANT..=LARGE), seed) {
+        LARGE => LARGE,
+        _ => TOLERANT,
     }
 }
 
@@ -50,7 +60,7 @@ mod tests {
     #[test]
     fn seeds_reach_every_size_of_the_range() {
         let of = |range| Vec::from_iter((1..=12).map(|seed| size(&range, seed)));
-        assert_eq!(of(1..=5), [3, 5, 3, 3, 5, 4, 3, 5, 5, 3, 5, 1]);
+        assert_eq!(of(1..=5), [3, 5, 3, 3, 3, 4, 3, 3, 5, 3, 5, 1]);
         assert_eq!(of(1..=2), [2, 2, 2, 2, 2, 1, 2, 2, 2, 2, 2, 1]);
         assert_eq!(of(4..=4), [4; 12]);
     }

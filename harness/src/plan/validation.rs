@@ -1,6 +1,7 @@
 //! Turns a draft into a plan: checks its settings and fills in the defaults.
 
 mod faults;
+mod nodes;
 #[cfg(test)]
 mod tests;
 
@@ -16,13 +17,11 @@ use super::settings::{
     BackendSettings, CheckSettings, ClientSettings, ClusterSettings, InjectionSettings,
     PhaseSettings,
 };
-use super::size::size;
 use super::timing::WaitKeys;
 use super::worker::WorkerCounts;
 use super::{ClosingSteps, FORMAT, Plan, recipe};
 use crate::config::names;
 use crate::config::span::Span;
-use crate::target::system::Description;
 use crate::target::{System, Target, Targets, system};
 use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, Topology};
 use ordeal_nemesis::network::BackendPreference;
@@ -40,7 +39,6 @@ const OP_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs
 const FULL_READ_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(600);
 const RECOVERY: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600);
 const PROMOTE_AFTER: RangeInclusive<Span> = Span::from_millis(50)..=Span::from_secs(600);
-const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32;
 const RATE: RangeInclusive<u32> = 1..=100_000;
 /// One in this many default plans omits the flags that save memory.
 const MEMORY_SEED_PERIOD: u64 = 5;
@@ -256,37 +254,6 @@ impl Draft {
         let declared = self.system.as_ref().and_then(|system| system.rate);
         let rate = self.rate.or(declared.map(|rate| rate.get().into()));
         rate.unwrap_or(workers.default_rate())
-    }
-
-    /// Returns the cluster size: the user's, or else that of an external cluster, or else one that
-    /// `seed` selects, or else the target's default.
-    fn node_count(&self, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
-        let options = self.options.clone().unwrap_or_default();
-        let system = self.system.as_ref();
-        let min = system.map_or(1, |system| system.min_nodes(&options));
-        let external_count = system
-            .map(Description::external_nodes)
-            .filter(|count| *count > 0);
-        if let Some((external_count, nodes)) = external_count.zip(self.nodes)
-            && external_count != nodes
-        {
-            return Err(PlanError::Invalid(format!(
-                "the external cluster has {external_count} nodes, but `nodes` is {nodes}; remove it"
-            )));
-        }
-        // Flags or a binary of the user's own may be meant for the fixed default.
-        let may_vary = self.node_flags.is_none() && self.node_binary.is_none();
-        let size_for_seed = match target.sizes() {
-            Some(sizes) if may_vary && self.has_default_faults() => {
-                let allowed = min.max(*sizes.start())..=min.max(*sizes.end());
-                Some(size(&allowed, seed))
-            }
-            _ => None,
-        };
-        let fixed_size = min.max(system.map_or(5, Description::default_nodes));
-        let default = external_count.or(size_for_seed).unwrap_or(fixed_size);
-        let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
-        Ok(u16::try_from(nodes).expect("the node count is within NODES"))
     }
 
     fn binary(&self) -> Result<Option<PathBuf>, PlanError> {

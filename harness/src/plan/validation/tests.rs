@@ -135,7 +135,7 @@ fn target_and_its_options_set_the_minimum_cluster_size() {
     };
     let sizes = [(0, "nodes = 1"), (2, "nodes = 3"), (1, ""), (6, "")];
     let sizes = sizes.map(|(wait, more)| redis(wait, more).unwrap().cluster.nodes);
-    assert_eq!(sizes, [1, 3, 5, 7]);
+    assert_eq!(sizes, [1, 3, 3, 7]);
     assert_eq!(out_of_range(redis(2, "nodes = 2")), ("nodes", "3".into()));
     let too_few = over("nodes = 1", &with_system("nodes = 2"));
     assert_eq!(out_of_range(too_few), ("nodes", "2".into()));

@@ -82,7 +82,7 @@ pub(crate) struct Description {
     /// The minimum cluster size.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub(crate) nodes: u32,
-    /// The largest cluster size, if seeds vary the size.
+    /// The largest cluster size that a seed may select.
     pub(crate) max_nodes: Option<u32>,
     /// Whether `available` also holds under partitions that do not split the nodes into sides.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -233,6 +233,11 @@ impl Description {
         self.has_images() || self.own_host.unwrap_or(!self.roles.is_empty())
     }
 
+    /// Returns true if the description declares roles, each with its number of nodes.
+    pub(crate) fn has_roles(&self) -> bool {
+        !self.roles.is_empty()
+    }
+
     /// Returns the cluster size if the plan sets none.
     pub(crate) fn default_nodes(&self) -> u32 {
         let counts = self.roles.values().map(|role| u32::from(role.count()));
