@@ -38,6 +38,7 @@ mod stored;
 mod themes;
 mod timing;
 mod validation;
+mod variation;
 mod worker;
 mod workload;
 

@@ -15,6 +15,7 @@ mod pace;
 mod packer;
 mod player;
 mod record;
+mod rotation;
 mod round;
 mod theme;
 mod theme_check;
@@ -25,6 +26,7 @@ pub use self::{
     packer::{Budget, Packed, estimate, pack},
     player::{EpisodeListener, Passes, play},
     record::EpisodeRecord,
+    rotation::seeds_of_cycle,
     round::{Episode, Round, Traffic},
     theme::Theme,
     writer::Subject,

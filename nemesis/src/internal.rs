@@ -20,7 +20,7 @@ pub use crate::{
     },
     episode::{
         Budget, Episode, EpisodeListener, EpisodeRecord, Packed, Passes, Round, Subject, Theme,
-        Traffic, estimate, pack, play, possible_faults, unsurvivable,
+        Traffic, estimate, pack, play, possible_faults, seeds_of_cycle, unsurvivable,
     },
     fault::{
         FaultAction, FaultKind,

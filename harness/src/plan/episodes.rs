@@ -3,6 +3,7 @@
 use super::faults::{Episodes, FaultPolicy, FaultSource, Faults};
 use super::size::sizes;
 use super::themes::{self, THEMES, built_in_themes};
+use super::variation::settings_of;
 use super::{DiskSetting, Draft, Plan, PlanError};
 use crate::config::span::Span;
 use crate::target::Target;
@@ -12,7 +13,7 @@ use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{
     Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Round, Subject, Theme, estimate,
-    pack,
+    pack, seeds_of_cycle,
 };
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
@@ -146,6 +147,9 @@ impl Plan {
             model: &model,
             groups: self.active_groups(&model),
             workloads: mix.flat_map(Mix::parts).map(WorkloadName::as_str).collect(),
+            settings: seeds_of_cycle(self.seed)
+                .map(|seed| settings_of(target, seed))
+                .collect(),
             has_failover: !self.capabilities().needs_promotion
                 || self.cluster.promote_after.is_some(),
             // A custom binary may detect less corruption than the target's own node.

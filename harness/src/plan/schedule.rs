@@ -15,8 +15,6 @@ use ordeal_nemesis::doctor::Row;
 use ordeal_nemesis::internal::{FaultKind, FaultPlan, ScheduledFault};
 use ordeal_nemesis::planner::internal::CRASH_POINTS;
 use ordeal_nemesis::planner::{Nemesis, atlas};
-use ordeal_workloads::seed;
-use rand::seq::SliceRandom;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The duration of the power loss that `--crash-first-start` adds.
@@ -80,25 +78,6 @@ pub(super) fn generate_supported(
             plan.injection.nemesis, plan.cluster.target
         ))),
     }
-}
-
-/// Picks one flag from each of the target's lists of variations, so that non-default settings get
-/// tested. A list of `n` flags is shuffled once per block of `n` consecutive seeds, and each seed
-/// of the block takes one, so a few runs cover every flag.
-pub(super) fn random_flags(target: &dyn Target, seed: u64, is_random: bool) -> Vec<String> {
-    if !is_random {
-        return Vec::new();
-    }
-    // Seeds conventionally start at 1, so align the blocks there.
-    let seed = seed.wrapping_sub(1);
-    let lists = (0..).zip(target.variations());
-    let picked = lists.filter_map(|(list, mut flags)| {
-        let count = u64::try_from(flags.len()).ok().filter(|count| *count > 0)?;
-        flags.shuffle(&mut seed::derive(seed / count, "node flags", list));
-        let turn = usize::try_from(seed % count).ok()?;
-        Some(flags.swap_remove(turn)).filter(|flag| !flag.is_empty())
-    });
-    picked.collect()
 }
 
 /// Returns the default durability of directory entries: strict in random runs of a target that

@@ -19,7 +19,7 @@ use super::settings::{
 };
 use super::timing::WaitKeys;
 use super::worker::WorkerCounts;
-use super::{ClosingSteps, FORMAT, Plan, recipe};
+use super::{ClosingSteps, FORMAT, Plan, recipe, variation};
 use crate::config::names;
 use crate::config::span::Span;
 use crate::target::{System, Target, Targets, system};
@@ -99,7 +99,7 @@ impl Draft {
         let is_random = !self.lists_faults() && node_binary.is_none();
         let clients = self.client_settings(target, &model.topology, policy)?;
         let episodes = self.take_episodes(&model)?;
-        let random_flags = schedule::random_flags(target, seed, is_random);
+        let random_flags = variation::random_flags(target, seed, is_random);
         let plan = Plan {
             format: FORMAT,
             seed,

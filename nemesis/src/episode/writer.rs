@@ -7,12 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+use rand::rngs::ChaCha8Rng;
 
 use super::{
     check::Checker,
     choice::{choose, is_empty_wait},
     deck::{self, Variety, variety},
+    rotation::{Rotation, Turns},
     round::{Episode, Round},
     theme::{Item, Requirement, Theme},
 };
@@ -23,8 +24,6 @@ use crate::{
     text::spaced,
 };
 
-/// The number of a theme's workloads that one episode uses. More would dilute each of them.
-const WORKLOADS_MAX: usize = 2;
 /// How often the choices within a line are drawn before the line counts as unsupported.
 const DRAWS_MAX: usize = 8;
 /// The places of the two roots of a theme.
@@ -53,6 +52,8 @@ pub struct Subject<'a> {
     pub groups: Vec<&'a str>,
     /// The workloads among which an episode may choose.
     pub workloads: Vec<&'a str>,
+    /// The value of each setting, for each of [`seeds_of_cycle`](super::rotation::seeds_of_cycle).
+    pub settings: Vec<Vec<String>>,
     /// Whether anything replaces a leader that fails.
     pub has_failover: bool,
     /// Whether its nodes detect damaged files.
@@ -70,8 +71,9 @@ pub(super) struct Writer<'a> {
     rng: ChaCha8Rng,
     checker: Checker<'a>,
     steps: Vec<Step>,
-    /// The number of times that each `any` has been used, by its place in the theme.
-    uses: BTreeMap<u64, u64>,
+    turns: Turns,
+    /// The state of each `any`, by its place in the theme and its number of alternatives.
+    rotations: BTreeMap<(u64, usize), Rotation>,
     rounds: u64,
     /// The remaining faults of each of [`DECKS`], with the next one last.
     decks: [Option<Vec<FaultSpec>>; 3],
@@ -94,7 +96,8 @@ impl<'a> Writer<'a> {
             rng,
             checker: Checker::new(subject.model),
             steps: Vec::new(),
-            uses: BTreeMap::new(),
+            turns: Turns::new(turn, &subject.settings),
+            rotations: BTreeMap::new(),
             rounds: 0,
             decks: Default::default(),
             seen,
@@ -112,13 +115,12 @@ impl<'a> Writer<'a> {
             self.require(*requirement)?;
         }
         self.rounds = rounds as u64;
+        let workloads = self.choose_workloads(theme);
         self.write_items(&theme.setup, SETUP_PLACE)?;
-        let supported = theme.workloads.iter();
-        let supported = supported.filter(|name| self.subject.workloads.contains(&name.as_str()));
         let mut episode = Episode {
             theme: theme.name.clone(),
             required: theme.required,
-            workloads: supported.take(WORKLOADS_MAX).cloned().collect(),
+            workloads,
             traffic: theme.traffic,
             setup: std::mem::take(&mut self.steps),
             rounds: Vec::new(),
@@ -148,6 +150,18 @@ impl<'a> Writer<'a> {
             .into_iter()
             .map(|injected| injected.fault);
         Ok((episode, faults.collect()))
+    }
+
+    /// Returns the theme's best workload and one other. More would dilute each of them.
+    fn choose_workloads(&mut self, theme: &Theme) -> Vec<String> {
+        let mut names = theme.workloads.clone();
+        names.retain(|name| self.subject.workloads.contains(&name.as_str()));
+        if names.len() > 2 {
+            let other = 1 + self.turns.choose_setting(names.len() - 1);
+            names.swap(1, other);
+            names.truncate(2);
+        }
+        names
     }
 
     fn require(&self, requirement: Requirement) -> Result<(), String> {
@@ -215,17 +229,11 @@ impl<'a> Writer<'a> {
         Err(first_reason.unwrap_or_else(|| "a choice has no alternatives".to_owned()))
     }
 
-    /// Returns the next of the `count` alternatives at `place`. Consecutive seeds continue one
-    /// sequence, which is shuffled once per block of `count` turns.
+    /// Returns the least played of the `count` alternatives at `place`.
     fn next_alternative(&mut self, place: u64, count: usize) -> usize {
-        let first = self.turn.wrapping_mul(self.rounds);
-        let next = self.uses.entry(place).or_insert(first);
-        let turn = std::mem::replace(next, next.wrapping_add(1));
-        let mut rng = ChaCha8Rng::seed_from_u64(turn / count as u64);
-        rng.set_stream(place);
-        let mut order = Vec::from_iter(0..count);
-        order.shuffle(&mut rng);
-        order[usize::try_from(turn % count as u64).expect("the remainder is less than a length")]
+        let resume = || Rotation::resume(&self.turns, place, count, self.rounds);
+        let rotation = self.rotations.entry((place, count)).or_insert_with(resume);
+        rotation.choose(&self.turns)
     }
 
     fn write_line(&mut self, line: &str) -> Result<(), String> {

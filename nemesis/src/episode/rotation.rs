@@ -1,0 +1,167 @@
+//! Chooses the alternatives and workloads that earlier seeds have played least.
+//!
+//! A plan depends only on its seed, so nothing is read from earlier runs. Their choices are
+//! recomputed instead, from the start of a cycle of seeds. That assumes that each episode makes a
+//! choice equally often, so the counts are estimates for nested and unsupported alternatives.
+
+use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+
+/// The number of turns after which the counts start again. It bounds the time to make a plan.
+const CYCLE: u64 = 24;
+
+/// Returns the seeds from the start of the cycle of `seed` up to `seed` itself.
+pub fn seeds_of_cycle(seed: u64) -> impl Iterator<Item = u64> {
+    let earlier = seed.wrapping_sub(1) % CYCLE;
+    (0..=earlier)
+        .rev()
+        .map(move |distance| seed.wrapping_sub(distance))
+}
+
+/// The episodes of a theme in the current cycle. The last is the one that is being written.
+pub(super) struct Turns {
+    first: u64,
+    /// For each episode, the number of settings that it shares with each one up to itself.
+    shared: Vec<Vec<usize>>,
+}
+
+impl Turns {
+    /// Returns the episodes up to `turn`. `settings` has a row for each of [`seeds_of_cycle`]. Any
+    /// further episodes are later passes of the last seed.
+    pub(super) fn new(turn: u64, settings: &[Vec<String>]) -> Self {
+        let earlier = usize::try_from(turn % CYCLE).expect("a cycle is short");
+        let row = |index: usize| {
+            settings
+                .get(index)
+                .or(settings.last())
+                .into_iter()
+                .flatten()
+        };
+        let mut shared = Vec::new();
+        for index in 0..=earlier {
+            let in_common = |other| {
+                row(index)
+                    .zip(row(other))
+                    .filter(|(ours, theirs)| ours == theirs)
+                    .count()
+            };
+            shared.push((0..=index).map(in_common).collect());
+        }
+        Self {
+            first: turn - turn % CYCLE,
+            shared,
+        }
+    }
+
+    /// Chooses one of `count` values of a further setting, which later choices take into account.
+    pub(super) fn choose_setting(&mut self, count: usize) -> usize {
+        let mut rotation = Rotation::unplayed(self, count);
+        let order = Vec::from_iter(0..count);
+        let mut values = Vec::new();
+        let mut value = 0;
+        for row in &mut self.shared {
+            value = rotation.play(row, &order);
+            values.push(value);
+            for (shared, other) in row.iter_mut().zip(&values) {
+                *shared += usize::from(*other == value);
+            }
+        }
+        value
+    }
+}
+
+/// The state of one choice among at least one alternative.
+pub(super) struct Rotation {
+    /// For each alternative, the number of times that each episode has played it.
+    plays: Vec<Vec<usize>>,
+    /// The number of choices so far, including those of earlier cycles.
+    uses: u64,
+    /// The choice's place in its theme.
+    place: u64,
+}
+
+impl Rotation {
+    fn unplayed(turns: &Turns, count: usize) -> Self {
+        Self {
+            plays: vec![vec![0; turns.shared.len()]; count],
+            uses: 0,
+            place: 0,
+        }
+    }
+
+    /// Returns the state after each earlier episode has chosen `rounds` times among the `count`
+    /// alternatives at `place`.
+    pub(super) fn resume(turns: &Turns, place: u64, count: usize, rounds: u64) -> Self {
+        let mut rotation = Self {
+            uses: turns.first.wrapping_mul(rounds),
+            place,
+            ..Self::unplayed(turns, count)
+        };
+        for shared in &turns.shared[..turns.shared.len() - 1] {
+            for _ in 0..rounds {
+                rotation.play_shuffled(shared);
+            }
+        }
+        rotation
+    }
+
+    /// Returns the next alternative of the current episode.
+    pub(super) fn choose(&mut self, turns: &Turns) -> usize {
+        self.play_shuffled(&turns.shared[turns.shared.len() - 1])
+    }
+
+    /// Plays an alternative, and breaks ties at random so that choices do not move in step.
+    fn play_shuffled(&mut self, shared: &[usize]) -> usize {
+        let count = self.plays.len();
+        let mut rng = ChaCha8Rng::seed_from_u64(self.uses / count as u64);
+        rng.set_stream(self.place);
+        self.uses = self.uses.wrapping_add(1);
+        let mut order = Vec::from_iter(0..count);
+        order.shuffle(&mut rng);
+        self.play(shared, &order)
+    }
+
+    /// Plays the least played alternative. Among equals, takes the one that has met the episode's
+    /// settings least, and then the first in `order`. `shared` is the episode's row of [`Turns`].
+    fn play(&mut self, shared: &[usize], order: &[usize]) -> usize {
+        let least = order.iter().copied().min_by_key(|alternative| {
+            let plays = &self.plays[*alternative];
+            let meetings = plays
+                .iter()
+                .zip(shared)
+                .map(|(plays, shared)| plays * shared);
+            (plays.iter().sum::<usize>(), meetings.sum::<usize>())
+        });
+        let least = least.expect("a choice has an alternative");
+        self.plays[least][shared.len() - 1] += 1;
+        least
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn each_alternative_meets_each_setting_before_any_repeats() {
+        for first_seed in [1, CYCLE + 1] {
+            let played = (first_seed..first_seed + 4).map(|seed| {
+                let settings = seeds_of_cycle(seed).map(|seed| vec![(seed % 2).to_string()]);
+                let turns = Turns::new(seed - 1, &Vec::from_iter(settings));
+                (seed % 2, Rotation::resume(&turns, 7, 2, 1).choose(&turns))
+            });
+            assert_eq!(BTreeSet::from_iter(played).len(), 4);
+        }
+    }
+
+    #[test]
+    fn each_alternative_meets_each_workload_before_any_repeats() {
+        let played = (0..4).map(|turn| {
+            let mut turns = Turns::new(turn, &[]);
+            let workload = turns.choose_setting(2);
+            (workload, Rotation::resume(&turns, 7, 2, 1).choose(&turns))
+        });
+        assert_eq!(BTreeSet::from_iter(played).len(), 4);
+    }
+}
