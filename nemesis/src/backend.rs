@@ -84,4 +84,11 @@ pub trait Observer: Sync {
     fn is_dead(&self) -> bool {
         false
     }
+
+    /// Returns true if the cluster has already failed by not serving, so that healing need not wait
+    /// for it.
+    #[doc(hidden)]
+    fn is_abandoned(&self) -> bool {
+        false
+    }
 }

@@ -56,6 +56,8 @@ pub(crate) struct ClusterView {
     pub(super) revival: Revival,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,
+    /// Cancelled when a deadlock has violated the target's promise of service.
+    pub(super) abandoned: CancellationToken,
 }
 
 /// Selects the node that faults treat as the leader of a group that does not report one: the fixed
@@ -313,6 +315,10 @@ impl Observer for ClusterView {
     fn log_index(&self, node: Node) -> Option<u64> {
         let report = self.view(node)?;
         Some(report.last.max(report.applied.unwrap_or(0)))
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.abandoned.is_cancelled()
     }
 
     fn is_dead(&self) -> bool {

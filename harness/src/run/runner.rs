@@ -5,6 +5,7 @@
 mod after_heal;
 mod closing;
 mod convergence;
+mod deadlock;
 mod empty_keys;
 mod every_workload;
 mod first_start;

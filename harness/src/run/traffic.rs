@@ -31,6 +31,7 @@ struct State {
     /// Whether the current faults have lasted so long that more requests would show nothing new.
     is_relaxed: bool,
     answered: BTreeMap<Node, u64>,
+    last_served: Time,
 }
 
 impl Traffic {
@@ -107,12 +108,18 @@ impl Traffic {
     /// Counts an answered write that was sent to `node` at the time `sent`.
     pub(super) fn count(&self, node: Node, sent: Time) {
         let mut state = self.state.lock();
+        state.last_served = state.last_served.max(sent);
         if sent >= state.since {
             *state.answered.entry(node).or_default() += 1;
             if !std::mem::replace(&mut state.is_serving, true) {
                 self.changed.notify_waiters();
             }
         }
+    }
+
+    /// Returns the time at which the latest answered write was sent.
+    pub(super) fn last_served(&self) -> Time {
+        self.state.lock().last_served
     }
 
     pub(super) fn answered(&self, node: Node) -> u64 {

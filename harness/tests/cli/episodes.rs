@@ -15,6 +15,7 @@ tests! {
     short_run_gives_every_workload_something_to_check,
     violation_names_the_episode_that_repeats_it,
     outage_is_a_violation_only_if_availability_is_declared,
+    deadlock_gets_the_recovery_bound_only_once,
     outages_excuse_a_minority_of_required_episodes,
     theme_runs_alone_by_name_or_from_a_file,
     invalid_themes_are_rejected,
@@ -172,6 +173,21 @@ fn outage_is_a_violation_only_if_availability_is_declared() {
         assert_eq!(first["faults"][0]["id"], 2, "{outages:#}");
         assert_eq!(verdict["episode"]["theme"] == "mine", code == 3);
     }
+}
+
+fn deadlock_gets_the_recovery_bound_only_once() {
+    let behavior = Behavior {
+        stall: Duration::from_secs(8)..Duration::from_secs(3600),
+        ..Behavior::default()
+    };
+    let plan = "nodes = 3\nworkload = 'register'\nconcurrency = 3\nrate = 30\n\
+                [[episode]]\ntheme = 'stall'\n\
+                round = [{ steps = ['inject pause n3', 'wait 10s', 'wait ok 2', 'heal all'] }]";
+    let (results, _) = simulated(behavior, plan, 3);
+    let course: Value = serde_json::from_str(&results.read("course.json")).unwrap();
+    let time = |phase: &str| Duration::from_nanos(course["phases"][phase].as_u64().unwrap());
+    assert!(time("recovered") >= time("last_heal") + Duration::from_secs(15));
+    assert!(time("recovered") < time("healed") + Duration::from_secs(5));
 }
 
 fn outages_excuse_a_minority_of_required_episodes() {

@@ -103,13 +103,13 @@ impl Runner<'_> {
 
     /// Waits until every node and group serves, or until the recovery bound has passed, which takes
     /// longer on an overloaded machine. The probe gets the full bound even if the last heal was
-    /// long ago.
+    /// long ago, unless the cluster is deadlocked.
     async fn await_recovery(&mut self) -> Result<(), RunError> {
         let clock = self.load_monitor.clock.clone();
         let bound = self.plan.phases.recovery_bound.0;
         let last_heal = self.record.phases.last_heal;
         let start = clock.real.now().max(last_heal);
-        let deadline = Deadline::new(start.0, bound);
+        let deadline = self.probe_deadline(start);
         let notice = self.announce_extension(start, bound);
         let probing = CancellationToken::new();
         let stalled_groups = spawn_blocking({
@@ -214,7 +214,7 @@ impl Runner<'_> {
         // The nodes share one cleanup queue, so that an unreachable node does not block it.
         let cleanup = Arc::new(Mutex::new(std::mem::take(&mut self.cleanup)));
         // An unavailable cluster must not delay the verdict indefinitely.
-        let silence_max = self.plan.phases.recovery_bound.0;
+        let silence_max = self.final_silence_max();
         let clock = self.load_monitor.clock.clone();
         let deadline = Deadline::new(clock.now_ns(), silence_max + self.plan.phases.time.0);
         let is_done = self.on_every_node(move |mut session, is_futile| {

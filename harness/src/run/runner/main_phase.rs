@@ -125,16 +125,12 @@ impl Runner<'_> {
                 Some(format!("stopped at the first violation: {violation}"))
             }
         };
+        self.abandon_if_deadlocked();
         let run = injection.heal().await?;
         self.setting.declaration_error.check()?;
         let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
-        self.record.episodes = std::mem::take(&mut self.episodes.lock());
-        if self.record.episodes.last().and_then(|last| last.halt) == Some(Halt::Unrecovered) {
-            self.record
-                .interrupted
-                .get_or_insert_with(|| UNRECOVERED.to_owned());
-        }
+        self.record_episodes();
         self.record.lost_files = std::mem::take(&mut *lost_files.lock());
         let disks = self.deployed.disks.as_ref();
         self.record.sync_ignored = disks.is_some_and(|disks| !disks.honors_sync());
@@ -165,6 +161,15 @@ impl Runner<'_> {
             Err(RunError::InterruptedEarly)
         } else {
             Ok(())
+        }
+    }
+
+    fn record_episodes(&mut self) {
+        self.record.episodes = std::mem::take(&mut self.episodes.lock());
+        if self.record.episodes.last().and_then(|last| last.halt) == Some(Halt::Unrecovered) {
+            self.record
+                .interrupted
+                .get_or_insert_with(|| UNRECOVERED.to_owned());
         }
     }
 

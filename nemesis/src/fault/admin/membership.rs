@@ -196,7 +196,7 @@ impl Injection<'_> {
                 Ok(_) => return true,
                 Err(_) => time.max(self.driver.timeouts.leader),
             };
-            if started.elapsed() >= limit {
+            if started.elapsed() >= limit || self.driver.observer.is_abandoned() {
                 return false;
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -213,8 +213,11 @@ impl Injection<'_> {
     ) -> Result<Members, String> {
         let driver = self.driver;
         let start = Instant::now();
-        let is_hopeless =
-            || driver.is_overdue(start, driver.timeouts.members) || driver.observer.is_dead();
+        let is_hopeless = || {
+            driver.is_overdue(start, driver.timeouts.members)
+                || driver.observer.is_dead()
+                || driver.observer.is_abandoned()
+        };
         let original = self.original_members();
         let restored = self.change_to(admin, &original, may_hide_change, &is_hopeless);
         let members = restored.map_err(|change| {
