@@ -34,6 +34,7 @@ mod disks;
 mod events;
 mod load_monitor;
 mod log_times;
+mod member_watch;
 mod mortality;
 mod namespace;
 mod observer;

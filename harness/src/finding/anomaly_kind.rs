@@ -63,6 +63,7 @@ pub(crate) enum AnomalyKind {
     ErrorInLog,
     SanitizerReport,
     DivergedState,
+    UnrequestedMembership,
     Undecided,
 
     /// The words of any other name: one from a custom workload, a trace invariant or a gap in
@@ -137,6 +138,7 @@ static KINDS: &[Row] = {
         (Kind::ErrorInLog, "error in log", &[]),
         (Kind::SanitizerReport, "sanitizer report", &[]),
         (Kind::DivergedState, "diverged state", &[]),
+        (Kind::UnrequestedMembership, "unrequested membership", &[]),
         (Kind::Undecided, "undecided", &[]),
     ]
 };

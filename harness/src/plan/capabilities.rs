@@ -7,6 +7,7 @@ use crate::output::node_names::NodeNames;
 use crate::target::system::{Description, Logs, Role, UnsupportedOperation};
 use crate::target::{Raft, Target as _, Times, replaces_raft};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::WorkloadName;
 use std::time::Duration;
 
@@ -84,6 +85,23 @@ impl Plan {
             declares_admin_commands: is_described,
             needs_promotion: has_bundled_api && replaces_raft(&self.cluster.node_flags),
         }
+    }
+
+    /// Returns true if the run checks that the voters change only on request.
+    pub(crate) fn watches_members(&self) -> bool {
+        let is_promised = match &self.cluster.system {
+            Some(system) => system.admin.manual_membership,
+            // Reading the bundled node's voters takes requests, which other plans can save.
+            None => {
+                self.cluster.target == Raft.name()
+                    && self
+                        .possible_faults()
+                        .classes()
+                        .contains(&FaultKind::Membership)
+            }
+        };
+        // A cluster that loses committed entries also loses committed changes.
+        is_promised && !self.injection.unsurvivable && self.external().is_none()
     }
 
     /// Returns the fixed primary, if the target has no failover.

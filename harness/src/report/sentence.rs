@@ -82,6 +82,7 @@ fn internal_violation(verdict: &Verdict) -> &'static str {
         Some(AnomalyKind::FailedAssertion) => "an assertion inside a node failed",
         Some(AnomalyKind::FailedCommand) => "a test command failed",
         Some(AnomalyKind::DivergedState) => "the replicas diverged",
+        Some(AnomalyKind::UnrequestedMembership) => "the members changed without a request",
         Some(_) => "a node's log reports an error",
     }
 }

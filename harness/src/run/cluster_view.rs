@@ -1,6 +1,7 @@
 //! The latest status of every node, which observers write and faults read.
 
 use super::backward_step::SteppedBack;
+use super::member_watch::MemberWatch;
 use super::mortality::Mortality;
 use super::revival::Revival;
 use crate::evidence::NodeDeath;
@@ -51,6 +52,7 @@ pub(crate) struct ClusterView {
     attended_at: Mutex<Option<Instant>>,
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
+    pub(super) members: Mutex<MemberWatch>,
     pub(super) mortality: Mutex<Mortality>,
     pub(super) stepped_back: SteppedBack,
     pub(super) revival: Revival,
@@ -111,6 +113,7 @@ impl ClusterView {
         let nodes = Node::first(plan.processes());
         let others = nodes.filter(|node| !topology.contains(topology.group(None), *node));
         ClusterView {
+            members: Mutex::new(member_watch(plan)),
             other_groups: others.collect(),
             substitutes: substitutes.collect(),
             reports_leader,
@@ -324,6 +327,17 @@ impl Observer for ClusterView {
     fn is_dead(&self) -> bool {
         self.dead.is_cancelled()
     }
+}
+
+fn member_watch(plan: &Plan) -> MemberWatch {
+    if !plan.watches_members() {
+        return MemberWatch::default();
+    }
+    let topology = plan.topology();
+    let group = topology.admin_group();
+    let nodes = Node::first(plan.processes()).filter(|node| topology.contains(group, *node));
+    let voters = BTreeSet::from_iter(topology.members(Some(group)));
+    MemberWatch::new(nodes.collect(), voters)
 }
 
 fn index_of(node: Node) -> usize {

@@ -22,7 +22,7 @@ use crate::target::parts::{Status, StatusProbe, Task};
 use crate::time::clock::RunClock;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::backend::ClockReport;
+use ordeal_nemesis::backend::{ClockReport, NodeStatus};
 use ordeal_nemesis::clock::Clocks;
 use ordeal_nemesis::internal::Occurrence;
 use ordeal_nemesis::network::Namespace;
@@ -41,6 +41,9 @@ const TRIGGER_INTERVAL: Duration = Duration::from_millis(15);
 
 /// The interval between polls of a cluster at rest. A poll costs as much as a read.
 const REST_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The longest time by which a query of the voters may delay the next poll.
+const MEMBERS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The threads that poll the nodes, one per node.
 pub(super) struct ClusterObservers {
@@ -182,10 +185,16 @@ impl NodeObserver {
                 leads: view.leads,
             });
             let has_responded = observed.is_some();
+            let to_examine = status
+                .as_ref()
+                .and_then(|status| self.note_poll(polled_at, status));
             cluster.update(index, polled_at, status);
             if last_published.as_ref() != Some(&observed) {
                 self.publish_change(last_published.flatten(), observed.clone());
                 last_published = Some(observed);
+            }
+            if let Some(status) = to_examine {
+                self.examine_members(status).await;
             }
             if let Some(after) = self.promote_after
                 && self.cluster.is_successor(index, after)
@@ -202,6 +211,41 @@ impl NodeObserver {
                 () = cluster.wake.notified() => {}
                 () = stop.cancelled() => {}
             }
+        }
+    }
+
+    /// Shows `status` to the watch of the members. Returns it if its voters should be examined.
+    fn note_poll(&self, polled_at: Instant, status: &Status) -> Option<Status> {
+        let pid = self.nodes.live_pid(self.node);
+        let mut members = self.cluster.members.lock();
+        members.note_poll(self.node, pid, polled_at, &status.report);
+        members
+            .is_due(self.node, &status.report)
+            .then(|| status.clone())
+    }
+
+    /// Publishes a change of the voters that nobody requested. Queries them if `status` lacks them.
+    async fn examine_members(&mut self, status: Status) {
+        let tasks = &self.nodes.tasks;
+        let replication = match status.members {
+            Some(voters) => Some(NodeStatus {
+                leads: status.report.leads,
+                term: status.report.term,
+                voters,
+                is_settled: !status.is_changing_members,
+                last: status.report.last,
+                applied: status.report.applied.unwrap_or(0),
+                ..NodeStatus::default()
+            }),
+            None => {
+                let ip = tasks.network.address(self.node);
+                let query = tokio::time::timeout(MEMBERS_TIMEOUT, tasks.driver.replication(ip));
+                query.await.ok().flatten().and_then(Result::ok)
+            }
+        };
+        let event = replication.and_then(|status| self.cluster.members.lock().examine(&status));
+        if let Some(event) = event {
+            self.stream.publish(self.node, event);
         }
     }
 

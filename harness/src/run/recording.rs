@@ -29,7 +29,7 @@ impl Recordings {
     /// # Errors
     /// If a file cannot be created.
     pub(super) fn start(directory: &RunDirectory, plan: &Plan) -> Result<Self, StoreError> {
-        let has_events = plan.capabilities().has_node_events;
+        let has_events = plan.capabilities().has_node_events || plan.watches_members();
         let clocks = || record(directory, "clocks.jsonl");
         Ok(Recordings {
             directory: directory.clone(),

@@ -47,6 +47,8 @@ pub(crate) enum NodeEventKind {
         other: Node,
         other_digest: String,
     },
+    /// The node leads with these committed `voters`, but no request added or removed `member`.
+    UnrequestedMembership { member: Node, voters: Vec<Node> },
     /// The target's auditor found a violation in the traces.
     TraceViolation { description: String },
 }
@@ -163,6 +165,7 @@ impl NodeEventKind {
             } => ("sanitizer_report", None),
             NodeEventKind::LogFailure { .. } => ("error_in_log", None),
             NodeEventKind::Divergence { .. } => ("diverged_state", None),
+            NodeEventKind::UnrequestedMembership { .. } => ("unrequested_membership", None),
             NodeEventKind::Assertion(assertion) if assertion.is_violated() => {
                 ("failed_assertion", Some(&assertion.message))
             }

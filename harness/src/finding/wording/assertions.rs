@@ -62,6 +62,12 @@ impl Display for NodeEvent {
                 "{node} reported the digest {digest} for index {index} at {time}, but {other} \
                  reported {other_digest}"
             ),
+            NodeEventKind::UnrequestedMembership { member, voters } => write!(
+                f,
+                "{node} led with the voters {} at {time}, but no request explains the change of \
+                 {member}",
+                list(voters.iter().map(ToString::to_string))
+            ),
             NodeEventKind::TraceViolation { description } => f.write_str(description),
         }
     }

@@ -152,10 +152,9 @@ impl Administration {
         changed.retain(|(node, _)| self.nodes.lifecycle(*node).joins_empty);
         changed
     }
-}
 
-impl Admin for Administration {
-    fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
+    /// Sends `command` to `node`, and prepares the nodes that it adds or removes.
+    fn send(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
         self.start_spares(node, command)?;
         let mut old_standings = Vec::new();
         for (subject, next) in self.transitions(node, command) {
@@ -193,6 +192,17 @@ impl Admin for Administration {
             }
         }
         Err(AdminError::Refused { node, order, why })
+    }
+}
+
+impl Admin for Administration {
+    fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
+        let members = &self.nodes.tasks.cluster.members;
+        let pid = self.nodes.live_pid(node);
+        let id = members.lock().request(node, pid, command);
+        let response = self.send(node, command);
+        members.lock().respond(id, &response);
+        response
     }
 
     fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {

@@ -34,6 +34,14 @@ pub(in crate::run) struct Nodes {
 }
 
 impl Nodes {
+    /// Returns the process of `node`, if it is running or paused.
+    pub(in crate::run) fn live_pid(&self, node: Node) -> Option<u32> {
+        match self.state(node) {
+            State::Running { pid } | State::Paused { pid } => Some(pid),
+            State::Absent | State::Ended { .. } | State::Died(_) => None,
+        }
+    }
+
     pub(super) fn new(
         deployment: &dyn Deployment,
         tasks: Arc<Tasks>,

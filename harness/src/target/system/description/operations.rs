@@ -44,6 +44,10 @@ pub(crate) struct Admin {
     change_members: Option<Action>,
     snapshot: Option<Action>,
     compact: Option<Action>,
+    /// Whether the voters change only through these operations, which succeed only once the change
+    /// has been applied by the recipient.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) manual_membership: bool,
 }
 
 impl Admin {
