@@ -80,22 +80,37 @@ impl CrashPoint {
 /// vary between files of the same purpose, so it has `*` in their place: `wal/0007.log` becomes
 /// `wal/*.log`.
 pub(crate) fn pattern_of(path: &str) -> String {
-    let mut pattern = String::new();
-    for piece in path.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
-        let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
-        let varies = word.contains(|c: char| c.is_ascii_digit());
-        let word = if varies { "*" } else { word };
-        let separator = piece.trim_start_matches(|c: char| c.is_ascii_alphanumeric());
-        // The notation of faults and scenarios gives other characters a meaning.
-        let is_plain = separator.chars().all(|c| "/._-".contains(c));
-        for part in [word, if is_plain { separator } else { "*" }] {
-            let repeats_star = part == "*" && pattern.ends_with('*');
-            if !repeats_star {
-                pattern.push_str(part);
+    // Every disk operation comes here, so this makes a single pass.
+    let mut pattern = String::with_capacity(path.len());
+    let mut word_start = 0;
+    let mut word_varies = false;
+    for &byte in path.as_bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' if word_varies => {}
+            b'a'..=b'z' | b'A'..=b'Z' => pattern.push(char::from(byte)),
+            b'0'..=b'9' => {
+                word_varies = true;
+                pattern.truncate(word_start);
+                push_star(&mut pattern);
+            }
+            _ => {
+                match byte {
+                    b'/' | b'.' | b'_' | b'-' => pattern.push(char::from(byte)),
+                    // The notation of faults and scenarios gives other characters a meaning.
+                    _ => push_star(&mut pattern),
+                }
+                word_start = pattern.len();
+                word_varies = false;
             }
         }
     }
     pattern
+}
+
+fn push_star(pattern: &mut String) {
+    if !pattern.ends_with('*') {
+        pattern.push('*');
+    }
 }
 
 /// Returns true if `text` is a relative path, which may contain `*`.

@@ -9,6 +9,7 @@
 
 mod assertions;
 mod digests;
+mod line_pattern;
 mod monitor;
 mod sdk_output;
 mod tail;

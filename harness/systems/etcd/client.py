@@ -21,7 +21,7 @@ import sys
 import threading
 import time
 import traceback
-from concurrent.futures import ThreadPoolExecutor
+from queue import SimpleQueue
 
 # etcd 3.4: processInternalRaftRequestOnce (etcdserver/v3_server.go) says the first two before it
 # proposes, the interceptor in front of every request (api/v3rpc/interceptor.go) the third, and Raft
@@ -50,6 +50,11 @@ REFUSED = {
 
 # As many as `at_once` in target.toml.
 AT_ONCE = 8
+
+# etcd never answers a membership change that Raft has discarded, for example because the previous
+# one was still pending. ordeal reads the members and asks again, so a longer wait gains nothing.
+MEMBER_CHANGES = {"do_add_member", "do_promote_member", "do_remove_member"}
+MEMBER_CHANGE_SECONDS = 3
 
 parser = argparse.ArgumentParser()
 parser.add_argument("node")
@@ -97,10 +102,10 @@ class Connection:
         data, self.rest = self.rest[:size], self.rest[size:]
         return data
 
-    def line(self):
-        while b"\r\n" not in self.rest:
+    def line(self, end=b"\r\n"):
+        while end not in self.rest:
             self.hear()
-        line, self.rest = self.rest.split(b"\r\n", 1)
+        line, self.rest = self.rest.split(end, 1)
         return line
 
     def ended(self):
@@ -114,11 +119,10 @@ class Connection:
             f"POST /v3/{path} HTTP/1.1\r\nHost: etcd\r\n"
             f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
         )
-        status, size = self.line().split()[1].decode(), None
-        while header := self.line().lower():
-            if header.startswith(b"content-length:"):
-                size = int(header.split(b":")[1])
-        return status, size
+        head = self.line(b"\r\n\r\n").lower()
+        _, has_size, rest = head.partition(b"\r\ncontent-length:")
+        size = int(rest.partition(b"\r\n")[0]) if has_size else None
+        return head.split(maxsplit=2)[1].decode(), size
 
     def post(self, path, body):
         """Sends one request, once, and gives its answer."""
@@ -198,6 +202,8 @@ class Etcd:
             return {"fail": f"unsupported operation: {asked['f']}"}
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
         deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
+        if request.__name__ in MEMBER_CHANGES:
+            deadline = min(deadline, time.monotonic() + MEMBER_CHANGE_SECONDS)
         sent, self.taken = False, None
         try:
             if not self.connection or self.connection.ended():
@@ -475,25 +481,30 @@ class Etcd:
 
 
 def main():
-    own, one_line = threading.local(), threading.Lock()
+    lines, one_line = SimpleQueue(), threading.Lock()
 
-    def serve(line):
+    def serve():
         try:
-            if not hasattr(own, "etcd"):
-                own.etcd = Etcd(ARGS.node, ARGS.reads)
-            asked = json.loads(line)
-            answer = json.dumps({"id": asked["id"], **own.etcd.do(asked)})
-            with one_line:
-                print(answer, flush=True)
+            etcd = Etcd(ARGS.node, ARGS.reads)
+            while line := lines.get():
+                asked = json.loads(line)
+                answer = json.dumps({"id": asked["id"], **etcd.do(asked)})
+                with one_line:
+                    print(answer, flush=True)
         except BaseException:
             # Nobody looks at what a thread throws: without this it would never be heard of.
             traceback.print_exc()
             os._exit(1)
 
-    with ThreadPoolExecutor(AT_ONCE) as threads:
+    for _ in range(AT_ONCE):
+        threading.Thread(target=serve).start()
+    try:
         print("ready", flush=True)
         for line in sys.stdin:
-            threads.submit(serve, line)
+            lines.put(line)
+    finally:
+        for _ in range(AT_ONCE):
+            lines.put(None)
 
 
 main()

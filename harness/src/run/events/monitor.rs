@@ -2,6 +2,7 @@
 
 use super::EventStream;
 use super::assertions::AssertionReader;
+use super::line_pattern::LinePattern;
 use super::tail::Tail;
 use crate::finding::facts::NodeEventKind;
 use crate::plan::Plan;
@@ -12,7 +13,6 @@ use crate::run::setting::RunSetting;
 use crate::target::system::{ASSERTIONS_DIR, Logs};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{EventTraps, Occurrence, Trigger};
-use regex_lite::Regex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -145,15 +145,15 @@ enum PatternId {
 
 /// The compiled form of [`Logs`].
 struct Patterns {
-    sanitizer: Regex,
-    fail: Vec<Regex>,
-    ignore: Vec<Regex>,
-    events: Vec<(String, Regex)>,
+    sanitizer: LinePattern,
+    fail: Vec<LinePattern>,
+    ignore: Vec<LinePattern>,
+    events: Vec<(String, LinePattern)>,
 }
 
 impl Patterns {
     fn of(logs: &Logs) -> Self {
-        let compile = |pattern: &str| Regex::new(pattern).expect("the patterns were validated");
+        let compile = LinePattern::new;
         let all = |patterns: &[String]| patterns.iter().map(|pattern| compile(pattern)).collect();
         let events = logs.events.iter();
         Patterns {
@@ -168,7 +168,7 @@ impl Patterns {
 
     /// Returns the events for `line`, each with its pattern.
     fn matches(&self, line: &str) -> Vec<(PatternId, NodeEventKind)> {
-        let any = |patterns: &[Regex]| patterns.iter().any(|pattern| pattern.is_match(line));
+        let any = |patterns: &[LinePattern]| patterns.iter().any(|pattern| pattern.is_match(line));
         let excerpt = || line.trim().chars().take(LINE_CHARS_MAX).collect();
         let is_sanitizer =
             SANITIZER_PARTS.iter().any(|part| line.contains(part)) && self.sanitizer.is_match(line);

@@ -32,7 +32,10 @@ impl Runner<'_> {
         let sessions = self.connect_workers().await?;
         for (worker, session) in self.plan.each_worker().zip(sessions) {
             let generator = worker.requests(&*self.setting.workload, seed);
-            let pace = WorkerPace::new(&self.plan, worker);
+            let nodes = self.deployed.nodes.clone();
+            let node = session.node();
+            let is_node_down = move || nodes.live_pid(node).is_none();
+            let pace = WorkerPace::new(&self.plan, worker).idle_while(is_node_down);
             let control = self.control.clone();
             self.workers.spawn(work(session, generator, pace, control));
         }

@@ -79,6 +79,8 @@ pub(crate) struct WorkerPace {
     follows_episodes: bool,
     /// Whether the rate is constant, as in Maelstrom, instead of having bursts.
     is_steady: bool,
+    /// Returns true while the worker's node has no process.
+    is_node_down: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl WorkerPace {
@@ -99,7 +101,18 @@ impl WorkerPace {
             sprints: worker.starts_bursts_unpaced(plan),
             follows_episodes: plan.is_paced_by_faults(),
             is_steady: plan.capabilities().needs_steady_rate,
+            is_node_down: Box::new(|| false),
         }
+    }
+
+    /// Keeps a reader from hurrying while `is_node_down`. A node without a process cannot return a
+    /// stale value, and each refused request costs a new client.
+    pub(in crate::run) fn idle_while(
+        mut self,
+        is_node_down: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.is_node_down = Box::new(is_node_down);
+        self
     }
 
     /// Waits for the next turn. Gaps are uniformly distributed between zero and twice the mean, and
@@ -137,7 +150,8 @@ impl WorkerPace {
             loop {
                 traffic.urgency(is_reader).await;
                 sleep(urgent_gap).await;
-                if traffic.is_urgent(is_reader) {
+                let is_futile = is_reader && (self.is_node_down)();
+                if traffic.is_urgent(is_reader) && !is_futile {
                     break;
                 }
             }
