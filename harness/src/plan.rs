@@ -20,6 +20,7 @@ mod episodes;
 mod error;
 mod external;
 mod faults;
+mod generated;
 mod generation;
 mod guarantees;
 mod header;

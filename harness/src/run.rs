@@ -43,6 +43,7 @@ mod site;
 mod tasks;
 
 // Clients.
+mod aimed;
 mod composer;
 mod gate;
 mod inspection;
@@ -51,6 +52,7 @@ mod worker;
 
 // Faults.
 mod deadline_clock;
+mod doorbell;
 mod fault_states;
 mod injection;
 mod injection_context;
@@ -87,7 +89,20 @@ pub(crate) async fn run(
     resolved: ResolvedPlan,
     setting: &RunSetting,
 ) -> Result<Evidence, RunError> {
-    guard::while_writable(setting, phases(resolved.plan, setting)).await
+    let ResolvedPlan { plan, backends } = resolved;
+    let mut evidence = guard::while_writable(setting, phases(plan, setting)).await?;
+    // Replaying and shrinking then treat generated rounds like any others.
+    if let Some(plan) = evidence
+        .plan
+        .with_generated_steps(&evidence.record.episodes)
+    {
+        let resolved = ResolvedPlan { plan, backends };
+        setting
+            .directory
+            .write("plan.toml", resolved.to_toml().as_bytes())?;
+        evidence.plan = resolved.plan;
+    }
+    Ok(evidence)
 }
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {

@@ -18,13 +18,16 @@
 //! | module | contents |
 //! |---|---|
 //! | `nodes`, `injection`, `healing`, `conditions` | one family of steps each |
+//! | `gating`, `steering`, `aiming` | the exact controls: messages, elections and operations |
 //! | `waiting` | the passing of time |
 //! | `demand`, `service` | when a cluster owes service, and the wait for it |
 //! | `rounds` | the ends of an episode's rounds, and the recovery after the last |
 
+mod aiming;
 mod cluster;
 mod conditions;
 mod demand;
+mod gating;
 mod healing;
 mod injection;
 mod nodes;
@@ -33,6 +36,7 @@ mod policy;
 mod rounds;
 mod service;
 mod source;
+mod steering;
 mod waiting;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -40,18 +44,18 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 pub(crate) use self::injection::ACTION_TIMEOUT;
-use self::outcome::Flow;
 pub use self::{
-    cluster::{Answers, Cluster, FaultRequest, FaultStatus},
+    cluster::{AimedProgress, Answers, Cluster, FaultRequest, FaultStatus},
     demand::Demand,
-    outcome::{Break, Halt, Outage, Outcome, RoundRecord, StepEvent, StepStatus},
+    outcome::{Break, ElectionResult, Halt, Outage, Outcome, RoundRecord, StepEvent, StepStatus},
     policy::{Limits, Policy, Successes, Tempo},
     source::{ListedSteps, NumberedStep, StepSource},
 };
+use self::{outcome::Flow, steering::Experience};
 use crate::{
     fault::{ClusterModel, FaultSpec},
     node::Node,
-    step::{Step, WaitLimit, Workload},
+    step::{Control, Step, WaitLimit, Workload},
 };
 
 /// Everything that stays the same while an engine runs.
@@ -75,6 +79,8 @@ struct OpenFault {
     round: usize,
     /// Whether it ends by itself.
     is_timed: bool,
+    /// Whether it is a proposal that is being undone, which the cluster must do while it serves.
+    is_being_undone: bool,
 }
 
 /// The interpreter of the step language.
@@ -104,6 +110,9 @@ pub struct Engine<'a> {
     substitute_leaders: BTreeMap<&'a str, Node>,
     /// The times for which elections have paused the service, in ascending order.
     elections: Vec<Duration>,
+    /// The fault of the last `gate` step.
+    gate: Option<u32>,
+    steering: Experience,
 }
 
 impl<'a> Engine<'a> {
@@ -127,6 +136,8 @@ impl<'a> Engine<'a> {
             needed_clock_restart: false,
             substitute_leaders: BTreeMap::new(),
             elections: Vec::new(),
+            gate: None,
+            steering: Experience::default(),
         }
     }
 
@@ -170,11 +181,26 @@ impl<'a> Engine<'a> {
                 within,
                 lasts,
             } => self.expect(that, *within, *lasts),
+            Step::Control(control) => self.control(control),
             Step::Workload(Workload::Hold) => self.hold_workload(),
             Step::Workload(Workload::Resume) => {
                 self.set_workload(Workload::Resume);
                 Ok(String::new())
             }
+        }
+    }
+
+    fn control(&mut self, control: &Control) -> Outcome {
+        match control {
+            Control::Gate(links) => self.set_gate(links.as_ref()),
+            Control::Release { count, links } => self.release(*count, links),
+            Control::Drop(links) => self.discard(links),
+            Control::Election {
+                goal,
+                candidate,
+                voters,
+            } => self.steer(*goal, candidate, voters.as_ref()),
+            Control::Aim { operations, nodes } => self.aim(*operations, nodes),
         }
     }
 

@@ -23,6 +23,7 @@ pub(crate) mod chase;
 pub mod clock;
 pub(crate) mod declared;
 pub mod disk;
+pub(crate) mod gate;
 pub(crate) mod generator;
 pub(crate) mod hold;
 pub(crate) mod injection;
@@ -47,8 +48,10 @@ pub use self::partition::Shape;
 pub use self::process::{CrashLoop, MemoryLimit, SlowCpu, StartKill};
 pub use self::target::Targets;
 use self::{
+    admin::proposal::Proposal,
     chase::Chase,
     declared::{CustomFault, VersionChange},
+    gate::Gate,
     hold::Hold,
     injection::{FaultResult, Injection},
     notation::NotationError,
@@ -190,6 +193,7 @@ faults! {
         Packets(Packets) "Applies effects such as delay or loss to packets. Healing removes them."
             "packets" => shape;
         Hold(Hold) "Delivers TCP connections late." "hold" => hold_connections;
+        Gate(Gate) "Holds all messages on some links. Healing delivers them." "gate" => close_gate;
     }
     PowerLoss "power-loss" "Nodes lose power, and with it their unsynced writes." {
         probe: Some(disk::probe::POWER_LOSS);
@@ -214,6 +218,8 @@ faults! {
         probe: None;
         Member(MemberFault) "Changes the membership. Healing restores the original members."
             "grow" "shrink" "replace" => reconfigure;
+        Propose(Proposal) "Sends one membership command. Healing restores the original members."
+            "propose" => propose;
     }
     Admin "admin" "Admin commands change the leader, take snapshots or compact logs." {
         probe: None;

@@ -14,9 +14,9 @@ pub use crate::{
     },
     doctor::{choose_network, seccomp::choose_disks, unprivileged::examine_unprivileged},
     engine::{
-        Answers, Break, Cluster, Demand, Engine, EngineSettings, FaultRequest, FaultStatus, Halt,
-        Limits, ListedSteps, NumberedStep, Outage, Outcome, Policy, RoundRecord, StepSource,
-        Successes, Tempo,
+        AimedProgress, Answers, Break, Cluster, Demand, ElectionResult, Engine, EngineSettings,
+        FaultRequest, FaultStatus, Halt, Limits, ListedSteps, NumberedStep, Outage, Outcome,
+        Policy, RoundRecord, StepSource, Successes, Tempo,
     },
     episode::{
         Budget, Episode, EpisodeListener, EpisodeRecord, Packed, Passes, Round, Subject, Theme,
@@ -25,8 +25,10 @@ pub use crate::{
     fault::{
         FaultAction, FaultKind,
         admin::injection::NOTHING_TO_SNAPSHOT,
+        admin::proposal::Proposal,
         chase::Chase,
         declared::{CustomFault, VersionChange},
+        gate::Gate,
         hold::Hold,
         injection::{FaultDriver, FaultReport, FaultUpdate, election::takes_out_leader},
         model::{ClusterModel, CustomDeclaration, is_reserved},
@@ -38,6 +40,7 @@ pub use crate::{
     },
     mark::Mark,
     network::{
+        gates::Gates,
         relay::{
             Relay,
             denial::{Denial, SocketInterface},
@@ -51,8 +54,9 @@ pub use crate::{
     sandbox::guard::{enter_unprivileged, namespace_obstacle},
     scenario::script::StepList,
     schedule::fault_plan::FaultPlan,
-    step::{Step, StepTime, WaitLimit, WrittenStep},
+    step::{Control, Goal, Operations, Step, StepTime, WaitLimit, WrittenStep},
     sys::{Machine, show_boot_id},
+    terms::TermSettings,
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{
         SendTrigger, Trigger,

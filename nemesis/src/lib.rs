@@ -34,6 +34,7 @@
 //! | `step`, `engine` | the step language (inject, wait, expect, heal), and its interpreter |
 //! | [`scenario`] | scripts of steps, and their validation |
 //! | `episode` | themes, the packer that turns them into rounds of steps, and their player |
+//! | `terms` | the generator of rounds with steered elections |
 //! | [`injector`] | execution of a schedule |
 //! | `unprivileged` | the backends that need no namespaces |
 //! | [`doctor`] | probes of which faults this machine supports |
@@ -73,6 +74,7 @@ pub mod shaping;
 mod step;
 mod sync;
 mod sys;
+mod terms;
 mod text;
 mod topology;
 mod trigger;

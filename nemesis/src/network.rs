@@ -9,6 +9,7 @@
 mod backend;
 mod backoff;
 mod endpoint;
+pub(crate) mod gates;
 mod iptables;
 mod namespace;
 mod netlink;
@@ -188,6 +189,12 @@ pub trait Network: Send + Sync {
     /// Removes the tap of the fault `id`, if it has one, and forwards the packets that it releases.
     #[doc(hidden)]
     fn untap(&self, _id: u32) {}
+
+    /// Returns the gates, if the backend can hold single messages.
+    #[doc(hidden)]
+    fn gates(&self) -> Option<&dyn gates::Gates> {
+        None
+    }
 }
 
 /// An error from creating a network or injecting a network fault.

@@ -210,7 +210,8 @@ fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<
     let other = &other.fault;
     let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
     Some(match (&one.action, &other.action) {
-        (FaultAction::Member(_), FaultAction::Member(_)) => {
+        (FaultAction::Member(_), FaultAction::Member(_) | FaultAction::Propose(_))
+        | (FaultAction::Propose(_), FaultAction::Member(_)) => {
             ScheduleError::SameMembers { first, second }
         }
         (FaultAction::Clock(_), FaultAction::Clock(_)) => ScheduleError::SameClock {

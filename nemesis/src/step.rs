@@ -7,6 +7,7 @@
 //! ```
 
 mod condition;
+mod control;
 mod draft;
 mod error;
 mod evaluation;
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     condition::{Condition, ConditionError},
+    control::{Control, Goal, Operations},
     draft::StepDraft,
     error::StepError,
     line::WrittenStep,
@@ -33,6 +35,7 @@ pub use self::{
     time::StepTime,
 };
 pub(crate) use self::{
+    control::gate_of,
     evaluation::Evaluation,
     fixed_nodes::{FIXED_NAMES, fixed_nodes},
     names::{BoundNames, require_command},
@@ -91,6 +94,8 @@ pub enum Step {
     },
     /// Pauses or resumes the clients.
     Workload(Workload),
+    /// Controls single messages, an election or operations.
+    Control(Control),
 }
 
 /// The end of a wait whose condition does not hold.
@@ -161,6 +166,7 @@ impl fmt::Display for Step {
                 write_clause(f, "for", *lasts)?;
                 write_clause(f, "as", name.as_ref())
             }
+            Self::Control(control) => control.fmt(f),
             Self::Admin(command) => write!(f, "admin {command}"),
             Self::Await(name) => write!(f, "await {name}"),
             Self::Heal(Heal::All) => f.write_str("heal all"),

@@ -35,6 +35,7 @@ pub fn create_relay(
 /// Returns the reason why `fault` needs namespaces, if it does.
 pub fn needs_namespaces(fault: &FaultSpec) -> Option<String> {
     let shaping = match &fault.action {
+        FaultAction::Gate(_) => return Some("a gate needs namespaces".to_owned()),
         FaultAction::Packets(packets) => Some(&packets.shaping),
         FaultAction::Chase(chase) => chase.shaping.as_ref(),
         _ => None,

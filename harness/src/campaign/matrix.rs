@@ -203,8 +203,12 @@ impl Campaign {
             for choice in self.choices() {
                 let name = name_of(&choice, seed);
                 let flags = self.flags(&choice, seed);
-                let planned =
-                    flags.and_then(|flags| plan::over(flags, file.clone(), targets, || seed));
+                let planned = flags.and_then(|mut flags| {
+                    if self.seeds.is_none() {
+                        flags.favor_generated_rounds(&file);
+                    }
+                    plan::over(flags, file.clone(), targets, || seed)
+                });
                 let (plan, is_generated) = planned.map_err(|error| invalid_run(&name, error))?;
                 cases.push(Case::new(plan, is_generated, &choice, targets));
             }

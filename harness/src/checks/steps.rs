@@ -64,17 +64,18 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 /// Expectations are in real time, so an overload makes their failure inconclusive. It cannot
 /// explain an operation that succeeded although `no ok` was expected.
 pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let step = |number: usize| evidence.plan.faults.all_steps().nth(number.checked_sub(1)?);
+    // An event has its step in the stored form. Its number does not count generated steps.
+    let step = |line: &str| line.parse::<Step>().ok();
     let is_expectation = |step: &Step| matches!(step, Step::Expect { .. });
     let is_planned = evidence.plan.faults.all_steps().any(is_expectation);
     // A run may end before a step, and episodes that fill a set time repeat theirs.
     let evaluated = evidence
         .steps
         .iter()
-        .filter(|event| has_run(event) && step(event.step).is_some_and(is_expectation));
+        .filter(|event| has_run(event) && step(&event.text).as_ref().is_some_and(is_expectation));
     let expected = evaluated.count();
     let failed = failed_steps(&evidence.steps, StepStatus::Failed);
-    let forbids_success = |failed: &FailedStep| match step(failed.step) {
+    let forbids_success = |failed: &FailedStep| match step(&failed.text) {
         Some(Step::Expect { that, .. }) => matches!(that, Condition::NoOk(_)),
         _ => false,
     };

@@ -21,7 +21,9 @@ pub(crate) use coverage::{
     FaultOutcome, NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome,
     ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
 };
-pub(crate) use episodes::{EpisodeCount, EpisodeCoverage, EpisodeOutage, EpisodeRef, Outages};
+pub(crate) use episodes::{
+    EpisodeCount, EpisodeCoverage, EpisodeOutage, EpisodeRef, Outages, SteeredElections,
+};
 pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };

@@ -330,11 +330,11 @@ fn first_crash() -> Episode {
     Episode {
         theme: "first-start".to_owned(),
         required: true,
-        rounds: vec![Round {
-            steps: steps
+        rounds: vec![Round::of(
+            steps
                 .map(|line| line.parse().expect("the steps are valid"))
                 .into(),
-        }],
+        )],
         ..Episode::default()
     }
 }

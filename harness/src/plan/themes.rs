@@ -15,6 +15,7 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "blackout",
     "random-faults",
     "bare-majority",
+    "terms",
     "lagging-node",
     "interrupted-writes",
     "contested-election",

@@ -1,6 +1,7 @@
 //! The latest status of every node, which observers write and faults read.
 
 use super::backward_step::SteppedBack;
+use super::doorbell::Doorbell;
 use super::member_watch::MemberWatch;
 use super::mortality::Mortality;
 use super::revival::Revival;
@@ -53,6 +54,10 @@ pub(crate) struct ClusterView {
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
     pub(super) members: Mutex<MemberWatch>,
+    /// Rings when a fault has progressed, or a node has answered a requested poll.
+    pub(super) doorbell: Doorbell,
+    /// The time of the last request for new statuses.
+    requested_at: Mutex<Option<Instant>>,
     pub(super) mortality: Mutex<Mortality>,
     pub(super) stepped_back: SteppedBack,
     pub(super) revival: Revival,
@@ -248,7 +253,21 @@ impl ClusterView {
             self.responded_at.lock()[index] = Some(polled_at);
         }
         self.views.lock()[index] = view;
-        self.polled_at.lock()[index] = Some(polled_at);
+        let previous = self.polled_at.lock()[index].replace(polled_at);
+        if previous < *self.requested_at.lock() {
+            self.doorbell.ring();
+        }
+    }
+
+    /// Asks for a new status of every node.
+    pub(super) fn request_polls(&self) {
+        *self.requested_at.lock() = Some(Instant::now());
+        self.wake.notify_waiters();
+    }
+
+    /// Returns true if a status has been requested since a poll began at `polled_at`.
+    pub(super) fn wants_poll_after(&self, polled_at: Instant) -> bool {
+        *self.requested_at.lock() > Some(polled_at)
     }
 
     /// Returns the zero-based index and the term of the default group's leader with the highest

@@ -69,6 +69,7 @@ impl InjectionContext {
                 self.nodes.tasks.observe(&event);
             }
             fault_states.observe(&event);
+            self.cluster.doorbell.ring();
             if (event.what, event.class) == (FaultPhase::Installed, FaultKind::PowerLoss) {
                 self.record_lost_files(&event);
             }

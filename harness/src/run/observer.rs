@@ -206,6 +206,9 @@ impl NodeObserver {
                 };
                 self.record(role, None);
             }
+            if cluster.wants_poll_after(polled_at) {
+                continue;
+            }
             tokio::select! {
                 () = tokio::time::sleep(self.next_interval(has_responded)) => {}
                 () = cluster.wake.notified() => {}

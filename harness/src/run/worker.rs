@@ -13,6 +13,7 @@ mod pace;
 
 pub(crate) use pace::WorkerPace;
 
+use super::aimed::AimedOrders;
 use super::gate::Gate;
 use super::traffic::Traffic;
 use crate::custom::OperationKinds;
@@ -103,6 +104,7 @@ pub(super) struct WorkerControl {
     /// Closed while a scenario pauses the workload.
     pub(super) gate: Gate,
     pub(super) traffic: Traffic,
+    pub(super) aimed: AimedOrders,
     /// Cancelled when the warm-up ends.
     pub(super) main_begun: CancellationToken,
     /// Cancelled when the workers must stop invoking operations.
@@ -325,6 +327,15 @@ pub(super) struct FinishedWorker {
     pub(super) cleanup: Vec<Request>,
 }
 
+/// Skips the reads before the next write of `requests`. A workload may have no writes, so after
+/// many reads any request will do.
+fn next_write(requests: &mut dyn Generator, kinds: &OperationKinds) -> Request {
+    const SKIPPED_MAX: usize = 20;
+    let mut next = std::iter::repeat_with(|| requests.next_request()).take(SKIPPED_MAX);
+    let write = next.find(|request| kinds.kind(request.f, &request.value) == Kind::Write);
+    write.unwrap_or_else(|| requests.next_request())
+}
+
 /// Performs operations until `control.stop` is cancelled.
 ///
 /// # Errors
@@ -338,28 +349,44 @@ pub(super) async fn work(
     let mut used_keys = BTreeSet::new();
     let traffic = &control.traffic;
     let has_writes = session.context.has_writes;
+    let can_write = !pace.is_reader();
     loop {
-        tokio::select! {
+        let order = tokio::select! {
             biased;
             () = control.stop.cancelled() => {
                 let cleanup = requests.final_requests();
                 return Ok(FinishedWorker { used_keys, cleanup });
             }
-            () = async { pace.turn(traffic).await; control.gate.pass().await } => {}
-        }
+            order = control.aimed.take(session.node(), can_write) => Some(order),
+            () = async { pace.turn(traffic).await; control.gate.pass().await } => None,
+        };
         let phase = if control.main_begun.is_cancelled() {
             RunPhase::Main
         } else {
             RunPhase::WarmUp
         };
         requests.focus(&traffic.workloads());
-        let request = requests.next_request();
+        let aimed_read = order.as_ref().and_then(|order| order.read.as_ref());
+        let request = match aimed_read {
+            Some(read) => read.clone(),
+            None if order.is_some() => next_write(&mut *requests, &session.context.kinds),
+            None => requests.next_request(),
+        };
         let sent = session.context.clock.now();
         used_keys.extend(request.keys());
         let outcome = session.invoke(&request, phase).await?;
         let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
         if outcome.ok().is_some() && (is_write || !has_writes) {
             traffic.count(session.node(), sent);
+        }
+        if is_write {
+            control.aimed.note_write(&request, outcome.ok().is_some());
+        }
+        if let Some(order) = &order {
+            control.aimed.complete(order, outcome.ok().is_some());
+        }
+        if aimed_read.is_some() {
+            continue;
         }
         requests.learn(&request, &outcome);
         for _ in 0..pace.missed() {

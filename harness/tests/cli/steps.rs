@@ -1,13 +1,16 @@
-//! The step language, in scenarios and in themes, on the simulated cluster.
+//! The step language, in scenarios and in themes. Only the exact controls need a real cluster.
 
 use crate::simulation::{Behavior, simulated};
-use crate::{Finish, Results, ordeal, stdout};
+use crate::{Finish, Results, ordeal, stdout, transcript};
 use std::collections::BTreeSet;
 
 tests! {
     manual_has_an_example_of_every_step,
     every_example_runs_in_a_scenario,
     every_example_runs_in_a_theme,
+    controls_run_in_a_scenario: Cluster(10),
+    controls_run_in_a_theme: Cluster(10),
+    generated_round_is_stored_as_the_steps_that_it_took: Cluster(15),
     failed_expectation_in_a_theme_violates_progress,
     round_with_a_missed_wait_does_not_count,
     durations_have_one_syntax_in_steps_and_faults,
@@ -16,11 +19,10 @@ tests! {
 const SETTINGS: &str = "nodes = 3\nworkload = 'set'\nconcurrency = 3\nrate = 30\n\
                         long_timeout_clients = 0\nreaders = 0";
 
-/// Returns the lines of each example in `docs/steps.md`.
-fn examples() -> Vec<Vec<&'static str>> {
-    let blocks = include_str!("../../../docs/steps.md")
-        .split("```steps\n")
-        .skip(1);
+/// Returns the lines of each example in `docs/steps.md` whose code block has this `language`.
+fn examples(language: &str) -> Vec<Vec<&'static str>> {
+    let fence = format!("```{language}\n");
+    let blocks = include_str!("../../../docs/steps.md").split(&fence).skip(1);
     let lines = |block: &'static str| block.lines().take_while(|line| *line != "```").collect();
     blocks.map(lines).collect()
 }
@@ -62,16 +64,17 @@ fn episode_of_theme(lines: &[&str]) -> String {
 }
 
 fn manual_has_an_example_of_every_step() {
-    let lines = examples().concat();
+    let lines = [examples("steps"), examples("controls")].concat().concat();
     let words = BTreeSet::from_iter(lines.iter().flat_map(|line| line.split(' ')));
-    let wanted = "let inject admin await heal wait expect hold resume repeat as for within or";
+    let wanted = "let inject admin await heal wait expect hold resume repeat as for within or \
+                  gate release drop campaign elect with write read";
     for word in wanted.split(' ') {
         assert!(words.contains(word), "{word}");
     }
 }
 
 fn every_example_runs_in_a_scenario() {
-    for lines in examples() {
+    for lines in examples("steps") {
         let (results, _) = simulated(Behavior::default(), &scenario(&lines), 0);
         assert_eq!(
             results.finding("scenario")["validity"],
@@ -82,11 +85,57 @@ fn every_example_runs_in_a_scenario() {
 }
 
 fn every_example_runs_in_a_theme() {
-    for lines in examples() {
+    for lines in examples("steps") {
         let (results, _) = simulated(Behavior::default(), &episode_of_theme(&lines), 0);
         let episode = &results.finding("episodes")["details"]["episodes"][0];
         assert_eq!(episode["counted"], 2, "{lines:?}");
     }
+}
+
+/// Runs `plan` on the bundled node, which must pass.
+fn run_on_bundled_node(plan: &str) -> Results {
+    let results = Results::new();
+    let plan = results.plan(&format!("recovery_bound = '60s'\n{plan}"));
+    let output = results.run(&[&plan]);
+    assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+    results
+}
+
+fn controls_run_in_a_scenario() {
+    let results = run_on_bundled_node(&scenario(&examples("controls").concat()));
+    assert_eq!(results.finding("scenario")["validity"], "valid");
+    assert!(results.has_proof("gated"));
+    assert!(results.read("faults.jsonl").contains("0 ok, 1 pending"));
+}
+
+fn controls_run_in_a_theme() {
+    let steps = array(&examples("controls").concat());
+    let results = Results::new();
+    let theme = format!("name = 'mine'\nsummary = 'a'\nrounds = 2\nsteps = {steps}");
+    let file = results.plan(&format!("{SETTINGS}\nnemesis = 'mine'\n[[theme]]\n{theme}"));
+    let plan: toml::Table = stdout(&results.run(&[&file, "--dry-run"])).parse().unwrap();
+    let results = run_on_bundled_node(&format!("{SETTINGS}\nepisode = [{}]", plan["episode"][0]));
+    let details = &results.finding("episodes")["details"];
+    assert_eq!(details["episodes"][0]["counted"], 2, "{details}");
+    assert!(
+        details["steered_elections"]["won"].as_u64() > Some(0),
+        "{details}"
+    );
+}
+
+fn generated_round_is_stored_as_the_steps_that_it_took() {
+    let round = "{ terms = { seed = 1, moves = ['kill'] } }";
+    let results = run_on_bundled_node(&format!(
+        "{SETTINGS}\nexcluded_faults.admin = 'to steer from outside'\n\
+         [[episode]]\ntheme = 'terms'\nround = [{round}]"
+    ));
+    assert!(results.has_proof("paused"));
+    let stored = results.latest("plan.toml");
+    let again = stdout(&ordeal(&["run", stored.to_str().unwrap(), "--dry-run"]).exits(0));
+    assert!(
+        again.contains("\"elect $") && !again.contains("moves"),
+        "{again}"
+    );
 }
 
 fn failed_expectation_in_a_theme_violates_progress() {

@@ -6,14 +6,15 @@ use super::outcome::StepEvent;
 use crate::{
     deadline::DeadlineClock,
     fault::FaultSpec,
+    network::gates::Gates,
     node::{Edge, Node},
-    step::{Observation, Workload},
+    step::{Observation, Operations, Workload},
 };
 
 /// The engine's access to time, nodes, clients and faults. The provided methods suit a cluster
 /// whose observations are always current, and whose clients have a constant rate.
 pub trait Cluster: DeadlineClock {
-    /// Waits for a moment. Returns false if the run is ending.
+    /// Waits for a moment, or until something happens. Returns false if the run is ending.
     fn tick(&mut self) -> bool;
 
     /// Returns the state of the nodes, with the [`Successes`](super::Successes) of the run's
@@ -60,6 +61,46 @@ pub trait Cluster: DeadlineClock {
     fn stepped_back(&mut self, _time_ns: u64) -> Vec<Node> {
         Vec::new()
     }
+
+    /// Returns the gates of the network, if it has any.
+    fn gates(&self) -> Option<&dyn Gates> {
+        None
+    }
+
+    /// Returns true if a command of the target can make `node` campaign.
+    fn can_order_campaign(&self, _node: Node) -> bool {
+        false
+    }
+
+    /// Sends that command once. Its effect shows in the node's status and messages.
+    fn order_campaign(&mut self, _node: Node) {}
+
+    /// Returns the highest log index that `node` reports, if it responds.
+    fn log_index(&self, _node: Node) -> Option<u64> {
+        None
+    }
+
+    /// Asks the clients of `nodes` to send `operations`, in place of any that they have not sent.
+    fn aim(&mut self, _operations: Operations, _nodes: &[Node]) {}
+
+    /// Returns the state of the operations of the last call of [`Cluster::aim`].
+    fn aimed(&self) -> AimedProgress {
+        AimedProgress::default()
+    }
+
+    /// Notes that a round begins.
+    fn begin_round(&mut self) {}
+}
+
+/// The numbers of aimed operations in each state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AimedProgress {
+    /// Those that wait for a free client.
+    pub unsent: usize,
+    /// Those that wait for their response.
+    pub pending: usize,
+    /// Those that have succeeded.
+    pub ok: usize,
 }
 
 /// The current step's need for the clients' answers.

@@ -115,6 +115,9 @@ impl Engine<'_> {
                 // Healing reconnects an isolated leader immediately.
                 change.asked = CommandTarget::Leader;
                 has_change = true;
+            } else if open.fault.is_proposal() {
+                open.is_being_undone = true;
+                has_change = true;
             }
         }
         if !has_change {

@@ -101,14 +101,14 @@ impl Engine<'_> {
         latest.map(|open| open.id)
     }
 
-    fn resolve_fault(&mut self, text: &Template) -> Flow<FaultSpec> {
+    pub(super) fn resolve_fault(&mut self, text: &Template) -> Flow<FaultSpec> {
         let timed = text.timed(self.election_time());
         let filled = self.resolve(|bindings| timed.fill(bindings))?;
         self.model.parse(&filled).map_err(Break::Missed)
     }
 
     /// Asks the cluster to inject `fault`, and returns its id.
-    fn start_fault(
+    pub(super) fn start_fault(
         &mut self,
         fault: &FaultSpec,
         name: Option<String>,
@@ -136,6 +136,7 @@ impl Engine<'_> {
             name,
             round: self.round,
             is_timed: lasts.is_some(),
+            is_being_undone: false,
         });
         self.note_action();
         self.cluster.inject(FaultRequest {
@@ -170,7 +171,7 @@ impl Engine<'_> {
         Ok(())
     }
 
-    fn is_settled(&self, id: u32) -> bool {
+    pub(super) fn is_settled(&self, id: u32) -> bool {
         self.cluster.fault(id).is_settled()
     }
 

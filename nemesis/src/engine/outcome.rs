@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::step::Step;
+
 /// The outcome of a step. If it was met, this is a description of what it observed.
 pub type Outcome = Result<String, Break>;
 
@@ -11,7 +13,7 @@ pub(super) type Flow<T = ()> = Result<T, Break>;
 /// The reason why a step was not met.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Break {
-    /// Its expectation did not hold in the described state.
+    /// Its expectation did not hold, or its election was not won. The next step can follow.
     Failed(String),
     /// It timed out or could not be performed, as the message explains.
     Missed(String),
@@ -62,6 +64,24 @@ pub struct RoundRecord {
     /// Whether it missed an `expect` or a wait with `within`, and so did not reach its situation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
+    /// The results of its `elect` steps, except for those during a membership change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elections: Vec<ElectionResult>,
+    /// Its steps, if they were generated during the run. The run's plan stores them.
+    #[serde(skip)]
+    pub generated: Vec<Step>,
+}
+
+/// The end of a steered election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ElectionResult {
+    /// The intended node won.
+    Won,
+    /// Its log did not allow that: it was behind, or its voters denied their vote twice.
+    Refused,
+    /// The steering failed.
+    Lost,
 }
 
 /// A period in which no write was answered, although the remaining nodes should have served.

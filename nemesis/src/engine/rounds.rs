@@ -21,6 +21,7 @@ impl Engine<'_> {
         self.round = number;
         self.round_record = RoundRecord::default();
         self.substitute_leaders.clear();
+        self.cluster.begin_round();
         match self.run(source) {
             None | Some(Ok(_) | Err(Break::Failed(_))) => {
                 self.await_ends(&self.open_ids(|open| open.is_timed))
@@ -33,6 +34,11 @@ impl Engine<'_> {
             }
             Some(Err(end)) => Err(end),
         }
+    }
+
+    /// Returns the number of nodes, without spares.
+    pub(crate) fn node_count(&self) -> u16 {
+        self.model.topology.count()
     }
 
     /// Returns the record of the current round, which ends now.

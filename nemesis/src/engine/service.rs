@@ -92,7 +92,7 @@ impl Engine<'_> {
     }
 
     /// Returns true if an active fault will end by itself, such as a crash whose node is starting.
-    fn has_self_ending_fault(&self) -> bool {
+    pub(super) fn has_self_ending_fault(&self) -> bool {
         self.open.iter().filter(|open| open.is_timed).any(|open| {
             let status = self.cluster.fault(open.id);
             status.is_confirmed && !status.has_finished()
@@ -111,7 +111,7 @@ impl Engine<'_> {
         let mut active = Vec::new();
         for open in &self.open {
             let status = self.cluster.fault(open.id);
-            if status.healed != Some(true) {
+            if status.healed != Some(true) && !open.is_being_undone {
                 active.push(ActiveFault {
                     fault: &open.fault,
                     nodes: status.nodes,

@@ -62,6 +62,15 @@ impl Engine<'_> {
         }
     }
 
+    /// Returns the outcome of a step that fell short of its aim. It ends a scenario, whereas a
+    /// round makes the best of it.
+    pub(super) fn setback(&self, message: String) -> Break {
+        match self.tempo {
+            Tempo::Verified => Break::Missed(message),
+            Tempo::Adaptive => Break::Failed(message),
+        }
+    }
+
     /// Notes that the current step has changed the cluster or its clients.
     pub(super) fn note_action(&mut self) {
         self.has_acted = true;

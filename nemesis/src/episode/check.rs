@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::round::Episode;
+use super::round::{Episode, Round};
 use crate::{
     fault::{ClusterModel, DiskFaultKind, FaultKind, FaultSpec, ScheduledFault, Targets},
     planner::atlas,
     schedule::FaultPlan,
     step::{BoundNames, EARLIER, Heal, Step, Template},
+    terms::TermSettings,
 };
 
 /// The names and the faults of an episode's steps so far.
@@ -32,6 +33,7 @@ pub(super) struct Injected {
 #[derive(Clone)]
 struct ExclusiveFault {
     class: FaultKind,
+    is_proposal: bool,
     /// Its name, unless a later fault has taken that.
     name: Option<String>,
     round: usize,
@@ -60,9 +62,15 @@ impl<'a> Checker<'a> {
     /// Checks all steps of `episode`.
     fn of(episode: &Episode, model: &'a ClusterModel) -> Result<Self, String> {
         let mut checker = Self::new(model);
-        let rounds = episode.rounds.iter().map(|round| &round.steps);
-        for steps in [&episode.setup].into_iter().chain(rounds) {
-            for step in steps {
+        for round in episode.rounds.iter().filter(|round| round.terms.is_some()) {
+            if !round.steps.is_empty() {
+                return Err("a round has either `steps` or `terms`; remove one".to_owned());
+            }
+            TermSettings::check_topology(&model.topology)?;
+        }
+        let rounds = episode.rounds.iter().map(Round::possible_steps);
+        for steps in [episode.setup.clone()].into_iter().chain(rounds) {
+            for step in &steps {
                 checker
                     .check_step(step)
                     .map_err(|why| match checker.round {
@@ -108,6 +116,10 @@ impl<'a> Checker<'a> {
                 lasts.is_some(),
             ),
             Step::Admin(text) => self.inject(self.names.command(text)?, text, None, false),
+            Step::Control(control) => {
+                let mut faults = self.names.control(control)?.into_iter();
+                faults.try_for_each(|(text, fault)| self.inject(fault, &text, None, false))
+            }
             Step::Await(name) => self.check_injected(name),
             Step::Heal(heal) => self.heal(heal),
             Step::Wait { until, .. } => self.names.check_condition(until),
@@ -154,7 +166,11 @@ impl<'a> Checker<'a> {
             return Err(format!("the name `{EARLIER}` is reserved; choose another"));
         }
         let class = fault.class();
-        if self.exclusive.iter().any(|earlier| earlier.class == class) {
+        let is_proposal = fault.is_proposal();
+        let conflicts = |earlier: &ExclusiveFault| {
+            earlier.class == class && !(earlier.is_proposal && is_proposal)
+        };
+        if self.exclusive.iter().any(conflicts) {
             return Err(format!(
                 "an earlier {class} fault may still be active, and healing one would undo the \
                  other; heal it first"
@@ -171,6 +187,7 @@ impl<'a> Checker<'a> {
         if matches!(class, FaultKind::Clock | FaultKind::Membership) {
             self.exclusive.push(ExclusiveFault {
                 class,
+                is_proposal,
                 name: name.map(str::to_owned),
                 round: self.round,
                 is_timed,

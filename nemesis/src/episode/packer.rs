@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     fault::FaultSpec,
-    step::{Condition, Step, WaitLimit},
+    step::{Condition, Control, Step, WaitLimit},
 };
 
 /// The estimate above which a run without a set time gets fewer rounds of each theme.
@@ -26,6 +26,8 @@ const PLANNED_MAX: Duration = Duration::from_secs(1200);
 const USUAL_NODES: usize = 3;
 /// The fewest rounds to which a required theme is reduced. One could fail to count by chance.
 pub(super) const ROUNDS_MIN: usize = 2;
+/// The mean number of terms in a generated round.
+const ELECTIONS_PER_GENERATED_ROUND: u32 = 3;
 /// The share of a theme's rounds that leaves none out.
 const ALL_ROUNDS: f64 = 1.0;
 
@@ -209,7 +211,7 @@ fn reduced_rounds(theme: &Theme, share: f64) -> usize {
 
 fn steps_in_rounds(episodes: &[Episode]) -> usize {
     let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
-    rounds.map(|round| round.steps.len()).sum()
+    rounds.map(|round| round.possible_steps().len()).sum()
 }
 
 #[allow(clippy::cast_precision_loss, reason = "themes have few rounds")]
@@ -235,11 +237,16 @@ pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> 
             within / 2 + lasts
         }
         Step::Admin(_) => election / 3,
+        Step::Control(Control::Election { .. }) => election,
+        Step::Control(_) => election / 10,
         Step::Sleep(time) => time.length(election),
         Step::Await(_) | Step::Heal(_) => restart / 2,
         Step::Let { .. } | Step::Inject { .. } | Step::Workload(_) => Duration::ZERO,
     };
     let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
-    let steps = rounds.flat_map(|round| &round.steps).map(cost);
-    steps.chain(episodes.iter().map(|_| restart)).sum()
+    let lengths = rounds.map(|round| match round.terms {
+        Some(_) => ELECTIONS_PER_GENERATED_ROUND * election,
+        None => round.steps.iter().map(cost).sum(),
+    });
+    lengths.chain(episodes.iter().map(|_| restart)).sum()
 }

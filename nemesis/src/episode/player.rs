@@ -8,11 +8,12 @@ use std::time::Duration;
 use super::{
     pace::Pace,
     record::EpisodeRecord,
-    round::{Episode, ends_at_new_leader},
+    round::{Episode, Round, ends_at_new_leader},
 };
 use crate::{
     engine::{Break, Engine, ListedSteps, RoundRecord},
     step::Step,
+    terms::TermSource,
 };
 
 /// The part of a run that reacts to the beginning and the end of each episode.
@@ -103,10 +104,11 @@ impl Player<'_, '_> {
         episode: &Episode,
         records: &mut Vec<RoundRecord>,
     ) -> Result<(), Break> {
-        self.play_round(0, &episode.setup)?;
+        self.play_listed(0, &episode.setup)?;
         for (number, round) in (1..).zip(&episode.rounds) {
             let start_ns = self.engine.now_ns();
-            let mut result = self.play_round(number, &round.steps);
+            let mut generated = Vec::new();
+            let mut result = self.play_round(number, round, &mut generated);
             let end_ns = self.engine.now_ns();
             self.pace
                 .note_round(Duration::from_nanos(end_ns - start_ns));
@@ -117,7 +119,10 @@ impl Player<'_, '_> {
             if is_last && result.is_ok() {
                 result = self.engine.await_service_under_open_faults();
             }
-            records.push(self.engine.take_round_record());
+            records.push(RoundRecord {
+                generated,
+                ..self.engine.take_round_record()
+            });
             if is_last || result.is_err() {
                 return result;
             }
@@ -125,9 +130,25 @@ impl Player<'_, '_> {
         Ok(())
     }
 
+    /// Plays `round`. If its steps are generated, stores them in `generated`.
+    fn play_round(
+        &mut self,
+        number: usize,
+        round: &Round,
+        generated: &mut Vec<Step>,
+    ) -> Result<(), Break> {
+        let Some(terms) = &round.terms else {
+            return self.play_listed(number, &round.steps);
+        };
+        let mut source = TermSource::new(terms, self.engine.node_count(), self.step_number);
+        let result = self.engine.play_round(number, &mut source);
+        *generated = source.into_steps();
+        result
+    }
+
     /// Plays one round, and then demands service under its faults. A round that ends at a new
     /// leader leaves that to the next one, which may remove this leader before it has served.
-    fn play_round(&mut self, number: usize, steps: &[Step]) -> Result<(), Break> {
+    fn play_listed(&mut self, number: usize, steps: &[Step]) -> Result<(), Break> {
         let mut source = ListedSteps::new(steps, self.step_number);
         self.step_number += steps.len();
         self.engine.play_round(number, &mut source)?;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     fault::{ClusterModel, FaultSpec},
     step::{Condition, Step, WaitLimit},
+    terms::TermSettings,
 };
 
 /// Several rounds of one theme, and the requests that clients send meanwhile.
@@ -46,7 +47,11 @@ pub enum Traffic {
 #[serde(deny_unknown_fields)]
 pub struct Round {
     /// The steps, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<Step>,
+    /// The settings from which the run generates the steps, if the round lists none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terms: Option<TermSettings>,
 }
 
 impl Episode {
@@ -58,6 +63,26 @@ impl Episode {
 }
 
 impl Round {
+    /// Creates a round of these `steps`.
+    pub fn of(steps: Vec<Step>) -> Self {
+        Self { steps, terms: None }
+    }
+
+    /// Returns the steps or, if the run generates them, examples of all that it may generate.
+    pub(super) fn possible_steps(&self) -> Vec<Step> {
+        match &self.terms {
+            Some(terms) => terms.example_steps(),
+            None => self.steps.clone(),
+        }
+    }
+
+    /// Returns true if the round injects any fault.
+    pub fn disturbs(&self) -> bool {
+        let closes_links =
+            |step: &Step| matches!(step, Step::Control(control) if control.disturbs());
+        self.fault_count() > 0 || self.possible_steps().iter().any(closes_links)
+    }
+
     /// Returns the number of the round's faults and admin commands.
     pub fn fault_count(&self) -> usize {
         self.steps.iter().filter_map(Step::fault).count()
@@ -65,8 +90,8 @@ impl Round {
 
     /// Returns the round's faults, with invented nodes for their placeholders.
     pub fn faults(&self, model: &ClusterModel) -> impl Iterator<Item = FaultSpec> {
-        self.steps
-            .iter()
+        self.possible_steps()
+            .into_iter()
             .filter_map(|step| step.example_fault(model).ok()?)
     }
 }

@@ -8,6 +8,8 @@ use super::round::Traffic;
 use crate::step::is_name;
 
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
+/// The beginnings of the steps that inject a fault.
+const DISTURBING: [&str; 5] = ["inject ", "admin ", "gate ", "campaign ", "elect "];
 /// The most steps of an episode, and the number after which a plan gets no further episodes.
 pub(super) const STEPS_MAX: usize = 10_000;
 
@@ -30,7 +32,18 @@ pub struct Theme {
     pub(super) rounds: usize,
     #[serde(default)]
     pub(super) setup: Vec<Item>,
+    #[serde(default)]
     pub(super) steps: Vec<Item>,
+    /// The generator that writes the steps during the run, in place of `steps`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) generator: Option<Generator>,
+}
+
+/// A source of steps that reacts to the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Generator {
+    Terms,
 }
 
 /// A property of the target that cannot be derived from a theme's faults.
@@ -112,6 +125,12 @@ impl Theme {
         self.setup.iter().chain(&self.steps).flat_map(Item::lines)
     }
 
+    /// Returns the theme with another number of `rounds`.
+    #[must_use]
+    pub fn with_rounds(self, rounds: usize) -> Self {
+        Self { rounds, ..self }
+    }
+
     /// Returns the names of the workloads that suit the theme.
     pub fn workloads(&self) -> &[String] {
         &self.workloads
@@ -134,10 +153,16 @@ impl Theme {
                 "an episode may have {STEPS_MAX} steps, got {steps}; reduce `rounds` or `repeat`"
             ));
         }
+        let disturbs = |line: &str| DISTURBING.iter().any(|start| line.starts_with(start));
         let mut lines = self.steps.iter().flat_map(Item::lines);
-        if !lines.any(|line| line.starts_with("inject ") || line.starts_with("admin ")) {
-            return Err("`steps` needs an `inject` or `admin` step".to_owned());
+        match self.generator {
+            Some(_) if !self.steps.is_empty() => {
+                Err("a theme has either `steps` or a `generator`; remove one".to_owned())
+            }
+            None if !lines.any(disturbs) => Err(
+                "`steps` needs an `inject`, `admin`, `gate`, `campaign` or `elect` step".to_owned(),
+            ),
+            _ => Ok(()),
         }
-        Ok(())
     }
 }

@@ -62,29 +62,27 @@ impl<'a> Defined<'a> {
 
 fn check_step(step: &Step, defined: &Defined<'_>, model: &ClusterModel) -> Result<(), String> {
     step.check_count()?;
-    let template = match step {
-        Step::Heal(Heal::Named(name)) if name == EARLIER => None,
+    let templates = match step {
+        Step::Heal(Heal::Named(name)) if name == EARLIER => Vec::new(),
         Step::Await(name) | Step::Heal(Heal::Named(name))
             if !defined.faults.contains(name.as_str()) =>
         {
             return Err(format!("no `as` defines `{name}`"));
         }
-        Step::Let { nodes, .. } => Some(nodes),
-        _ => step.fault().or(step.condition().and_then(Condition::nodes)),
+        Step::Let { nodes, .. } => vec![nodes],
+        Step::Control(control) => control.templates(),
+        _ => Vec::from_iter(step.fault().or(step.condition().and_then(Condition::nodes))),
     };
-    let Some(template) = template else {
-        return Ok(());
-    };
-    if let Some(name) = template
-        .bound_names()
-        .find(|name| !defined.nodes.contains(name))
-    {
-        return Err(format!("no `let` defines `{name}`"));
+    for template in templates {
+        let mut names = template.bound_names();
+        if let Some(name) = names.find(|name| !defined.nodes.contains(name)) {
+            return Err(format!("no `let` defines `{name}`"));
+        }
+        for scope in template.scopes() {
+            model.check_scope(scope)?;
+        }
     }
-    for scope in template.scopes() {
-        model.check_scope(scope)?;
-    }
-    if matches!(step, Step::Inject { .. }) && split_deck(&template.to_string()).is_some() {
+    if matches!(step, Step::Inject { fault, .. } if split_deck(&fault.to_string()).is_some()) {
         return Ok(());
     }
     match step.example_fault(model)? {

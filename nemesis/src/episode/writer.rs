@@ -5,6 +5,8 @@
 //! *cards*, that is refilled when it is empty. An item's *place* is a hash of its path within the
 //! theme.
 
+mod generated;
+
 use std::collections::BTreeMap;
 
 use rand::rngs::ChaCha8Rng;
@@ -125,6 +127,11 @@ impl<'a> Writer<'a> {
             setup: std::mem::take(&mut self.steps),
             rounds: Vec::new(),
         };
+        if theme.generator.is_some() {
+            episode.rounds = self.generated_rounds(rounds)?;
+            // No fault is certain to occur.
+            return Ok((episode, Vec::new()));
+        }
         let mut is_last = false;
         while !is_last {
             self.checker.next_round();
@@ -142,7 +149,7 @@ impl<'a> Writer<'a> {
                 self.write_line("wait ok 1")?;
             }
             let steps = std::mem::take(&mut self.steps);
-            episode.rounds.push(Round { steps });
+            episode.rounds.push(Round::of(steps));
         }
         let faults = self
             .checker
@@ -266,7 +273,7 @@ impl<'a> Writer<'a> {
         self.checker
             .check_step(&step)
             .map_err(|why| format!("`{text}`: {why}"))?;
-        if let Some(injected) = self.checker.faults.get(earlier_faults) {
+        for injected in &self.checker.faults[earlier_faults..] {
             if let Some(reason) = (self.subject.obstacle)(&injected.fault, self.group) {
                 return Err(reason);
             }

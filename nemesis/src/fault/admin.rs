@@ -22,6 +22,7 @@
 pub(crate) mod generators;
 pub(crate) mod injection;
 mod membership;
+pub(crate) mod proposal;
 mod strategy;
 
 use std::{collections::BTreeSet, fmt};

@@ -179,7 +179,9 @@ impl ClusterModel {
         let first = fault.named().pop_first();
         let named_role = first.map(|node| self.topology.role_of(node).name.as_str());
         match &mut fault.action {
-            FaultAction::Admin(_) | FaultAction::Member(_) => Ok(Some(self.topology.admin_group())),
+            FaultAction::Admin(_) | FaultAction::Member(_) | FaultAction::Propose(_) => {
+                Ok(Some(self.topology.admin_group()))
+            }
             FaultAction::Custom(custom) => {
                 let name = &custom.name;
                 let unknown = || format!("the target has no [faults.{name}]{}", self.names_hint());

@@ -71,6 +71,11 @@ impl FaultSpec {
         self.action.parameters().needs_leader() && self.selector != Some(Selector::That)
     }
 
+    /// Returns true for a membership command that is sent once. Those can overlap each other.
+    pub(crate) fn is_proposal(&self) -> bool {
+        matches!(self.action, FaultAction::Propose(_))
+    }
+
     /// Returns true for a kill or a power loss.
     pub fn is_crash(&self) -> bool {
         matches!(self.class(), FaultKind::Kill | FaultKind::PowerLoss)
@@ -100,7 +105,7 @@ impl FaultSpec {
 
     /// Returns true if the fault looks at single packets, which iptables cannot do.
     pub fn needs_switch(&self) -> bool {
-        matches!(self.action, FaultAction::Hold(_))
+        matches!(self.action, FaultAction::Hold(_) | FaultAction::Gate(_))
             || matches!(self.trigger, Some(Trigger::Send(_)))
     }
 
@@ -336,6 +341,8 @@ mod tests {
             "damage n1: bit-flip 3 in wal/*.log tail on role candidate",
             "damage n1: truncate in any-file",
             "hold n1 -> n2: 3",
+            "gate n1 -> n2 n3, n4",
+            "propose n1: change n1 n2",
             "chase 4 of db: delay 20ms",
         ] {
             assert_eq!(text.parse::<FaultSpec>().unwrap().to_string(), text);

@@ -121,7 +121,8 @@ impl FaultDriver<'_> {
 /// Returns true if `record` is of a membership change that may take effect after it was healed.
 pub fn may_change_members(record: &FaultReport) -> bool {
     let is_unresolved = matches!(record.effect, FaultEffect::Indeterminate(_))
-        || matches!(record.effect.proof(), Some(Confirmation::AskedAlone { .. }));
+        || matches!(record.effect.proof(), Some(Confirmation::AskedAlone { .. }))
+        || record.planned.fault.is_proposal();
     record.planned.fault.class() == FaultKind::Membership && (is_unresolved || !record.healed)
 }
 

@@ -14,6 +14,8 @@ mod build;
 mod carrier;
 mod delay_queue;
 mod disposition;
+mod gate_table;
+mod held_stream;
 mod link;
 mod matrix;
 mod packet;
@@ -33,12 +35,12 @@ use std::{
 use rustix::event::{EventfdFlags, eventfd};
 
 pub(super) use self::matrix::{FaultTable, Matrix, Stop};
-use self::{build::Wiring, carrier::Carrier, port::Port};
+use self::{build::Wiring, carrier::Carrier, gate_table::GateTable, port::Port};
 use crate::{
     grudge::Grudge,
     network::{
         Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId, TcpBackoff,
-        check_nodes, endpoint::failed, orphan, tap::Tap,
+        check_nodes, endpoint::failed, gates::Gates, orphan, tap::Tap,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -122,6 +124,7 @@ struct SharedState {
     fresh: Mutex<Vec<(usize, Port)>>,
     /// The packets that taps have released, for the forwarding thread to carry.
     released: Mutex<Vec<(Edge, Vec<u8>)>>,
+    gates: Mutex<GateTable>,
     counters: carrier::Counters,
 }
 
@@ -156,6 +159,7 @@ impl Switch {
             wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             fresh: Mutex::default(),
             released: Mutex::default(),
+            gates: Mutex::default(),
             counters: carrier::Counters::default(),
         });
         let carrier = Carrier::new(ports, Arc::clone(&shared))?;
@@ -191,6 +195,13 @@ impl Switch {
         let changed = change(&mut faults);
         let mut matrix = faults.matrix();
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
+        changed
+    }
+
+    /// Applies `change` to the gates, and has the forwarding thread send the resulting packets.
+    fn change_gates<T>(&self, change: impl FnOnce(&mut GateTable) -> T) -> T {
+        let changed = change(&mut lock(&self.shared.gates));
+        self.wake();
         changed
     }
 
@@ -284,6 +295,42 @@ impl Network for Switch {
             lock(&self.shared.released).extend(tap.release());
             self.wake();
         }
+    }
+
+    fn gates(&self) -> Option<&dyn Gates> {
+        Some(self)
+    }
+}
+
+impl Gates for Switch {
+    fn close(&self, id: u32, edges: &BTreeSet<Edge>) {
+        lock(&self.shared.gates).close(id, edges);
+    }
+
+    fn open(&self, id: u32) {
+        self.change_gates(|gates| gates.open(id));
+    }
+
+    fn is_closed(&self, edge: Edge) -> bool {
+        lock(&self.shared.gates).is_closed(edge)
+    }
+
+    fn arrived(&self, edges: &BTreeSet<Edge>) -> usize {
+        let gates = lock(&self.shared.gates);
+        edges.iter().map(|edge| gates.arrived(*edge)).sum()
+    }
+
+    fn waiting(&self, edges: &BTreeSet<Edge>) -> usize {
+        let gates = lock(&self.shared.gates);
+        edges.iter().map(|edge| gates.waiting(*edge)).sum()
+    }
+
+    fn release(&self, edges: &BTreeSet<Edge>, limit: usize) -> usize {
+        self.change_gates(|gates| edges.iter().map(|edge| gates.release(*edge, limit)).sum())
+    }
+
+    fn discard(&self, edges: &BTreeSet<Edge>) -> usize {
+        self.change_gates(|gates| edges.iter().map(|edge| gates.discard(*edge)).sum())
     }
 }
 

@@ -159,6 +159,13 @@ with_measurements! {
             /// The number of packets, without retransmissions.
             packets: usize,
         },
+        /// A gate held messages.
+        Gated {
+            /// The edges that it closed.
+            edges: Vec<Edge>,
+            /// The number of messages.
+            messages: usize,
+        },
     }
 }
 
@@ -195,7 +202,7 @@ impl Confirmation {
         match self {
             Self::CrashPoint { proof, .. } => Some(proof),
             Self::Aimed { effect, .. } => effect.proof(),
-            Self::Command { .. } | Self::Held { .. } => None,
+            Self::Command { .. } | Self::Held { .. } | Self::Gated { .. } => None,
             measured => Some(measured),
         }
     }
@@ -216,7 +223,7 @@ impl Confirmation {
             Self::Cut(_) | Self::Shaped(_) | Self::Clocks { .. } => Vec::new(),
             Self::Members { .. } | Self::AskedAlone { .. } => Vec::new(),
             Self::Led { .. } | Self::Logs { .. } => Vec::new(),
-            Self::Command { .. } | Self::Held { .. } => Vec::new(),
+            Self::Command { .. } | Self::Held { .. } | Self::Gated { .. } => Vec::new(),
             Self::CrashPoint { proof: inner, .. } | Self::Aimed { effect: inner, .. } => {
                 inner.restarted()
             }
@@ -299,6 +306,7 @@ impl fmt::Display for Confirmation {
                 connections,
                 packets,
             } => write_held(f, connections, *packets),
+            Self::Gated { messages, .. } => write!(f, "{} held", counted(*messages, "message")),
             Self::Command { command, nodes } => {
                 write!(f, "{command} succeeded on {}", outputs(nodes))
             }

@@ -141,6 +141,12 @@ impl StepList {
                     let added = timeline.inject(number, step, text, fault, &model.topology);
                     added.map_err(error_at("admin"))?;
                 }
+                Step::Control(control) => {
+                    for (text, fault) in names.control(control).map_err(error_at("control"))? {
+                        let added = timeline.inject(number, step, &text, fault, &model.topology);
+                        added.map_err(error_at("control"))?;
+                    }
+                }
                 Step::Await(name) => names.check_injected(name).map_err(error_at("await"))?,
                 Step::Heal(Heal::Named(name)) => {
                     names.check_injected(name).map_err(error_at("heal"))?;
@@ -206,7 +212,7 @@ impl StepList {
     pub fn longest(&self, election: Duration) -> Duration {
         let times = self.steps.iter().map(|step| match step {
             Step::Sleep(time) => time.length(election),
-            Step::Await(_) => ACTION_TIMEOUT,
+            Step::Await(_) | Step::Control(_) => ACTION_TIMEOUT,
             Step::Wait { limit, .. } => match limit {
                 WaitLimit::Within(time) | WaitLimit::Or(time) => time.length(election),
                 WaitLimit::System => DEFAULT_TIMEOUT,

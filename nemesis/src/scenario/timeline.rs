@@ -33,7 +33,7 @@ pub(super) struct ScriptedFault<'a> {
     pub(super) number: usize,
     /// The fault, with placeholder nodes for those that are known only at run time.
     pub(super) fault: FaultSpec,
-    text: &'a Template,
+    text: Template,
     /// The name given with `as`, if any.
     name: Option<&'a str>,
     /// Whether the fault ends automatically, because it has a `for` duration or needs no healing.
@@ -74,7 +74,7 @@ impl<'a> Timeline<'a> {
         &mut self,
         number: usize,
         step: &'a Step,
-        text: &'a Template,
+        text: &Template,
         fault: FaultSpec,
         topology: &Topology,
     ) -> Result<(), String> {
@@ -85,6 +85,7 @@ impl<'a> Timeline<'a> {
             Step::Inject { name, lasts, .. } => {
                 (name.as_deref(), lasts.and_then(StepTime::fixed).map(millis))
             }
+            Step::Control(_) => (None, None),
             // A membership change lasts until it is healed. Other admin commands finish
             // immediately.
             _ => (None, (fault.class() != FaultKind::Membership).then_some(0)),
@@ -102,7 +103,7 @@ impl<'a> Timeline<'a> {
         let next = ScriptedFault {
             number,
             fault,
-            text,
+            text: text.clone(),
             name,
             is_timed: duration_ms.is_some(),
             at_ms: self.now_ms,
@@ -148,6 +149,9 @@ impl<'a> Timeline<'a> {
 impl ScriptedFault<'_> {
     /// Returns a message with the cause and the fix if this fault cannot overlap `earlier`.
     fn conflict(&self, earlier: &Self) -> Option<String> {
+        if earlier.fault.is_proposal() && self.fault.is_proposal() {
+            return None;
+        }
         let both = match (earlier.fault.class(), self.fault.class()) {
             (FaultKind::Membership, FaultKind::Membership) => {
                 "both change the membership".to_owned()

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ScheduleError;
 use crate::{
-    backend::AdminCommandKind,
+    backend::{AdminCommand, AdminCommandKind},
     fault::{
         AdminFault, CommandTarget, FaultAction, FaultClass, FaultKind, FaultSpec, InvalidFault,
         ScheduledFault, Shape, Targets,
@@ -48,7 +48,10 @@ impl FaultPlan {
     /// crash point needs the simulated disk, as a power loss does.
     pub fn needs(&self) -> Self {
         let mut schedule = self.with_actions(|fault| match &fault.action {
-            FaultAction::Hold(_) | FaultAction::Chase(_) => None,
+            FaultAction::Hold(_)
+            | FaultAction::Gate(_)
+            | FaultAction::Chase(_)
+            | FaultAction::Propose(_) => None,
             action => Some(action.clone()),
         });
         for planned in &self.faults {
@@ -130,7 +133,7 @@ impl FaultSpec {
     /// Returns the kind of admin command that the target must support for this fault, if any.
     pub fn admin_kind(&self) -> Option<AdminCommandKind> {
         match &self.action {
-            FaultAction::Member(_) => Some(AdminCommandKind::Membership),
+            FaultAction::Member(_) | FaultAction::Propose(_) => Some(AdminCommandKind::Membership),
             FaultAction::Admin(fault) => fault.kinds().last().copied(),
             _ => None,
         }
@@ -141,6 +144,7 @@ impl FaultSpec {
     pub fn changes_members_at_once(&self) -> bool {
         match &self.action {
             FaultAction::Member(change) => change.asked == CommandTarget::Isolated,
+            FaultAction::Propose(proposal) => matches!(proposal.command, AdminCommand::Change(_)),
             _ => false,
         }
     }
@@ -212,6 +216,8 @@ impl FaultSpec {
                 FaultAction::Version(_)
                 | FaultAction::Custom(_)
                 | FaultAction::Hold(_)
+                | FaultAction::Gate(_)
+                | FaultAction::Propose(_)
                 | FaultAction::Chase(_),
                 ..,
             ) => match topology.count() {

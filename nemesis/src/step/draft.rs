@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Heal, Step, WaitLimit, Workload,
     condition::Condition,
+    control::Control,
     error::StepError,
     line::WrittenStep,
     template::{Template, is_name, is_role},
@@ -37,6 +38,8 @@ pub struct StepDraft {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) workload: Option<Workload>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) control: Option<Control>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) within: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) or: Option<String>,
@@ -59,6 +62,7 @@ impl StepDraft {
             ("wait", self.wait.is_some()),
             ("expect", self.expect.is_some()),
             ("workload", self.workload.is_some()),
+            ("control", self.control.is_some()),
         ];
         let given = kinds
             .into_iter()
@@ -126,6 +130,9 @@ impl TryFrom<StepDraft> for Step {
         }
         if let Some(that) = draft.expect {
             return expect(that, within, lasts);
+        }
+        if let Some(control) = draft.control {
+            return Ok(Self::Control(control));
         }
         let workload = draft.workload.expect("`kind` found exactly one action");
         Ok(Self::Workload(workload))
@@ -258,6 +265,7 @@ impl From<Step> for StepDraft {
                 draft.within = within.map(print);
                 draft.lasts = lasts.map(print);
             }
+            Step::Control(control) => draft.control = Some(control),
             Step::Workload(workload) => draft.workload = Some(workload),
         }
         draft

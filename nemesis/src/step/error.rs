@@ -7,8 +7,8 @@ use super::{condition::ConditionError, template::TemplateError};
 pub enum StepError {
     /// The step has no action key, or more than one.
     #[error(
-        "a step needs exactly one of let, inject, admin, await, heal, wait, expect and workload; \
-         {0}"
+        "a step needs exactly one of let, inject, admin, await, heal, wait, expect, workload \
+         and control; {0}"
     )]
     Kind(String),
     /// The step has a key that its action does not use.

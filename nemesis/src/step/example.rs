@@ -10,7 +10,11 @@ impl Step {
     /// Returns the step's fault, if it has one, with an invented node for each placeholder. It
     /// fails only for mistakes in the notation, and not for faults that the cluster cannot have.
     pub(crate) fn example_fault(&self, model: &ClusterModel) -> Result<Option<FaultSpec>, String> {
-        let Some(fault) = self.fault() else {
+        let fault = match self {
+            Self::Control(control) => control.faults().into_iter().next(),
+            _ => self.fault().cloned(),
+        };
+        let Some(fault) = fault else {
             return Ok(None);
         };
         let text = fault.timed(EXAMPLE_ELECTION).with_invented_nodes();

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize, de};
 
 use super::{
     Step, Workload,
+    control::VERBS,
     draft::StepDraft,
     error::StepError,
     time::{StepTime, is_election_unit},
@@ -14,7 +15,8 @@ use crate::text::{expected_one_of, spaced};
 
 /// The words with which a line can begin.
 const ACTIONS: &[&str] = &[
-    "let", "inject", "admin", "await", "heal", "wait", "expect", "hold", "resume",
+    "let", "inject", "admin", "await", "heal", "wait", "expect", "hold", "resume", "gate",
+    "release", "drop", "campaign", "elect", "write", "read",
 ];
 /// The words that begin a clause at the end of a line.
 const KEYWORDS: [&str; 4] = ["as", "for", "within", "or"];
@@ -54,6 +56,9 @@ impl StepDraft {
             }
             "hold" => draft.workload = Some(Workload::Hold),
             "resume" => draft.workload = Some(Workload::Resume),
+            _ if VERBS.contains(&action) => {
+                draft.control = Some(format!("{action} {rest}").parse()?)
+            }
             _ => {
                 let advice = expected_one_of(action, ACTIONS);
                 return Err(StepError::Condition(format!(
@@ -162,6 +167,16 @@ mod tests {
             "wait until leader is not $old within 5s",
             "expect no ok at $old within 1s for 2s",
             "hold the workload",
+            "gate $a -> $b, $c",
+            "gate none",
+            "release 2 n1 -> n2",
+            "release all",
+            "drop $a",
+            "campaign $follower",
+            "elect $a with $b $c",
+            "write 3 at $a",
+            "read at n1",
+            "read all at $all",
         ] {
             let step: Step = line.parse().unwrap();
             assert_eq!(step.to_string(), line);
@@ -188,6 +203,12 @@ mod tests {
             "wait 1.25 elections",
             "wait leader or soon",
             "wait leader within 1s or 2s",
+            "gate",
+            "gate leader",
+            "release 0 n1",
+            "elect n1 with",
+            "write many at n1",
+            "read n1",
         ]
         .map(|line| line.parse::<Step>().unwrap_err());
         insta::assert_snapshot!(errors.join("\n"));

@@ -10,6 +10,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
 use super::{
     condition::Condition,
+    control::Control,
     template::{Bindings, Template, Unbound},
     time::EXAMPLE_ELECTION,
 };
@@ -118,6 +119,24 @@ impl<'a> BoundNames<'a> {
         let fault = self.fault(template)?;
         require_command(&fault)?;
         Ok(fault)
+    }
+
+    /// Checks `control`, and returns the faults that it may need, each with its notation.
+    pub(crate) fn control(&self, control: &Control) -> Result<Vec<(Template, FaultSpec)>, String> {
+        for template in control.templates() {
+            self.check_names_and_nodes(template)?;
+        }
+        let topology = &self.model.topology;
+        let reports_leader = topology.roles.iter().any(|role| role.reports_leader);
+        if matches!(control, Control::Election { .. }) && !reports_leader {
+            return Err(
+                "an election can be steered only if the target reports its leader".to_owned(),
+            );
+        }
+        let faults = control.faults().into_iter();
+        faults
+            .map(|text| self.fault(&text).map(|fault| (text, fault)))
+            .collect()
     }
 
     /// Checks that every `$name` in `template` is defined and every named node exists.

@@ -62,7 +62,7 @@ impl Observation {
     }
 
     /// Returns the state of `node`, or `None` if it was not observed.
-    pub(super) fn of(&self, node: Node) -> Option<&NodeObservation> {
+    pub(crate) fn of(&self, node: Node) -> Option<&NodeObservation> {
         self.nodes.get(usize::from(node.0).checked_sub(1)?)
     }
 

@@ -2,6 +2,7 @@
 //! partial failures and outside interference.
 
 mod backoff;
+mod gates;
 mod partial_install;
 mod tampering;
 
@@ -12,6 +13,7 @@ use std::{
 };
 
 use backoff::*;
+use gates::*;
 use ordeal_nemesis::{
     Grudge, Node,
     network::{Network, NetworkError, PartitionId, Ports, Switch, SwitchOptions, Traffic},
@@ -43,6 +45,10 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside heal_reports_the_backoff_without_waiting: 7,
         Inside connections_survive_a_long_partition: 17,
         Inside measuring_backoff_sends_no_packets,
+        Inside gate_releases_exact_counts_and_keeps_the_connection,
+        Inside gate_loses_nothing_to_a_partition_or_a_full_buffer,
+        Inside held_messages_outlive_their_sender,
+        Inside drop_resets_a_connection_and_loses_datagrams,
         Inside invalid_networks_nodes_and_ids_are_rejected,
         Inside dropped_switch_releases_its_resources,
         Outside partially_installed_fault_is_tracked_until_healed: 4,

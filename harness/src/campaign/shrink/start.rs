@@ -123,7 +123,7 @@ mod tests {
             start_ns: u64::from(id) * 3 * SECOND,
             end_ns: u64::from(id + 1) * 3 * SECOND,
             faults: vec![id],
-            is_incomplete: false,
+            ..RoundRecord::default()
         };
         let episode = |number, rounds: [RoundRecord; 2]| EpisodeRecord {
             number,

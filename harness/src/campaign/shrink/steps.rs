@@ -58,7 +58,7 @@ pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
         .filter(|round| **round == original_round)
     {
         round.steps.remove(place.step);
-        if round.fault_count() == 0 {
+        if !round.disturbs() {
             return None;
         }
     }

@@ -107,10 +107,10 @@ pub(crate) fn is_background(fault: &FaultView) -> bool {
 
 /// Returns true if `fault` stops its nodes or cuts them off.
 fn removes(fault: &FaultView) -> bool {
-    use FaultAction::{Chase, Hold, Partition, Pause};
+    use FaultAction::{Chase, Gate, Hold, Partition, Pause};
     let cuts = matches!(
         fault.what.action,
-        Partition(_) | Chase(_) | Hold(_) | Pause(_)
+        Partition(_) | Chase(_) | Gate(_) | Hold(_) | Pause(_)
     );
     cuts || !fault.restarted.is_empty()
 }

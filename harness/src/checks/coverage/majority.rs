@@ -9,7 +9,9 @@
 
 use crate::evidence::Evidence;
 use ordeal_nemesis::internal::Step;
-use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultKind, FaultReport, Topology};
+use ordeal_nemesis::internal::{
+    Confirmation, FaultAction, FaultEffect, FaultKind, FaultReport, Topology,
+};
 use ordeal_nemesis::scenario::Condition;
 use ordeal_nemesis::{Edge, Node};
 use std::collections::BTreeSet;
@@ -122,7 +124,7 @@ fn stopped_nodes(record: &FaultReport) -> &[Node] {
     }
 }
 
-/// Returns the directed edges on which the fault drops all packets.
+/// Returns the directed edges on which the fault lets no message pass.
 fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
     let dropped = match record.effect.proof() {
         Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
@@ -133,14 +135,17 @@ fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
     let packets = dropped
         .into_iter()
         .flat_map(|dropped| dropped.packets.keys());
-    packets.copied()
+    let gated = match &record.effect {
+        FaultEffect::Installed(Confirmation::Gated { edges, .. }) => edges.as_slice(),
+        _ => &[],
+    };
+    packets.chain(gated).copied()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tests::record;
-    use ordeal_nemesis::internal::FaultEffect;
 
     #[test]
     fn overlapping_faults_are_evaluated_together() {

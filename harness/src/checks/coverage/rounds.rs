@@ -9,7 +9,7 @@ use super::timing::is_unstarted;
 use crate::checks::excuse::unexcused_outage;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
-use crate::finding::facts::{EpisodeCount, EpisodeCoverage};
+use crate::finding::facts::{EpisodeCount, EpisodeCoverage, SteeredElections};
 use crate::time::clock::nanos;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::internal::{FaultKind, FaultReport, Halt, Traffic};
@@ -157,6 +157,7 @@ impl<'a> ServiceCoverage<'a> {
             episodes: counts.collect(),
             ended_in_outage: halt == Some(Halt::Silent) && planned.availability().is_some(),
             omitted_themes: planned.omitted_themes(),
+            steered_elections: SteeredElections::of(&self.evidence.record.episodes),
         };
         let validity = match lacking(&all, Round::counts).next() {
             None if !facts.ended_in_outage => Validity::Valid,

@@ -3,7 +3,7 @@
 //! if no series is required, the run needs one such round.
 
 use crate::finding::facts::Shortfall;
-use ordeal_nemesis::internal::{FaultKind, FaultReport};
+use ordeal_nemesis::internal::{FaultAction, FaultEffect, FaultKind, FaultReport};
 
 /// One attempt at a situation: a round of an episode, or a part of a schedule.
 pub(super) struct Round<'a> {
@@ -31,11 +31,18 @@ impl Round<'_> {
     /// Returns true if all of the round's main faults, those of its highest rank, were confirmed.
     ///
     /// Delays and uncertain faults rank lower, because they only prepare for the others. For
-    /// example, in a round with a delay and a kill, only the kill must be confirmed.
+    /// example, in a round with a delay and a kill, only the kill must be confirmed. A gate that
+    /// met no message was only a precaution, so it ranks lowest.
     pub(super) fn is_confirmed(&self) -> bool {
         let rank = |report: &&FaultReport| {
             let fault = &report.planned.fault;
-            (!fault.only_delays(), is_certain(fault.class()))
+            let is_idle_gate = matches!(fault.action, FaultAction::Gate(_))
+                && matches!(report.effect, FaultEffect::NoEffect(_));
+            (
+                !is_idle_gate,
+                !fault.only_delays(),
+                is_certain(fault.class()),
+            )
         };
         self.faults.iter().map(rank).max().is_some_and(|highest| {
             let mut main_faults = self.faults.iter().filter(|report| rank(report) == highest);

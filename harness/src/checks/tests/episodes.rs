@@ -30,7 +30,7 @@ fn play(outcome: &str, [keys, second]: [&str; 2], change: impl FnOnce(&mut Run))
                     start_ns,
                     end_ns,
                     faults,
-                    is_incomplete: false,
+                    ..RoundRecord::default()
                 }],
                 ..EpisodeRecord::default()
             });

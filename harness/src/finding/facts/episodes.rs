@@ -2,6 +2,7 @@
 
 use super::FaultRef;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::{ElectionResult, EpisodeRecord};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +24,30 @@ pub(crate) struct EpisodeCoverage {
     pub(crate) ended_in_outage: bool,
     /// The themes that the plan left out, each with the reason.
     pub(crate) omitted_themes: BTreeMap<String, String>,
+    /// The results of the `elect` steps, if there were any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) steered_elections: Option<SteeredElections>,
+}
+
+/// The number of steered elections with each [`ElectionResult`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SteeredElections {
+    pub(crate) won: usize,
+    pub(crate) refused: usize,
+    pub(crate) lost: usize,
+}
+
+impl SteeredElections {
+    pub(crate) fn of(episodes: &[EpisodeRecord]) -> Option<Self> {
+        let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
+        let results = Vec::from_iter(rounds.flat_map(|round| round.elections.iter().copied()));
+        let count = |wanted| results.iter().filter(|result| **result == wanted).count();
+        (!results.is_empty()).then(|| SteeredElections {
+            won: count(ElectionResult::Won),
+            refused: count(ElectionResult::Refused),
+            lost: count(ElectionResult::Lost),
+        })
+    }
 }
 
 /// The rounds of one episode that began, and those that count.

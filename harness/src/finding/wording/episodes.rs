@@ -30,6 +30,14 @@ impl Display for EpisodeCoverage {
                 "; no round{of_themes} had both a confirmed fault and answered operations"
             )?;
         }
+        if let Some(elections) = self.steered_elections {
+            let allowed = counted(elections.won + elections.lost, "steered election");
+            write!(
+                f,
+                "; the intended node won {} of {allowed} that its log allowed",
+                elections.won
+            )?;
+        }
         let untried = self.untried();
         if !untried.is_empty() {
             write!(f, "; the run ended before {}", list(untried))?;

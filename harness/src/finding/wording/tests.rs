@@ -159,6 +159,7 @@ fn episode_findings() {
         };
         cases.add(&EpisodeCoverage {
             ended_in_outage: false,
+            steered_elections: None,
             episodes: vec![episode],
             omitted_themes: omitted[..counted.min(1)].iter().cloned().collect(),
         });

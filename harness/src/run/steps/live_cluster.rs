@@ -6,16 +6,18 @@ use crate::checks::Symptom;
 use crate::evidence::FaultLine;
 use crate::run::injection_context::InjectionContext;
 use crate::time::clock::{millis, nanos};
-use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
 use ordeal_nemesis::internal::{
-    Answers, Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Successes,
+    AimedProgress, Answers, Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Gates,
+    Operations, Successes,
 };
 use ordeal_nemesis::process::{Lifecycle, State};
 use ordeal_nemesis::scenario::{NodeObservation, Observation, StepEvent, Workload};
+use ordeal_nemesis::{FaultClass, Node};
 use std::thread::Scope;
 use std::time::{Duration, Instant};
 
-/// The interval at which conditions are checked.
+/// The interval at which conditions are checked if nothing rings the doorbell.
 const TICK: Duration = Duration::from_millis(10);
 /// Without a history, no writes are reported. A responsive node is then credited with one answered
 /// write per this interval.
@@ -158,7 +160,8 @@ impl Cluster for LiveCluster<'_, '_> {
         if have_faults_lasted && self.answers != Answers::Timed {
             self.context.control.traffic.relax();
         }
-        !self.runner.injector.stop.wait_for(TICK)
+        self.context.cluster.doorbell.wait(TICK);
+        !self.runner.injector.stop.is_requested()
     }
 
     fn observe(&self, with_status: bool) -> Observation {
@@ -212,7 +215,7 @@ impl Cluster for LiveCluster<'_, '_> {
 
     fn poll_statuses(&mut self) {
         self.fresh_from = Instant::now();
-        self.context.cluster.wake.notify_waiters();
+        self.context.cluster.request_polls();
     }
 
     fn is_status_fresh(&self) -> bool {
@@ -239,5 +242,50 @@ impl Cluster for LiveCluster<'_, '_> {
         let nodes = stepped_back.select(&self.finished, time_ns, &context.plan, &*context.nodes);
         context.live.announce_stepped_back(&nodes);
         nodes
+    }
+
+    fn gates(&self) -> Option<&dyn Gates> {
+        self.context.backends.network.as_deref()?.gates()
+    }
+
+    fn can_order_campaign(&self, node: Node) -> bool {
+        let topology = &self.runner.injector.model.topology;
+        let admin = self.context.backends.admin.as_deref();
+        let excluded = &self.context.plan.injection.excluded_faults;
+        admin.is_some_and(|admin| admin.supports(AdminCommandKind::Campaign))
+            && topology.contains(topology.admin_group(), node)
+            && !excluded.contains_key(&FaultClass::Admin)
+    }
+
+    fn order_campaign(&mut self, node: Node) {
+        if let Some(admin) = &self.context.backends.admin {
+            // A node that refuses sends no request, and the engine then tries again.
+            drop(admin.order(node, &AdminCommand::Campaign));
+        }
+    }
+
+    fn log_index(&self, node: Node) -> Option<u64> {
+        self.runner.injector.observer.log_index(node)
+    }
+
+    fn aim(&mut self, operations: Operations, nodes: &[Node]) {
+        let context = self.context;
+        // Such reads would change what the final reads find.
+        let is_write = matches!(operations, Operations::Writes(_));
+        let can_send =
+            self.has_history && (is_write || context.plan.capabilities().can_repeat_reads);
+        let nodes = if can_send { nodes } else { &[] };
+        context
+            .control
+            .aimed
+            .place(operations, nodes, &*context.workload);
+    }
+
+    fn aimed(&self) -> AimedProgress {
+        self.context.control.aimed.progress()
+    }
+
+    fn begin_round(&mut self) {
+        self.context.control.aimed.begin_round();
     }
 }

@@ -42,6 +42,7 @@ impl<'scope> RunningFault<'scope> {
             move || {
                 let report = runner.injector.inject(&planned, &heal);
                 runner.fault_states.finish(&report);
+                runner.context.cluster.doorbell.ring();
                 report
             }
         });

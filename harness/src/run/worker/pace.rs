@@ -160,6 +160,10 @@ impl WorkerPace {
         self.next = Instant::now();
     }
 
+    pub(super) fn is_reader(&self) -> bool {
+        self.skips
+    }
+
     /// Returns the number of requests that fell due while the worker was blocked and are to be
     /// discarded. It is zero unless `skips` is set.
     pub(super) fn missed(&self) -> usize {

@@ -101,7 +101,7 @@ impl Step {
                 lasts: lasts.map(fixed).transpose()?,
             },
             Current::Admin(command) => Self::Admin(command),
-            Current::Await(_) => return Err(too_new),
+            Current::Await(_) | Current::Control(_) => return Err(too_new),
             Current::Heal(heal) => Self::Heal(heal),
             Current::Sleep(time) => Self::Wait {
                 until: Condition::Passed(fixed(time)?),

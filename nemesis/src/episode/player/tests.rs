@@ -138,9 +138,9 @@ fn play_rounds(cluster: &mut Fake, rounds: &[&[&str]]) -> EpisodeRecord {
 }
 
 fn episode(rounds: &[&[&str]]) -> Episode {
-    let rounds = rounds.iter().map(|steps| Round {
-        steps: steps.iter().map(|step| step.parse().unwrap()).collect(),
-    });
+    let rounds = rounds
+        .iter()
+        .map(|steps| Round::of(steps.iter().map(|step| step.parse().unwrap()).collect()));
     Episode {
         rounds: rounds.collect(),
         ..Episode::default()

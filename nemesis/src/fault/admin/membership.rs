@@ -12,6 +12,7 @@
 
 use std::{
     collections::BTreeSet,
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
@@ -26,11 +27,15 @@ use crate::{
     network::NetworkError,
     node::Node,
     proof::{Confirmation, FaultEffect, Members},
+    sync::lock,
     text::spaced,
 };
 
 /// The interval between polls of a pending change. Each poll sends a request to one node.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Held while members are restored. Faults that heal together would otherwise repeat each command.
+static RESTORING: Mutex<()> = Mutex::new(());
 
 /// A membership change that no leader committed in time.
 struct UncommittedChange {
@@ -218,6 +223,7 @@ impl Injection<'_> {
                 || driver.observer.is_dead()
                 || driver.observer.is_abandoned()
         };
+        let _turn = lock(&RESTORING);
         let original = self.original_members();
         let restored = self.change_to(admin, &original, may_hide_change, &is_hopeless);
         let members = restored.map_err(|change| {

@@ -1,5 +1,7 @@
 //! The switch's forwarding thread. It blocks only in epoll.
 
+mod gated;
+
 use std::{
     net::Ipv4Addr,
     os::fd::{AsFd, OwnedFd},
@@ -58,6 +60,8 @@ pub(super) struct Carrier {
     healed_seen: u64,
     /// The time at which the ports' drop counters were last read.
     polled_at: Instant,
+    /// The time at which the gates repeat the data that they still owe, if they may owe any.
+    resend_at: Option<Instant>,
 }
 
 /// The interval for reading the ports' drop counters.
@@ -102,6 +106,7 @@ impl Carrier {
             next_tick: Instant::now(),
             healed_seen: 0,
             polled_at: Instant::now(),
+            resend_at: None,
         })
     }
 
@@ -142,6 +147,7 @@ impl Carrier {
                     }
                 }
             }
+            self.serve_gates();
             self.deliver_due();
             self.count_overruns();
         }
@@ -170,9 +176,10 @@ impl Carrier {
         }
     }
 
-    /// Arms the timer for the first delayed packet.
+    /// Arms the timer for the first delayed or repeated packet.
     fn set_timer(&mut self) {
         let due = self.delayed.first_due().map(|due| due.max(self.next_tick));
+        let due = due.into_iter().chain(self.resend_at).min();
         if due == self.timer_at {
             return;
         }
@@ -232,6 +239,8 @@ impl Carrier {
                 Some(TapVerdict::Withhold) => is_withheld = true,
             }
         }
+        let edge = Edge::new(endpoint(from), endpoint(to));
+        is_withheld = is_withheld || self.is_gated(matrix, edge, packet);
         match (is_withheld, &matrix.edges[from][to].links[..]) {
             (true, _) => {}
             (false, []) => self.deliver(to, packet),

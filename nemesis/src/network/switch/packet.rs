@@ -1,4 +1,4 @@
-//! Operations on raw IPv4 packets: flipping bits and forging TCP resets.
+//! Operations on raw IPv4 packets: flipping bits, and forging TCP segments.
 //!
 //! The exported functions accept arbitrary bytes, and leave packets that they do not apply to
 //! unchanged.
@@ -29,6 +29,7 @@ const SEQUENCE_AT: usize = 4;
 const ACKNOWLEDGED_AT: usize = 8;
 const HEADER_LENGTH_AT: usize = 12;
 const FLAGS_AT: usize = 13;
+const WINDOW_AT: usize = 14;
 
 const TCP: u8 = 6;
 const UDP: u8 = 17;
@@ -144,10 +145,10 @@ pub(super) struct Resets {
     pub(super) onward: Vec<u8>,
 }
 
-const FIN: u8 = 1;
-const SYN: u8 = 2;
-const RST: u8 = 4;
-const ACK: u8 = 16;
+pub(super) const FIN: u8 = 1;
+pub(super) const SYN: u8 = 2;
+pub(super) const RST: u8 = 4;
+pub(super) const ACK: u8 = 16;
 
 /// Forges resets that abort the connection of `packet` at both ends (RFC 9293, sections 3.5.2 and
 /// 3.5.3). Returns `None` if `packet` is not TCP or is itself a reset.
@@ -180,21 +181,85 @@ pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     Some(Resets { back, onward })
 }
 
-/// Builds a 40-byte reset packet with valid IP and TCP checksums. `ends` has the source and
-/// destination addresses and then the ports, in wire format.
 fn reset(ends: &[u8], sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
-    // Version and header length, total length, don't fragment, TTL 64, TCP.
-    let mut packet = vec![0x45, 0, 0, 40, 0, 0, 0x40, 0, 64, TCP, 0, 0];
-    packet.extend(ends);
-    packet.extend(sequence.to_be_bytes());
-    packet.extend(acknowledged.to_be_bytes());
-    packet.extend([0x50, flags, 0, 0, 0, 0, 0, 0]);
-    let sum = checksum(&packet[..20], 0);
-    packet[10..12].copy_from_slice(&sum.to_be_bytes());
-    // The pseudo-header consists of both addresses, the protocol and the segment length.
-    let sum = checksum(&packet[12..], u32::from(TCP) + 20);
-    packet[36..38].copy_from_slice(&sum.to_be_bytes());
-    packet
+    let header = TcpHeader {
+        ends: Ends(ends.try_into().expect("two addresses and two ports")),
+        sequence,
+        acknowledged,
+        flags,
+        window: 0,
+    };
+    header.packet(&[])
+}
+
+/// One direction of a connection: both addresses and then both ports, in wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ends(pub(super) [u8; 12]);
+
+impl Ends {
+    pub(super) fn reversed(mut self) -> Self {
+        self.0[..8].rotate_left(4);
+        self.0[8..].rotate_left(2);
+        self
+    }
+}
+
+/// The header of a TCP segment, without its options.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct TcpHeader {
+    pub(super) ends: Ends,
+    pub(super) sequence: u32,
+    pub(super) acknowledged: u32,
+    pub(super) flags: u8,
+    pub(super) window: u16,
+}
+
+impl TcpHeader {
+    /// Returns the header and the payload of `packet`, if it is a TCP segment.
+    pub(super) fn of(packet: &[u8]) -> Option<(Self, &[u8])> {
+        let segment = &packet[transport_at(packet)?..];
+        if packet[PROTOCOL_AT] != TCP || segment.len() < 20 {
+            return None;
+        }
+        let mut ends = [0; 12];
+        ends[..8].copy_from_slice(&packet[12..20]);
+        ends[8..].copy_from_slice(&segment[..4]);
+        let header = Self {
+            ends: Ends(ends),
+            sequence: long_word(segment, SEQUENCE_AT),
+            acknowledged: long_word(segment, ACKNOWLEDGED_AT),
+            flags: segment[FLAGS_AT],
+            window: word(segment, WINDOW_AT),
+        };
+        let payload_at = usize::from(segment[HEADER_LENGTH_AT] >> 4) * 4;
+        Some((header, segment.get(payload_at..)?))
+    }
+
+    /// Returns true if any of `flags` is set.
+    pub(super) fn has(self, flags: u8) -> bool {
+        self.flags & flags != 0
+    }
+
+    /// Builds a packet with this header, `payload`, and valid IP and TCP checksums.
+    pub(super) fn packet(self, payload: &[u8]) -> Vec<u8> {
+        let length = u16::try_from(40 + payload.len()).expect("the payload is from a packet");
+        let [high, low] = length.to_be_bytes();
+        // Version and header length, total length, don't fragment, TTL 64, TCP.
+        let mut packet = vec![0x45, 0, high, low, 0, 0, 0x40, 0, 64, TCP, 0, 0];
+        packet.extend(self.ends.0);
+        packet.extend(self.sequence.to_be_bytes());
+        packet.extend(self.acknowledged.to_be_bytes());
+        packet.extend([0x50, self.flags]);
+        packet.extend(self.window.to_be_bytes());
+        packet.extend([0; 4]);
+        packet.extend_from_slice(payload);
+        let sum = checksum(&packet[..20], 0);
+        packet[10..12].copy_from_slice(&sum.to_be_bytes());
+        // The pseudo-header consists of both addresses, the protocol and the segment length.
+        let sum = checksum(&packet[12..], u32::from(TCP) + u32::from(length - 20));
+        packet[36..38].copy_from_slice(&sum.to_be_bytes());
+        packet
+    }
 }
 
 /// Returns the Internet checksum (RFC 1071) of `bytes`, with `start` as the initial sum.

@@ -1,0 +1,129 @@
+//! The operations that steps aim at particular nodes. The workers of those nodes send them at once,
+//! whatever their pace, and even while the workload is held.
+
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{AimedProgress, Operations};
+use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Key, Request};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+/// The orders of the current step. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct AimedOrders {
+    state: Arc<Mutex<State>>,
+    placed: Arc<Notify>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The number of the current step among those that placed orders.
+    batch: u64,
+    unsent: Vec<Order>,
+    pending: usize,
+    ok: usize,
+    /// The keys of the writes of the current round.
+    written: BTreeSet<Key>,
+    /// The keys of the last acknowledged write.
+    last_acknowledged: BTreeSet<Key>,
+}
+
+/// One operation for a worker of `node`.
+pub(super) struct Order {
+    node: Node,
+    batch: u64,
+    /// The read to send, or `None` for the worker's next write.
+    pub(super) read: Option<Request>,
+}
+
+impl AimedOrders {
+    /// Replaces the unsent orders by `operations` for each of `nodes`.
+    pub(super) fn place(&self, operations: Operations, nodes: &[Node], workload: &dyn Workload) {
+        let mut state = self.state.lock();
+        let requests = match operations {
+            _ if nodes.is_empty() => Vec::new(),
+            Operations::Writes(count) => vec![None; count],
+            Operations::FullRead => reads_of(&state.written, workload).map(Some).collect(),
+            Operations::Read => {
+                let keys = &state.last_acknowledged;
+                let is_unrelated = |read: &Request| !read.keys().any(|key| keys.contains(&key));
+                let closest = reads_of(keys, workload).min_by_key(is_unrelated);
+                closest.into_iter().map(Some).collect()
+            }
+        };
+        state.batch += 1;
+        state.unsent.clear();
+        state.pending = 0;
+        state.ok = 0;
+        let batch = state.batch;
+        for &node in nodes {
+            let orders = requests
+                .iter()
+                .cloned()
+                .map(|read| Order { node, batch, read });
+            state.unsent.extend(orders);
+        }
+        if !state.unsent.is_empty() {
+            self.placed.notify_waiters();
+        }
+    }
+
+    pub(super) fn progress(&self) -> AimedProgress {
+        let state = self.state.lock();
+        AimedProgress {
+            unsent: state.unsent.len(),
+            pending: state.pending,
+            ok: state.ok,
+        }
+    }
+
+    /// Waits for an order that a worker of `node` can send, and takes it.
+    pub(super) async fn take(&self, node: Node, can_write: bool) -> Order {
+        loop {
+            let placed = self.placed.notified();
+            if let Some(order) = self.try_take(node, can_write) {
+                return order;
+            }
+            placed.await;
+        }
+    }
+
+    fn try_take(&self, node: Node, can_write: bool) -> Option<Order> {
+        let mut state = self.state.lock();
+        let suits = |order: &Order| order.node == node && (can_write || order.read.is_some());
+        let index = state.unsent.iter().rposition(suits)?;
+        state.pending += 1;
+        Some(state.unsent.remove(index))
+    }
+
+    pub(super) fn complete(&self, order: &Order, is_ok: bool) {
+        let mut state = self.state.lock();
+        if order.batch == state.batch {
+            state.pending -= 1;
+            state.ok += usize::from(is_ok);
+        }
+    }
+
+    /// Notes a completed `write`, whether or not it was aimed.
+    pub(super) fn note_write(&self, write: &Request, is_ok: bool) {
+        let mut state = self.state.lock();
+        state.written.extend(write.keys());
+        if is_ok {
+            state.last_acknowledged = write.keys().collect();
+        }
+    }
+
+    pub(super) fn begin_round(&self) {
+        self.state.lock().written.clear();
+    }
+}
+
+/// Returns the final reads of `keys`, and of the data that has no keys.
+fn reads_of(keys: &BTreeSet<Key>, workload: &dyn Workload) -> impl Iterator<Item = Request> {
+    workload
+        .final_requests(keys)
+        .into_iter()
+        .filter(Request::is_read)
+}

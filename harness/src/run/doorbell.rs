@@ -1,0 +1,24 @@
+//! Wakes the engine as soon as something has happened that a step may wait for.
+
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
+
+/// A signal for one waiting thread. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Doorbell(Arc<(Mutex<bool>, Condvar)>);
+
+impl Doorbell {
+    pub(super) fn ring(&self) {
+        let (has_rung, changed) = &*self.0;
+        *has_rung.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        changed.notify_one();
+    }
+
+    /// Waits for at most `limit`, unless the bell has rung since the last wait.
+    pub(super) fn wait(&self, limit: Duration) {
+        let (has_rung, changed) = &*self.0;
+        let has_rung = has_rung.lock().unwrap_or_else(PoisonError::into_inner);
+        let waited = changed.wait_timeout_while(has_rung, limit, |has_rung| !*has_rung);
+        *waited.unwrap_or_else(PoisonError::into_inner).0 = false;
+    }
+}

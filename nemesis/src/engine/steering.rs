@@ -1,0 +1,171 @@
+//! Executes `campaign` and `elect`.
+//!
+//! All links of the group are closed meanwhile. An *attempt* makes the candidate ask for votes, and
+//! then delivers the held messages between it and its voters, in turn. The candidate always goes
+//! first, so a voter whose own timer has expired can split the vote, but cannot win. Nothing here
+//! counts messages, so it does not matter whether the system has a pre-vote.
+
+mod asking;
+mod ballot;
+mod exchange;
+
+pub(super) use self::asking::Experience;
+use self::ballot::{Ballot, Standing};
+use super::{
+    Engine,
+    injection::ACTION_TIMEOUT,
+    outcome::{Break, ElectionResult, Flow, Outcome},
+    policy::Tempo,
+};
+use crate::{
+    fault::FaultKind,
+    step::{Goal, Template},
+    text::spaced,
+};
+
+/// The number of usual election times after which no further attempt begins.
+const ELECTIONS_MAX: u32 = 8;
+/// The same for a candidate whose log is behind. It should lose, but must get to ask.
+const ELECTIONS_MAX_IF_BEHIND: u32 = 2;
+
+impl Engine<'_> {
+    /// Steers an election until `goal`. Afterward the gates are as they were.
+    pub(super) fn steer(
+        &mut self,
+        goal: Goal,
+        candidate: &Template,
+        voters: Option<&Template>,
+    ) -> Outcome {
+        let ballot = self.ballot(goal, candidate, voters)?;
+        let mut own_faults = Vec::new();
+        if !ballot
+            .group_edges()
+            .into_iter()
+            .all(|edge| self.is_closed(edge))
+        {
+            let gate = format!("gate {0} -> {0}", spaced(ballot.group()));
+            let gate = self.model.parse(&gate).map_err(Break::Missed)?;
+            own_faults.push(self.close_gate(&gate)?);
+        }
+        // A node that has just crashed is still starting.
+        self.for_at_most(self.election_time(), |engine| {
+            !engine.has_self_ending_fault()
+        })?;
+        // Their futile campaigns would raise their terms, so that no two would ever be the same.
+        own_faults.extend(self.pause_nodes(&ballot.bystanders)?);
+        let result = self.make_attempts(&ballot)?;
+        self.heal_faults(&own_faults)?;
+        self.note_action();
+        // While the members may differ, it is unknown which nodes can win.
+        let changes = self.open_ids(|open| open.fault.class() == FaultKind::Membership);
+        if goal == Goal::Won && changes.is_empty() {
+            self.round_record.elections.push(result);
+        }
+        let candidate = ballot.candidate;
+        match (result, goal) {
+            (ElectionResult::Won, Goal::Won) => Ok(format!("{candidate} leads")),
+            (ElectionResult::Won, Goal::Requested) => Ok(format!("{candidate} has asked for votes")),
+            (ElectionResult::Refused, _) => Err(self.setback(format!(
+                "the voters refused {candidate}; hold the workload first, so that its log is complete"
+            ))),
+            (ElectionResult::Lost, _) => Err(self.setback(format!("{candidate} got no majority in time"))),
+        }
+    }
+
+    fn ballot(
+        &mut self,
+        goal: Goal,
+        candidate: &Template,
+        voters: Option<&Template>,
+    ) -> Flow<Ballot> {
+        let candidates = self.resolve(|bindings| candidate.nodes(bindings))?;
+        let [candidate] = candidates[..] else {
+            let nodes = spaced(candidates);
+            return Err(Break::Missed(format!(
+                "an election has one candidate, got {nodes}"
+            )));
+        };
+        let topology = &self.model.topology;
+        let mut others = topology.members(Some(&topology.role_of(candidate).group));
+        others.retain(|node| *node != candidate);
+        let named = match voters {
+            Some(voters) => self.resolve(|bindings| voters.nodes(bindings))?,
+            None => others.clone(),
+        };
+        let (voters, bystanders): (Vec<_>, _) =
+            others.iter().partition(|node| named.contains(node));
+        if voters.is_empty() {
+            return Err(Break::Missed(format!(
+                "{candidate} needs another node of its group as a voter"
+            )));
+        }
+        Ok(Ballot {
+            goal,
+            candidate,
+            voters,
+            bystanders,
+        })
+    }
+
+    fn make_attempts(&mut self, ballot: &Ballot) -> Flow<ElectionResult> {
+        let start_ns = self.now_ns();
+        let mut last_method = None;
+        let mut was_refused = false;
+        loop {
+            let standing = self.standing(ballot)?;
+            if standing.has_won() {
+                return Ok(ElectionResult::Won);
+            }
+            if let Some(failure) = self.failure_after(ballot, start_ns) {
+                return Ok(failure);
+            }
+            let has_command = self.cluster.can_order_campaign(ballot.candidate);
+            let method = self.steering.choose(has_command, last_method);
+            self.make_ask(ballot, method, last_method.is_none())?;
+            let mut result = self.exchange(ballot)?;
+            // A split vote looks like a refusal, so one that no log explains must be repeated.
+            if result == Some(ElectionResult::Refused)
+                && !self.is_behind(ballot)
+                && !std::mem::replace(&mut was_refused, true)
+            {
+                result = None;
+            }
+            self.steering.note(method, result.is_some());
+            if let Some(result) = result {
+                return Ok(result);
+            }
+            last_method = Some(method);
+        }
+    }
+
+    /// Returns the result of an election that began at `start_ns`, if it has had its time.
+    fn failure_after(&self, ballot: &Ballot, start_ns: u64) -> Option<ElectionResult> {
+        let has_lasted =
+            |elections| self.cluster.elapsed_since(start_ns) > self.election_time() * elections;
+        if self.is_behind(ballot) {
+            return has_lasted(ELECTIONS_MAX_IF_BEHIND).then_some(ElectionResult::Refused);
+        }
+        let is_patient =
+            self.tempo == Tempo::Verified && !self.is_overdue(start_ns, ACTION_TIMEOUT);
+        (has_lasted(ELECTIONS_MAX) && !is_patient).then_some(ElectionResult::Lost)
+    }
+
+    /// Returns the state of the election, from new statuses.
+    fn standing(&mut self, ballot: &Ballot) -> Flow<Standing> {
+        self.cluster.poll_statuses();
+        self.until_deadline(self.limits.election, |engine| {
+            engine.cluster.is_status_fresh()
+        })?;
+        Ok(ballot.standing(&self.observe_with_status()))
+    }
+
+    /// Returns true if a voter reports a longer log than the candidate.
+    fn is_behind(&self, ballot: &Ballot) -> bool {
+        let voters = ballot.voters.iter();
+        let longest = voters
+            .filter_map(|voter| self.cluster.log_index(*voter))
+            .max();
+        let own = self.cluster.log_index(ballot.candidate);
+        own.is_some() && own < longest
+    }
+}

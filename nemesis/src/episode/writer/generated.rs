@@ -1,0 +1,28 @@
+//! Plans the rounds whose steps a generator writes during the run.
+
+use rand::Rng;
+
+use super::Writer;
+use crate::{
+    episode::round::Round,
+    terms::{Move, TermSettings},
+};
+
+impl Writer<'_> {
+    /// Returns `count` rounds with the moves that the target supports, or the reason why it cannot
+    /// have any.
+    pub(super) fn generated_rounds(&mut self, count: usize) -> Result<Vec<Round>, String> {
+        TermSettings::check_topology(&self.subject.model.topology)?;
+        self.write_line(TermSettings::ESSENTIAL)?;
+        let mut moves = Move::ALL.to_vec();
+        moves.retain(|optional| self.write_line(optional.example()).is_ok());
+        let round = |_| Round {
+            steps: Vec::new(),
+            terms: Some(TermSettings {
+                seed: self.rng.next_u32(),
+                moves: moves.clone(),
+            }),
+        };
+        Ok((0..count).map(round).collect())
+    }
+}

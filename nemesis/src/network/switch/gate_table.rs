@@ -1,0 +1,213 @@
+//! The state of the switch's gates. It does no I/O: the forwarding thread sends its outbox.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::{
+    held_stream::HeldStream,
+    packet::{ACK, Ends, FIN, RST, SYN, TcpHeader},
+};
+use crate::node::Edge;
+
+/// The most datagrams that one edge holds. Further ones are lost, as in a full queue.
+const DATAGRAMS_MAX: usize = 10_000;
+
+/// A packet that the gates send.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) edge: Edge,
+    pub(super) bytes: Vec<u8>,
+    /// Whether it bypasses all faults. A connection that lost both data and its reset would hang.
+    pub(super) must_arrive: bool,
+}
+
+/// The closed edges, and the messages that they hold. The methods without a description are those
+/// of [`Gates`](crate::network::gates::Gates).
+#[derive(Debug, Default)]
+pub(super) struct GateTable {
+    closed_by_fault: BTreeMap<u32, BTreeSet<Edge>>,
+    streams: BTreeMap<(Edge, Ends), HeldStream>,
+    /// The packets other than TCP of each edge, with their order.
+    datagrams: BTreeMap<Edge, VecDeque<(u64, Vec<u8>)>>,
+    arrived: BTreeMap<Edge, usize>,
+    last_order: u64,
+    pub(super) outbox: Vec<Outgoing>,
+}
+
+impl GateTable {
+    pub(super) fn close(&mut self, id: u32, edges: &BTreeSet<Edge>) {
+        self.closed_by_fault.insert(id, edges.clone());
+    }
+
+    pub(super) fn open(&mut self, id: u32) {
+        for edge in self.closed_by_fault.remove(&id).unwrap_or_default() {
+            if !self.is_closed(edge) {
+                self.release(edge, usize::MAX);
+            }
+        }
+    }
+
+    pub(super) fn is_closed(&self, edge: Edge) -> bool {
+        self.closed_by_fault
+            .values()
+            .any(|edges| edges.contains(&edge))
+    }
+
+    pub(super) fn arrived(&self, edge: Edge) -> usize {
+        self.arrived.get(&edge).copied().unwrap_or(0)
+    }
+
+    pub(super) fn waiting(&self, edge: Edge) -> usize {
+        let streams = self.streams.iter().filter(|((of, _), _)| *of == edge);
+        let in_streams: usize = streams.map(|(_, stream)| stream.waiting_messages()).sum();
+        in_streams + self.datagrams.get(&edge).map_or(0, VecDeque::len)
+    }
+
+    pub(super) fn release(&mut self, edge: Edge, limit: usize) -> usize {
+        let mut count = 0;
+        while count < limit
+            && let Some(packets) = self.take_oldest(edge)
+        {
+            self.send(edge, packets);
+            count += 1;
+        }
+        count
+    }
+
+    /// Releases the oldest message of `edge`, and returns its packets.
+    fn take_oldest(&mut self, edge: Edge) -> Option<Vec<Vec<u8>>> {
+        let streams = self.streams.iter_mut().filter(|((of, _), _)| *of == edge);
+        let oldest_stream = streams
+            .filter_map(|(_, stream)| Some((stream.oldest()?, stream)))
+            .min_by_key(|(order, _)| *order);
+        let stream_order = oldest_stream.as_ref().map_or(u64::MAX, |(order, _)| *order);
+        let datagrams = self.datagrams.entry(edge).or_default();
+        match datagrams.pop_front_if(|(order, _)| *order < stream_order) {
+            Some((_, datagram)) => Some(vec![datagram]),
+            None => oldest_stream.map(|(_, stream)| stream.release_message()),
+        }
+    }
+
+    pub(super) fn discard(&mut self, edge: Edge) -> usize {
+        let count = self.waiting(edge);
+        self.datagrams.remove(&edge);
+        let losing = self.streams.extract_if(.., |(of, _), stream| {
+            *of == edge && stream.oldest().is_some()
+        });
+        for ((_, ends), stream) in Vec::from_iter(losing) {
+            self.streams.remove(&(edge.reversed(), ends.reversed()));
+            let onward = stream.receiver_resets().map(|bytes| (edge, bytes));
+            let resets = onward
+                .into_iter()
+                .chain([(edge.reversed(), stream.sender_reset())]);
+            self.outbox.extend(resets.map(|(edge, bytes)| Outgoing {
+                edge,
+                bytes,
+                must_arrive: true,
+            }));
+        }
+        count
+    }
+
+    /// Returns true if [`GateTable::resend`] may have something to do.
+    pub(super) fn has_streams(&self) -> bool {
+        !self.streams.is_empty()
+    }
+
+    /// Sends all released data again that has not been acknowledged.
+    pub(super) fn resend(&mut self) {
+        let streams = self.streams.iter();
+        let owed =
+            streams.map(|((edge, _), stream)| (*edge, Vec::from_iter(stream.unacknowledged())));
+        for (edge, packets) in Vec::from_iter(owed) {
+            self.send(edge, packets);
+        }
+    }
+
+    fn send(&mut self, edge: Edge, packets: impl IntoIterator<Item = Vec<u8>>) {
+        self.outbox
+            .extend(packets.into_iter().map(|bytes| Outgoing {
+                edge,
+                bytes,
+                must_arrive: false,
+            }));
+    }
+
+    /// Examines a packet that is about to cross `edge`. Returns true if it goes no further.
+    pub(super) fn withholds(&mut self, edge: Edge, packet: &[u8]) -> bool {
+        if self.closed_by_fault.is_empty() && self.streams.is_empty() {
+            return false;
+        }
+        self.last_order += 1;
+        if let Some((header, payload)) = TcpHeader::of(packet) {
+            self.update_opposite_stream(edge.reversed(), header);
+            return self.withholds_segment(edge, header, payload);
+        }
+        if !self.is_closed(edge) {
+            return false;
+        }
+        let datagrams = self.datagrams.entry(edge).or_default();
+        if datagrams.len() < DATAGRAMS_MAX {
+            datagrams.push_back((self.last_order, packet.to_vec()));
+        }
+        *self.arrived.entry(edge).or_default() += 1;
+        true
+    }
+
+    /// Shows `header` to the stream on `edge` whose receiver sent it.
+    fn update_opposite_stream(&mut self, edge: Edge, header: TcpHeader) {
+        let key = (edge, header.ends.reversed());
+        let Some(stream) = self.streams.get_mut(&key) else {
+            return;
+        };
+        // The receiver is gone, or a new connection has the same ports.
+        if header.has(RST | SYN) || !header.has(ACK) {
+            self.streams.remove(&key);
+            return;
+        }
+        let is_first_answer = stream.note_receiver(header);
+        if stream.is_empty() {
+            let reset = stream.late_reset();
+            self.streams.remove(&key);
+            self.send(edge, reset);
+        } else if is_first_answer && stream.oldest().is_some() {
+            let acknowledgment = stream.acknowledgment();
+            self.send(edge.reversed(), acknowledgment);
+        }
+    }
+
+    fn withholds_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
+        let key = (edge, header.ends);
+        let is_closed = self.is_closed(edge);
+        if header.has(SYN) {
+            self.streams.remove(&key);
+            return false;
+        }
+        // Connections open and close freely, unless that would overtake data.
+        let starts_stream = is_closed && !payload.is_empty() && !header.has(RST);
+        if !starts_stream && !self.streams.contains_key(&key) {
+            return false;
+        }
+        let stream = self.streams.entry(key).or_insert(HeldStream::new(header));
+        let ends_message = stream.push(header, payload, self.last_order);
+        if header.has(RST) {
+            return true;
+        }
+        let is_bare = payload.is_empty() && !header.has(FIN);
+        let holds_data = stream.waiting_messages() > 0 || !payload.is_empty();
+        if is_bare {
+            return false;
+        }
+        if !is_closed || !holds_data {
+            // The packet itself goes on, and the stream keeps a copy.
+            stream.release_message();
+            return false;
+        }
+        let acknowledgment = stream.acknowledgment();
+        let mut onward = vec![stream.bare_header()];
+        onward.extend(acknowledgment.is_none().then(|| stream.probe()));
+        self.send(edge.reversed(), acknowledgment);
+        self.send(edge, onward);
+        *self.arrived.entry(edge).or_default() += usize::from(ends_message);
+        true
+    }
+}

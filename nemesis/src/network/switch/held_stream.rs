@@ -1,0 +1,220 @@
+//! The data that a gate holds for one direction of a TCP connection.
+//!
+//! A sender that got no acknowledgments would slow down, merge its messages, and finally close the
+//! connection. The gate therefore acknowledges what it holds, as a proxy does. It then owes that
+//! data to the receiver, and keeps it until the receiver has acknowledged it too.
+//!
+//! ```text
+//!   sender ──data──▶ [ waiting │ released ] ──data──▶ receiver
+//!          ◀──ack───                        ◀──ack───
+//! ```
+
+use std::collections::VecDeque;
+
+use super::packet::{ACK, FIN, RST, TcpHeader};
+use crate::network::tap::PSH;
+
+/// The most bytes of one stream. Linux ignores a segment whose acknowledgment is more than a window
+/// behind, and its first window has 64 KB. Beyond this limit, the sender keeps its data.
+const BYTES_MAX: u32 = 48_000;
+/// The distance from the stream's position at which a sequence number is outside of any window.
+const OUT_OF_WINDOW: u32 = 1 << 30;
+
+/// Returns true if the sequence number `first` comes before `second`. They wrap around.
+fn precedes(first: u32, second: u32) -> bool {
+    first.wrapping_sub(second).cast_signed() < 0
+}
+
+#[derive(Debug)]
+struct HeldSegment {
+    sequence: u32,
+    /// The sequence number that follows it.
+    end: u32,
+    flags: u8,
+    payload: Vec<u8>,
+    /// Its position among everything that the gates have held.
+    order: u64,
+}
+
+impl HeldSegment {
+    fn ends_message(&self) -> bool {
+        self.flags & PSH != 0 && !self.payload.is_empty()
+    }
+}
+
+/// The contiguous data that the receiver has not acknowledged.
+#[derive(Debug)]
+pub(super) struct HeldStream {
+    /// The sender's latest header.
+    sender: TcpHeader,
+    /// The receiver's latest header, once that has shown that no earlier data is missing.
+    receiver: Option<TcpHeader>,
+    released: VecDeque<HeldSegment>,
+    waiting: VecDeque<HeldSegment>,
+    /// The sequence number that follows all data.
+    end: u32,
+    /// Whether the sender has reset the connection. The receiver learns that after the data.
+    is_reset: bool,
+}
+
+impl HeldStream {
+    /// Creates an empty stream that begins at the segment with this header.
+    pub(super) fn new(sender: TcpHeader) -> Self {
+        Self {
+            sender,
+            receiver: None,
+            released: VecDeque::new(),
+            waiting: VecDeque::new(),
+            end: sender.sequence,
+            is_reset: false,
+        }
+    }
+
+    fn start(&self) -> u32 {
+        let first = self.released.front().or(self.waiting.front());
+        first.map_or(self.end, |segment| segment.sequence)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.released.is_empty() && self.waiting.is_empty()
+    }
+
+    /// Takes a segment from the sender, and keeps it if it continues the stream. Returns true if
+    /// that completes a message.
+    pub(super) fn push(&mut self, header: TcpHeader, payload: &[u8], order: u64) -> bool {
+        if header.has(RST) {
+            self.is_reset = true;
+            return false;
+        }
+        self.sender = header;
+        let length = u32::try_from(payload.len()).expect("a packet is short");
+        let length = length + u32::from(header.has(FIN));
+        if length == 0 {
+            return false;
+        }
+        // Earlier data was lost. Nothing has been acknowledged, so the sender will repeat the rest.
+        if self.receiver.is_none() && precedes(header.sequence, self.start()) {
+            *self = Self::new(header);
+        }
+        let segment = HeldSegment {
+            sequence: header.sequence,
+            end: header.sequence.wrapping_add(length),
+            flags: header.flags & (PSH | FIN),
+            payload: payload.to_vec(),
+            order,
+        };
+        let continues = !precedes(self.end, segment.sequence) && precedes(self.end, segment.end);
+        if !continues || self.end.wrapping_sub(self.start()) >= BYTES_MAX {
+            return false;
+        }
+        let ends_message = segment.ends_message();
+        self.end = segment.end;
+        self.waiting.push_back(segment);
+        ends_message
+    }
+
+    /// Takes a header from the receiver, and forgets the data that it acknowledges. Returns true if
+    /// the stream can be acknowledged from now on.
+    pub(super) fn note_receiver(&mut self, header: TcpHeader) -> bool {
+        if precedes(header.acknowledged, self.start()) {
+            return false;
+        }
+        let is_missing = |segment: &HeldSegment| precedes(header.acknowledged, segment.end);
+        self.released.retain(is_missing);
+        self.waiting.retain(is_missing);
+        self.receiver.replace(header).is_none()
+    }
+
+    /// Returns a packet for the sender that acknowledges all data, unless that could cover a gap.
+    pub(super) fn acknowledgment(&self) -> Option<Vec<u8>> {
+        let header = TcpHeader {
+            sequence: self.sender.acknowledged,
+            acknowledged: self.end,
+            flags: ACK,
+            ..self.receiver?
+        };
+        Some(header.packet(&[]))
+    }
+
+    /// Returns a packet that the receiver discards, and answers with its position and its window.
+    pub(super) fn probe(&self) -> Vec<u8> {
+        self.for_receiver(self.start().wrapping_sub(OUT_OF_WINDOW), ACK, &[0])
+    }
+
+    /// Returns a packet that tells the receiver what the sender has acknowledged.
+    pub(super) fn bare_header(&self) -> Vec<u8> {
+        self.for_receiver(self.released_end(), ACK, &[])
+    }
+
+    fn released_end(&self) -> u32 {
+        self.waiting
+            .front()
+            .map_or(self.end, |segment| segment.sequence)
+    }
+
+    fn for_receiver(&self, sequence: u32, flags: u8, payload: &[u8]) -> Vec<u8> {
+        let header = TcpHeader {
+            sequence,
+            flags,
+            ..self.sender
+        };
+        header.packet(payload)
+    }
+
+    fn packet_of(&self, segment: &HeldSegment) -> Vec<u8> {
+        self.for_receiver(segment.sequence, segment.flags | ACK, &segment.payload)
+    }
+
+    /// Returns the order of the oldest segment that waits.
+    pub(super) fn oldest(&self) -> Option<u64> {
+        self.waiting.front().map(|segment| segment.order)
+    }
+
+    pub(super) fn waiting_messages(&self) -> usize {
+        self.waiting
+            .iter()
+            .filter(|segment| segment.ends_message())
+            .count()
+    }
+
+    /// Releases the oldest message, and a close that follows it. Returns their packets.
+    pub(super) fn release_message(&mut self) -> Vec<Vec<u8>> {
+        let mut packets = Vec::new();
+        let mut is_complete = false;
+        while let Some(segment) = self
+            .waiting
+            .pop_front_if(|segment| !is_complete || segment.payload.is_empty())
+        {
+            is_complete |= segment.ends_message();
+            packets.push(self.packet_of(&segment));
+            self.released.push_back(segment);
+        }
+        packets
+    }
+
+    /// Returns the packets that have been released, but may have been lost on their way.
+    pub(super) fn unacknowledged(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.released.iter().map(|segment| self.packet_of(segment))
+    }
+
+    /// Returns the sender's reset, if the stream has held one back.
+    pub(super) fn late_reset(&self) -> Option<Vec<u8>> {
+        self.is_reset.then(|| self.for_receiver(self.end, RST, &[]))
+    }
+
+    /// Returns resets for the receiver, which accepts only the one with its exact position.
+    pub(super) fn receiver_resets(&self) -> [Vec<u8>; 2] {
+        [self.start(), self.released_end()].map(|position| self.for_receiver(position, RST, &[]))
+    }
+
+    pub(super) fn sender_reset(&self) -> Vec<u8> {
+        let header = TcpHeader {
+            ends: self.sender.ends.reversed(),
+            sequence: self.sender.acknowledged,
+            acknowledged: 0,
+            flags: RST,
+            window: 0,
+        };
+        header.packet(&[])
+    }
+}

@@ -1,0 +1,23 @@
+//! The generator of rounds that consist of *terms*.
+//!
+//! ```text
+//!   close all links ─▶ term ─▶ term ─▶ … ─▶ serving term ─▶ heal ─▶ read through each suspect
+//!
+//!   term:  election ─▶ writes ─▶ some exchanges ─▶ frozen ─▶ crash
+//! ```
+//!
+//! A term has a candidate, a bare majority and a depth: the messages that are delivered before it
+//! is frozen. The others stay held, and arrive in later terms. The generator assumes only leaders,
+//! votes and majorities. It writes ordinary steps, and chooses the rest of a term once it has seen
+//! the result of the election.
+
+mod belief;
+mod choices;
+mod script;
+mod settings;
+mod source;
+#[cfg(test)]
+mod tests;
+
+pub use self::settings::TermSettings;
+pub(crate) use self::{settings::Move, source::TermSource};

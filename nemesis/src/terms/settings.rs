@@ -1,0 +1,84 @@
+//! A generated round, as a plan stores it before the run.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    step::Step,
+    topology::{Availability, Topology},
+};
+
+/// Everything from which the generator derives one round.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TermSettings {
+    pub(crate) seed: u32,
+    /// The optional moves that the target and the machine support.
+    #[serde(default)]
+    pub(crate) moves: Vec<Move>,
+}
+
+/// An action that the generator can do without.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Move {
+    Kill,
+    Stop,
+    PowerLoss,
+    SlowFsync,
+    Partition,
+    Propose,
+    Transfer,
+}
+
+impl Move {
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Kill,
+        Self::Stop,
+        Self::PowerLoss,
+        Self::SlowFsync,
+        Self::Partition,
+        Self::Propose,
+        Self::Transfer,
+    ];
+
+    /// Returns a step that needs the same support as the move.
+    pub(crate) fn example(self) -> &'static str {
+        match self {
+            Self::Kill => "inject kill $one",
+            Self::Stop => "inject stop $one",
+            Self::PowerLoss => "inject power-loss $one",
+            Self::SlowFsync => "inject disk $one: slow-fsync 400ms",
+            Self::Partition => "inject isolate $one",
+            Self::Propose => "inject propose $leader: change $majority",
+            Self::Transfer => "inject transfer $follower",
+        }
+    }
+}
+
+impl TermSettings {
+    /// A step that needs the same support as every generated round.
+    pub(crate) const ESSENTIAL: &str = "elect $follower";
+
+    /// Fails with the reason if the generator's assumptions do not hold for `topology`.
+    pub(crate) fn check_topology(topology: &Topology) -> Result<(), String> {
+        let reason = match &topology.roles[..] {
+            [role] if !role.reports_leader => "the target does not report its leader",
+            [role] if role.availability != Availability::Majority => {
+                "the target does not serve with a majority"
+            }
+            [role] if role.count < 3 => "rival majorities need three nodes",
+            [_] => return Ok(()),
+            _ => "the cluster has several roles",
+        };
+        Err(reason.to_owned())
+    }
+
+    /// Returns steps that stand for the round when a plan is checked.
+    pub(crate) fn example_steps(&self) -> Vec<Step> {
+        let optional = self.moves.iter().copied().map(Move::example);
+        let lines = optional.chain([Self::ESSENTIAL, "heal all"]);
+        lines
+            .map(|line| line.parse().expect("the examples are valid"))
+            .collect()
+    }
+}

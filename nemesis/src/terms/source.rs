@@ -1,0 +1,122 @@
+//! Decides, from the result of each election, which part of a generated round comes next.
+
+use super::{
+    choices::{Depth, HALF_THE_TIME, Term},
+    script::Script,
+    settings::TermSettings,
+};
+use crate::{
+    engine::{Break, NumberedStep, Outcome, StepSource},
+    step::Step,
+};
+
+/// The number of lost elections that a round makes up for with another candidate.
+const REPLACEMENTS: usize = 2;
+
+/// The part of a round whose steps are being taken.
+enum Part {
+    Opening,
+    Election(Term),
+    /// The rest of a term after its election.
+    Reign,
+    Ending,
+}
+
+/// The steps of one generated round.
+pub(crate) struct TermSource {
+    script: Script,
+    part: Part,
+    /// The last term that took place.
+    previous: Option<Term>,
+    terms_left: usize,
+    replacements_left: usize,
+    taken: Vec<Step>,
+    first_number: usize,
+}
+
+impl TermSource {
+    /// Creates a round for `size` nodes, at least three. Its steps count from `first_number`.
+    pub(crate) fn new(settings: &TermSettings, size: u16, first_number: usize) -> Self {
+        let mut script = Script::new(settings, size);
+        Self {
+            terms_left: script.dice.one_of(2..=4),
+            script,
+            part: Part::Opening,
+            previous: None,
+            replacements_left: REPLACEMENTS,
+            taken: Vec::new(),
+            first_number,
+        }
+    }
+
+    /// Returns the steps that were taken. If the round was cut short, they get a regular ending, so
+    /// that they can be replayed.
+    pub(crate) fn into_steps(mut self) -> Vec<Step> {
+        if !matches!(self.part, Part::Ending) {
+            self.script.ending();
+        }
+        self.taken.extend(self.script.steps);
+        self.taken
+    }
+
+    /// Writes the next part. `is_met` is the outcome of the last step of the current one.
+    fn advance(&mut self, is_met: bool) {
+        let script = &mut self.script;
+        match (
+            std::mem::replace(&mut self.part, Part::Reign),
+            script.belief.leader,
+        ) {
+            (Part::Opening, Some(leader)) if script.dice.chance(HALF_THE_TIME) => {
+                let term = script.dice.sitting_term(&script.belief, leader);
+                script.reign(&term);
+                self.end_term(term);
+            }
+            (Part::Election(term), _) if term.depth == Depth::VoteRequests => self.end_term(term),
+            (Part::Election(term), _) if is_met => {
+                script.belief.note_victory(term.candidate, &term.voters);
+                script.reign(&term);
+                self.end_term(term);
+            }
+            (Part::Election(term), _) => {
+                script.belief.note_defeat(term.candidate, &term.voters);
+                match self.replacements_left.checked_sub(1) {
+                    Some(left) => self.replacements_left = left,
+                    None => self.terms_left = 0,
+                }
+            }
+            _ if self.terms_left == 0 => {
+                script.ending();
+                self.part = Part::Ending;
+            }
+            _ => {
+                let is_last = self.terms_left == 1;
+                let term = script
+                    .dice
+                    .rival_term(&script.belief, self.previous.as_ref(), is_last);
+                script.election(&term);
+                self.part = Part::Election(term);
+            }
+        }
+    }
+
+    fn end_term(&mut self, term: Term) {
+        self.script.aftermath(&term);
+        self.terms_left -= 1;
+        self.previous = Some(term);
+    }
+}
+
+impl StepSource for TermSource {
+    fn next_step(&mut self, last: Option<&Outcome>) -> Option<NumberedStep> {
+        if let Some(Err(Break::Missed(_) | Break::Outage(_) | Break::Halt(_))) = last {
+            return None;
+        }
+        while self.script.steps.is_empty() && !matches!(self.part, Part::Ending) {
+            self.advance(last.is_none_or(Result::is_ok));
+        }
+        let step = self.script.steps.pop_front()?;
+        let number = self.first_number + self.taken.len();
+        self.taken.push(step.clone());
+        Some(NumberedStep { number, step })
+    }
+}

@@ -1,0 +1,92 @@
+//! Tests of the generated steps, with invented results for the elections.
+
+use super::{Move, TermSettings, TermSource};
+use crate::{
+    engine::{Break, StepSource},
+    fault::ClusterModel,
+    step::{BoundNames, Step},
+    topology::Topology,
+};
+
+/// Returns the lines of a round whose first `defeats` elections are lost.
+fn round(seed: u32, size: u16, moves: &[Move], mut defeats: usize) -> Vec<String> {
+    let moves = moves.to_vec();
+    let mut source = TermSource::new(&TermSettings { seed, moves }, size, 1);
+    let mut last = None;
+    while let Some(next) = source.next_step(last.as_ref()) {
+        let is_lost = defeats > 0 && next.step.to_string().starts_with("elect");
+        defeats -= usize::from(is_lost);
+        last = Some(if is_lost {
+            Err(Break::Failed(String::new()))
+        } else {
+            Ok(String::new())
+        });
+    }
+    source.into_steps().iter().map(Step::to_string).collect()
+}
+
+#[test]
+fn steps_are_valid_whatever_the_elections_give() {
+    for size in 3..=6 {
+        let model = ClusterModel::new(Topology::uniform(size));
+        let mut names = BoundNames::new(&model);
+        for (seed, defeats) in (0..40).zip([0, 1, usize::MAX].into_iter().cycle()) {
+            for line in round(seed, size, &Move::ALL, defeats) {
+                let checked = match line.parse().unwrap() {
+                    Step::Let { name, nodes } => names.bind(&name, &nodes),
+                    Step::Control(control) => names.control(&control).map(drop),
+                    other => other
+                        .fault()
+                        .map_or(Ok(()), |fault| names.fault(fault).map(drop)),
+                };
+                assert_eq!(checked, Ok(()), "{line}");
+            }
+        }
+    }
+}
+
+#[test]
+fn unsupported_moves_never_occur() {
+    for line in (0..50).flat_map(|seed| round(seed, 3, &[], 0)) {
+        assert!(
+            !line.starts_with("inject") && !line.starts_with("admin"),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn lost_election_is_followed_by_another_and_the_round_still_serves() {
+    for seed in 0..50 {
+        let lines = round(seed, 3, &Move::ALL, 1);
+        let lost = lines
+            .iter()
+            .position(|line| line.starts_with("elect"))
+            .unwrap();
+        assert!(
+            lines[lost + 1..]
+                .iter()
+                .any(|line| line.starts_with("elect")),
+            "{lines:?}"
+        );
+        assert!(
+            lines[lost + 1..]
+                .iter()
+                .any(|line| line.starts_with("write")),
+            "{lines:?}"
+        );
+    }
+}
+
+#[test]
+fn round_that_is_cut_short_still_ends_healed() {
+    let moves = Vec::new();
+    let mut source = TermSource::new(&TermSettings { seed: 1, moves }, 3, 1);
+    source.next_step(None).unwrap();
+    assert!(
+        source
+            .next_step(Some(&Err(Break::Missed(String::new()))))
+            .is_none()
+    );
+    assert!(source.into_steps().contains(&"heal all".parse().unwrap()));
+}
