@@ -13,6 +13,7 @@ mod mutants;
 mod replay;
 mod scenario;
 mod serve;
+mod session;
 mod target;
 
 pub(crate) use accept::AcceptArgs;
@@ -26,12 +27,13 @@ pub(crate) use manual::{CompletionsArgs, ManArgs};
 pub(crate) use mutants::MutantsArgs;
 pub(crate) use replay::{ReplayArgs, RerunArgs, ShrinkArgs};
 pub(crate) use serve::ServeArgs;
+pub(crate) use session::SessionArgs;
 pub(crate) use target::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 
 use crate::config::names::{self, UnknownName};
 use crate::evidence::resolve_plan;
 use crate::failure::Failure;
-use crate::plan::{Draft, PlanError};
+use crate::plan::{Draft, NO_WORKLOAD, PlanError};
 use crate::store::confined;
 use crate::target::{Targets, system};
 use clap::builder::{PossibleValue, TypedValueParser};
@@ -76,6 +78,9 @@ pub(crate) enum Command {
     /// Run a scripted test: a built-in scenario, or a plan file with a [scenario] table
     #[command(mut_args = help::arrange)]
     Scenario(Box<ScenarioArgs>),
+    /// Start a cluster, and inject faults by hand or from another program
+    #[command(mut_args = session::arrange, after_help = session::EXAMPLE)]
+    Session(Box<SessionArgs>),
     /// Run many tests (seeds × targets × workloads × nemeses) and summarize them
     Campaign(CampaignArgs),
     /// Merge the shards of a campaign into one summary
@@ -182,6 +187,9 @@ pub(crate) struct RunArgs {
     /// Keep the nodes' data directories even if the run exits with 0; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
+    /// Freeze all nodes at the first certain violation, with the faults in place, and open a prompt
+    #[arg(long, conflicts_with_all = ["runs", "budget", "limit"])]
+    pub(crate) pause_on_violation: bool,
     /// Print each fault with its evidence, and the status every few seconds
     #[arg(long)]
     pub(crate) verbose: bool,
@@ -301,12 +309,8 @@ impl Command {
     /// If a name is unknown or ambiguous, or a run directory's plan is a link to a file elsewhere.
     pub(crate) fn complete(&mut self, targets: &Targets) -> Result<(), Failure> {
         match self {
-            Command::Run(args) => {
-                if let Some(plan) = &mut args.plan {
-                    *plan = checked_plan(plan, resolve_plan(plan))?;
-                }
-                Ok(args.complete(targets)?)
-            }
+            Command::Run(args) => args.complete_with_plan(targets),
+            Command::Session(args) => args.run.complete_with_plan(targets),
             Command::Target(TargetCommand::Check(args)) if !names::is_path(&args.target) => {
                 let name = names::target(&args.target, targets.names())?;
                 args.target = name.to_owned();
@@ -347,6 +351,13 @@ fn checked_plan(named: &Path, plan: PathBuf) -> Result<PathBuf, Failure> {
 }
 
 impl RunArgs {
+    fn complete_with_plan(&mut self, targets: &Targets) -> Result<(), Failure> {
+        if let Some(plan) = &mut self.plan {
+            *plan = checked_plan(plan, resolve_plan(plan))?;
+        }
+        Ok(self.complete(targets)?)
+    }
+
     fn complete(&mut self, targets: &Targets) -> Result<(), UnknownName> {
         let draft = &mut self.settings;
         if let Some(count) = self.old_long_timeout_clients {
@@ -359,6 +370,7 @@ impl RunArgs {
         }
         if let Some(name) = &mut draft.workload
             && !names::is_path(name)
+            && name != NO_WORKLOAD
         {
             *name = names::meant("workload", name, names::workloads())?.to_owned();
         }
@@ -381,6 +393,9 @@ impl RunArgs {
     pub(crate) fn draft(&self) -> Result<Draft, PlanError> {
         let mut draft = self.settings.clone();
         draft.options = (!self.options.is_empty()).then(|| self.options.iter().cloned().collect());
+        if self.pause_on_violation {
+            draft.stop_on_violation = Some(true);
+        }
         draft.read_files()?;
         Ok(draft)
     }

@@ -130,6 +130,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
             checking_ms: 0,
         },
         responders_known: record.responders_known,
+        own_commands: record.own_commands,
         not_exercised: Some(survey.not_exercised.clone()),
     };
     attach_witnesses(&mut verdict, input)?;

@@ -96,6 +96,7 @@ fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provid
         Command::Shrink(args) => replay::shrink(&args, targets),
         Command::Merge(args) => merge::merge(&args),
         Command::Scenario(args) => Ok(run::scenario(&args, targets, provider)),
+        Command::Session(args) => run::session(&args, targets, provider),
         Command::Mutants(args) => mutants::mutants(&args, targets),
         Command::Doctor => Ok(doctor::doctor()),
         Command::Target(command) => Ok(target::target(&command, targets)),

@@ -25,6 +25,7 @@ pub mod internal;
 mod maelstrom;
 mod output;
 mod plan;
+mod prompt;
 mod report;
 mod run;
 mod store;

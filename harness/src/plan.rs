@@ -32,6 +32,7 @@ mod resolved;
 mod sandbox;
 mod scenario;
 mod schedule;
+mod session;
 mod settings;
 mod size;
 mod stored;
@@ -54,9 +55,10 @@ use library::SCENARIOS;
 pub(crate) use library::{is_built_in, scenario, summaries};
 pub(crate) use resolved::{BackendChoices, ResolvedPlan};
 pub(crate) use sandbox::SandboxSetting;
+pub(crate) use session::{Journal, session};
 pub(crate) use themes::{THEMES, built_in_themes};
 pub(crate) use worker::Worker;
-pub(crate) use workload::read_workload;
+pub(crate) use workload::{NO_WORKLOAD, read_workload};
 
 use self::settings::{
     BackendSettings, CheckSettings, ClientSettings, ClusterSettings, InjectionSettings,
@@ -127,6 +129,9 @@ impl Plan {
     pub(crate) fn workload_name(&self) -> &str {
         if let Some(test) = &self.clients.maelstrom {
             return test.workload.name();
+        }
+        if !self.clients.has_workload {
+            return NO_WORKLOAD;
         }
         if !self.capabilities().has_history {
             return "test-commands";

@@ -55,6 +55,12 @@ mod injection;
 mod injection_context;
 mod steps;
 
+// The prompt of a session or of a paused run.
+mod access;
+mod interaction;
+mod pause;
+mod session;
+
 // Recording and the live log.
 mod live;
 mod reboot;
@@ -66,8 +72,10 @@ pub use deployment::{Backends, Deployment, ExitHandler, Fact, StepResult, UndoRe
 pub(crate) use disks::DiskKind;
 pub(crate) use error::{DeclarationError, RunError};
 pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
+pub(crate) use interaction::Interaction;
 pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use limit::Limit;
+pub(crate) use session::SESSION_FILE;
 pub(crate) use setting::{RunSetting, Site};
 pub use site::{DeploymentRequest, Provider};
 pub(crate) use site::{ExternalSite, Isolation, LocalSite, ProvidedSite};
@@ -75,6 +83,7 @@ pub(crate) use watch::FirstViolation;
 
 use crate::evidence::Evidence;
 use crate::plan::{Plan, ResolvedPlan};
+use ordeal_nemesis::injector::Stop;
 use recording::Recordings;
 use runner::Runner;
 
@@ -91,11 +100,14 @@ pub(crate) async fn run(
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
-    let has_history = plan.capabilities().has_history;
+    let capabilities = plan.capabilities();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
-        if !has_history {
+        if capabilities.has_test_commands {
             return runner.run_test_commands().await;
+        }
+        if !capabilities.has_history {
+            return runner.run_without_workload().await;
         }
         runner.crash_first_start().await?;
         let started = async {
@@ -114,6 +126,8 @@ async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> 
     if let Err(error) = phases.await {
         return Err(runner.abandon(error).await);
     }
+    // The final reads may have shown the first violation. No faults are left to stop.
+    runner.pause_if_violated(Stop::new()).await?;
     let (plan, record) = runner.stop().await?;
     Ok(recordings.finish(plan, record)?)
 }

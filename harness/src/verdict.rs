@@ -9,7 +9,7 @@ use crate::config::guarantees::Guarantees;
 use crate::config::span::Span;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
-use crate::finding::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes};
+use crate::finding::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands};
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::output::node_names::NodeNames;
@@ -103,6 +103,9 @@ pub(crate) struct Verdict {
     /// one that the request was sent to. Use [`Verdict::knows_responders`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) responders_known: Option<bool>,
+    /// Set if the user ran programs from a prompt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) own_commands: Option<OwnCommands>,
     /// What the verdict says nothing about. Older versions did not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_exercised: Option<NotExercised>,

@@ -27,6 +27,7 @@ mod conditions;
 mod demand;
 mod healing;
 mod injection;
+mod lookup;
 mod nodes;
 mod outcome;
 mod policy;

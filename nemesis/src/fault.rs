@@ -116,7 +116,7 @@ macro_rules! faults {
 
         impl FaultAction {
             /// All keywords that can start a fault's notation.
-            const WORDS: &[&str] = &[$($($($word,)+)+)*];
+            pub(crate) const WORDS: &[&str] = &[$($($($word,)+)+)*];
 
             /// Returns the class that this fault counts toward.
             fn class(&self) -> FaultKind {

@@ -48,11 +48,14 @@ pub use crate::{
         FaultEffect,
         confirmation::{Cause, Confirmation},
     },
-    sandbox::guard::{enter_unprivileged, namespace_obstacle},
+    sandbox::{
+        guard::{enter_unprivileged, namespace_obstacle},
+        outside::{OutsideProcess, OutsideView},
+    },
     scenario::script::StepList,
     schedule::fault_plan::FaultPlan,
-    step::{Step, StepTime, WaitLimit, WrittenStep},
-    sys::{Machine, show_boot_id},
+    step::{Heal, Step, StepTime, Vocabulary, WaitLimit, WrittenStep},
+    sys::{Machine, control_terminal_before_exec, copy_window_size, show_boot_id},
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{
         SendTrigger, Trigger,

@@ -26,7 +26,7 @@ use std::{
 };
 
 pub use self::exit::{UnexpectedExit, most_relevant_line};
-use self::supervisor::Supervisor;
+use self::{pause::IfThrottled, supervisor::Supervisor};
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{Death, Fittings, telling};
 use crate::{
@@ -182,6 +182,22 @@ pub trait Lifecycle: Send + Sync {
     #[doc(hidden)]
     fn reboot(&self, _node: Node, _id: u128) -> Result<(), ProcessError> {
         Ok(())
+    }
+
+    /// Pauses `node` like [`Lifecycle::pause`], even if it is throttled.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Lifecycle::pause`].
+    #[doc(hidden)]
+    fn freeze(&self, node: Node) -> Result<Paused, ProcessError> {
+        self.pause(node)
+    }
+
+    /// Returns the ids of the processes that `node` has on this machine.
+    #[doc(hidden)]
+    fn pids(&self, _node: Node) -> Vec<u32> {
+        Vec::new()
     }
 
     /// Returns the lifecycle state of `node`.
@@ -357,7 +373,18 @@ impl Lifecycle for Processes {
     }
 
     fn pause(&self, node: Node) -> Result<Paused, ProcessError> {
-        self.supervisor(node)?.pause()
+        self.supervisor(node)?.pause(IfThrottled::Refuse)
+    }
+
+    fn freeze(&self, node: Node) -> Result<Paused, ProcessError> {
+        self.supervisor(node)?.pause(IfThrottled::Pause)
+    }
+
+    fn pids(&self, node: Node) -> Vec<u32> {
+        let pids = self
+            .supervisor(node)
+            .and_then(|supervisor| supervisor.pids());
+        pids.unwrap_or_default()
     }
 
     fn resume(&self, node: Node) -> Result<u32, ProcessError> {

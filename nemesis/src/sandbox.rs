@@ -25,6 +25,7 @@ pub(crate) mod guard;
 mod init;
 mod namespaces;
 mod outer;
+pub(crate) mod outside;
 
 use std::{fs, io, time::Duration};
 

@@ -18,6 +18,7 @@ mod observation;
 mod repetition;
 mod template;
 mod time;
+mod vocabulary;
 
 use std::fmt;
 
@@ -31,6 +32,7 @@ pub use self::{
     observation::{FaultState, NodeObservation, Observation},
     template::{Template, TemplateError},
     time::StepTime,
+    vocabulary::Vocabulary,
 };
 pub(crate) use self::{
     evaluation::Evaluation,

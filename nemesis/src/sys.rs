@@ -18,6 +18,7 @@ mod seccomp;
 #[cfg(target_arch = "x86_64")]
 pub(crate) mod skew;
 mod socket_drops;
+mod terminal;
 mod tun;
 
 use std::{
@@ -51,6 +52,7 @@ pub(crate) use seccomp::{
     reply_to_syscall,
 };
 pub(crate) use socket_drops::{drop_packets, dropped_packets};
+pub use terminal::{control_terminal_before_exec, copy_window_size};
 pub(crate) use tun::{
     assign, configure_interface, open_tun, raise_loopback, set_mtu, switch_offloads_off,
 };

@@ -23,7 +23,8 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     (
         "Run",
-        "seed limit stop-on-violation results keep-data verbose yes dry-run operations",
+        "seed limit stop-on-violation pause-on-violation results keep-data verbose yes dry-run \
+         operations",
     ),
     (
         "Many runs",

@@ -72,6 +72,9 @@ pub(crate) struct ReplayArgs {
     /// Like --confirm, with the exit codes of `git bisect run`
     #[arg(long, conflicts_with = "times")]
     pub(crate) bisect: bool,
+    /// Run one at a time until a violation is certain, then freeze all nodes and open a prompt
+    #[arg(long, conflicts_with_all = ["confirm", "bisect", "jobs", "budget"])]
+    pub(crate) pause_on_violation: bool,
     /// Use this disk backend instead of the plan's. ext4 or xfs shows whether the violation also
     /// occurs on a real file system
     #[arg(long, value_name = "NAME")]

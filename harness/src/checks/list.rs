@@ -64,7 +64,7 @@ pub(super) const CHECKS: &[Row] = &[
     (Coverage,    "closing",          always,            Maybe(closing)),
     (Coverage,    "messages",         is_measured,       Maybe(messages)),
     (Coverage,    "stability",        is_measured,       Maybe(stability)),
-    (Coverage,    "test_commands",    lacks_history,     One(test_commands::coverage)),
+    (Coverage,    "test_commands",    has_test_commands, One(test_commands::coverage)),
 
     (Assertions,  "assertions",       always,            Maybe(assertions::check)),
     (Trace,       "trace",            always,            Maybe(trace)),
@@ -107,6 +107,10 @@ fn always(_: &Survey<'_>) -> bool {
 
 fn has_history(survey: &Survey<'_>) -> bool {
     survey.capabilities.has_history
+}
+
+fn has_test_commands(survey: &Survey<'_>) -> bool {
+    survey.capabilities.has_test_commands
 }
 
 fn lacks_history(survey: &Survey<'_>) -> bool {

@@ -1,4 +1,4 @@
-//! The checks of a run that has no history, because the target's own test commands drive it.
+//! The checks of a run that has no history, because it has test commands or no workload.
 
 use super::survey::Survey;
 use crate::finding::check::Check;
@@ -9,8 +9,13 @@ use ordeal_checker::finding::{Finding, Validity};
 use std::collections::BTreeMap;
 
 /// Returns the finding that stands for the workload's checks.
-pub(super) fn no_history(_: &Survey<'_>) -> Finding {
-    Check::NoHistory.finding(Validity::Valid, &WithoutHistory::NotChecked)
+pub(super) fn no_history(survey: &Survey<'_>) -> Finding {
+    let reason = if survey.capabilities.has_test_commands {
+        WithoutHistory::NotChecked
+    } else {
+        WithoutHistory::NoWorkload
+    };
+    Check::NoHistory.finding(Validity::Valid, &reason)
 }
 
 /// Returns a valid finding if every group worked after the last heal. Otherwise `groups` fails.

@@ -2,6 +2,7 @@
 //! minimizes its plan.
 
 mod confirm;
+mod paused;
 mod rates;
 mod shrink;
 mod subject;
@@ -75,7 +76,13 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
         Some(disk) => plan.move_to(disk).map_err(Failure::from)?,
         None => (plan, None),
     };
+    if args.pause_on_violation {
+        super::run::check_pause(&plan)?;
+    }
     let (replays, _held) = subject.replays(&args.rerun, "replays", &plan, &pool)?;
+    if args.pause_on_violation {
+        return Ok(paused::replay_until_paused(&replays, &plan, args.times)?);
+    }
     let replay = Replay::new(args, &subject, &replays, plan, targets)?;
     let announced = print(&replay.describe_builds());
     let work = || {

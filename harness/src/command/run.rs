@@ -1,14 +1,17 @@
-//! `ordeal run` and `ordeal scenario`: builds a plan, runs it, and reports the verdict.
+//! `ordeal run`, `scenario` and `session`: builds a plan, runs it, and reports the verdict.
 
 mod deadline;
 mod dry_run;
 mod requested_plan;
+mod session;
+
+pub(super) use session::check_pause;
 
 use super::approval::{self, Origin};
 use super::known;
 use super::run_report::{publish, rerun};
 use super::set_up::set_up;
-use crate::args::{RunArgs, ScenarioArgs};
+use crate::args::{RunArgs, ScenarioArgs, SessionArgs};
 use crate::custom::{self, CustomError};
 use crate::evaluate::check_run;
 use crate::evidence::{Evidence, RECORD_FILE};
@@ -16,7 +19,8 @@ use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print_document, print_error_line};
 use crate::output::printable;
 use crate::plan::{Plan, PlanError, ResolvedPlan};
-use crate::run::{self, Interrupt, Limit, Provider, RunError, RunSetting, on_signals};
+use crate::prompt::Prompt;
+use crate::run::{self, Limit, Provider, RunError, RunSetting, on_signals};
 use crate::store::StoreError;
 use crate::target::Targets;
 use crate::time::clock::RunClock;
@@ -76,7 +80,7 @@ pub(crate) fn run(args: &RunArgs, targets: &Targets, provider: Option<&Arc<dyn P
     {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
-    run_or_report_failure(args, targets, provider, make_plan)
+    run_or_report_failure(args, targets, provider, make_plan, None)
 }
 
 /// Executes `ordeal scenario` and returns its exit status. Prints a note if the scenario expects a
@@ -93,7 +97,25 @@ pub(crate) fn scenario(
         );
         return Exit::Usage;
     }
-    run_or_report_failure(&args.run, targets, provider, make_scenario_plan)
+    run_or_report_failure(&args.run, targets, provider, make_scenario_plan, None)
+}
+
+/// Executes `ordeal session` and returns its exit status.
+pub(crate) fn session(
+    args: &SessionArgs,
+    targets: &Targets,
+    provider: Option<&Arc<dyn Provider>>,
+) -> Result<Exit, Failure> {
+    if let Some(flag) = args.inapplicable_flag() {
+        return Err(Failure::usage(format!(
+            "{flag} does not apply to a session, whose lines decide what happens; remove it"
+        )));
+    }
+    let prompt = Some(Prompt::new(args.json));
+    let make = session::make_session_plan;
+    Ok(run_or_report_failure(
+        &args.run, targets, provider, make, prompt,
+    ))
 }
 
 /// Makes the kernel kill this process when `parent` exits. Returns false if it already has.
@@ -109,9 +131,10 @@ fn run_or_report_failure(
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
     make: PlanBuilder,
+    prompt: Option<Prompt>,
 ) -> Exit {
     let clock = RunClock::start();
-    try_run(args, targets, provider, clock, make).unwrap_or_else(|failure| {
+    try_run(args, targets, provider, clock, make, prompt).unwrap_or_else(|failure| {
         let no_verdict_reason = failure.no_verdict_reason;
         let exit = failure.report();
         if let Some(reason) = no_verdict_reason {
@@ -131,6 +154,7 @@ fn try_run(
     provider: Option<&Arc<dyn Provider>>,
     clock: RunClock,
     make: PlanBuilder,
+    prompt: Option<Prompt>,
 ) -> Result<Exit, Failure> {
     let RequestedPlan {
         mut plan,
@@ -146,6 +170,12 @@ fn try_run(
     if args.dry_run {
         return print_dry_run(args, &plan, is_generated, origin);
     }
+    let interaction = session::interaction(args, &plan, prompt)?;
+    let restore_terminal = || {
+        if let Some(interaction) = &interaction {
+            interaction.prompt.restore_terminal();
+        }
+    };
     approval::permit_faults(&plan, args.allow_faults)?;
     let is_approved = match args.with_parent {
         // The parent has already shown the commands.
@@ -159,7 +189,7 @@ fn try_run(
         clock,
         targets,
         provider,
-        || (),
+        restore_terminal,
     )?;
     if is_approved {
         approval::approve_stored(setting.directory.path());
@@ -172,19 +202,32 @@ fn try_run(
     let recovery_bound = plan.plan.phases.recovery_bound;
     setting.limit = (args.campaign.limit).map(|total| Limit::new(total, recovery_bound));
     setting.known = known;
+    setting.interaction = interaction;
     print_error_line(header(&plan, &setting));
+    run_and_conclude(plan, &setting, provider, args.keep_data)
+}
+
+fn run_and_conclude(
+    plan: ResolvedPlan,
+    setting: &RunSetting,
+    provider: Option<&Arc<dyn Provider>>,
+    keep_data: bool,
+) -> Result<Exit, Failure> {
+    // A session expects nothing, although its plan ends up with a scenario.
+    let expected_exit = plan.plan.faults.expected_exit();
     // An external cluster must be healed, however long that takes.
     let can_abort = provider.is_none() && plan.plan.capabilities().needs_sandbox;
-    let deadline = can_abort.then(|| Deadline::enforce(&setting));
+    let deadline = can_abort.then(|| Deadline::enforce(setting));
     let runtime = match provider {
-        None => runtime_with_signals(&setting.interrupt),
+        None => runtime_with_signals(setting),
         Some(_) => Builder::new_current_thread().enable_time().build(),
     };
     let runtime = runtime.map_err(runtime_failure)?;
-    let mut evidence = runtime.block_on(run_plan(plan, &setting, args.keep_data))?;
-    let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
+    let mut evidence = runtime.block_on(run_plan(plan, setting, keep_data))?;
+    let (verdict, stored) = store_and_check(&mut evidence, setting)?;
     drop(deadline);
-    conclude(&setting, &evidence, &verdict, stored, args.keep_data)
+    note_unexpected_exit(expected_exit, &verdict);
+    conclude(setting, &evidence, &verdict, stored, keep_data)
 }
 
 fn print_dry_run(
@@ -233,8 +276,8 @@ fn conclude(
     stored: Result<(), StoreError>,
     keep_data: bool,
 ) -> Result<Exit, Failure> {
-    note_unexpected_exit(&evidence.plan, verdict);
-    let published = publish(&setting.directory, evidence, verdict, keep_data);
+    let print = |text: &str| session::print_text(setting, text);
+    let published = publish(&setting.directory, evidence, verdict, keep_data, print);
     if let Err(error) = stored.map_err(Failure::from).and(published) {
         let failure = Failure::harness(format!("the run finished, but {error}"));
         // A violation takes precedence over any error, including a full disk.
@@ -243,18 +286,21 @@ fn conclude(
         }
         failure.report();
     }
-    Ok(verdict.exit_status())
+    Ok(match &setting.interaction {
+        Some(interaction) => session::conclude(setting, interaction, verdict),
+        None => verdict.exit_status(),
+    })
 }
 
 /// Prints a note if the plan's scenario expects another exit code.
-fn note_unexpected_exit(plan: &Plan, verdict: &Verdict) {
-    if let Some(expected) = plan.faults.expected_exit()
+fn note_unexpected_exit(expected: Option<u8>, verdict: &Verdict) {
+    if let Some(expected) = expected
         && verdict.signal.is_none()
         && expected != verdict.exit().code()
     {
         print_error_line(format_args!(
             "ordeal: scenario {} expects exit code {}, but the run's exit code is {}",
-            plan.nemesis_name(),
+            verdict.nemesis,
             expected,
             verdict.exit().code()
         ));
@@ -280,11 +326,18 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
 
 /// Creates a runtime that handles signals. The first stops the run gracefully, and the second exits
 /// immediately.
-fn runtime_with_signals(interrupt: &Interrupt) -> io::Result<Runtime> {
+fn runtime_with_signals(setting: &RunSetting) -> io::Result<Runtime> {
     let runtime = Runtime::new()?;
-    let interrupt = interrupt.clone();
+    let interrupt = setting.interrupt.clone();
+    let interaction = setting.interaction.clone();
     let inside = runtime.enter();
     on_signals(move |signal| {
+        if let Some(interaction) = &interaction
+            && signal == Signal::SIGINT
+            && interaction.prompt.cancel_line()
+        {
+            return;
+        }
         let number = signal as u8;
         if !interrupt.request(number) {
             print_error_line("ordeal: interrupted again; exiting without a verdict");

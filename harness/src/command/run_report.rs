@@ -5,7 +5,7 @@ use crate::checks::{Symptom, groups};
 use crate::evidence::fault_view::FaultView;
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
-use crate::output::console::{print, print_error_line};
+use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::plan::Plan;
 use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
@@ -31,6 +31,7 @@ pub(crate) fn publish(
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
+    print: impl FnOnce(&str) -> std::io::Result<()>,
 ) -> Result<(), Failure> {
     with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
@@ -178,7 +179,7 @@ pub(super) fn shell_quote(word: &str) -> String {
 }
 
 /// Returns `path` relative to the current directory if it is inside it, and otherwise unchanged.
-fn display_path(path: &Path) -> String {
+pub(super) fn display_path(path: &Path) -> String {
     let here = std::env::current_dir().ok();
     let below = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_owned));
     below.as_deref().unwrap_or(path).display().to_string()

@@ -90,6 +90,7 @@ pub(super) fn set_up(
         limit: None,
         rerun: Rerun::default(),
         is_verbose: false,
+        interaction: None,
     };
     Ok((resolved, setting))
 }

@@ -51,6 +51,9 @@ pub(crate) struct MachineLoad {
     late: Vec<TimerDelay>,
     /// The CPU times of the run's threads. Each sample covers the time since the previous one.
     accounts: Vec<CpuSample>,
+    /// The time for which the run was paused at a violation. It is no sign of overload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pause: Option<TimerDelay>,
 }
 
 /// A timer of the harness that fired late.
@@ -98,6 +101,19 @@ impl MachineLoad {
         }
     }
 
+    /// Stops the clock for deadlines at `time`.
+    pub(crate) fn begin_pause(&mut self, time: Time) {
+        let by = Duration::MAX;
+        self.pause = Some(TimerDelay { time, by });
+    }
+
+    /// Lets the clock for deadlines continue at `time`.
+    pub(crate) fn end_pause(&mut self, time: Time) {
+        if let Some(pause) = &mut self.pause {
+            pause.by = pause.overlap(pause.time, time);
+        }
+    }
+
     /// Records the CPU times of the interval that ended at `time`.
     pub(crate) fn record_cpu_time(&mut self, time: Time, cpu_time: CpuTime) {
         self.accounts.push(CpuSample { time, cpu_time });
@@ -140,7 +156,8 @@ impl MachineLoad {
 
     fn without_delays(&self, from: Time, to: Time) -> Duration {
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
-        time.saturating_sub(self.late.iter().map(|delay| delay.overlap(from, to)).sum())
+        let delays = self.late.iter().chain(&self.pause);
+        time.saturating_sub(delays.map(|delay| delay.overlap(from, to)).sum())
     }
 
     /// Returns the real time that the clock for deadlines needed to advance by `limit`, starting at

@@ -4,7 +4,7 @@ use super::MachineLoad;
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::finding::facts::{
-    ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, StalledGroup, Unhealed,
+    ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, OwnCommands, StalledGroup, Unhealed,
 };
 use crate::finding::known::KnownEntry;
 use crate::target::build::Build;
@@ -123,6 +123,9 @@ pub(crate) struct RunRecord {
     /// record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) responders_known: Option<bool>,
+    /// Set if the user ran programs from a prompt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) own_commands: Option<OwnCommands>,
     /// The crash points that the nodes passed and how often, if a fault waited for one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) crash_points: Vec<(CrashPoint, u64)>,

@@ -13,7 +13,7 @@ mod progress;
 mod trace;
 
 pub(crate) use assertions::{
-    AssertionSummary, CommandCounts, CommandCoverage, ReachedEvents, WithoutHistory,
+    AssertionSummary, CommandCounts, CommandCoverage, OwnCommands, ReachedEvents, WithoutHistory,
 };
 pub(crate) use clock::{ClockCause, ClockDoubt, ClockDoubts};
 pub(crate) use coverage::{

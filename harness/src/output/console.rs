@@ -5,6 +5,7 @@ use super::exit::Exit;
 use crate::output::printable;
 use parking_lot::Mutex;
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::sync::mpsc::Sender;
 
 /// The output of a command.
 #[derive(Debug, Default)]
@@ -18,6 +19,14 @@ pub struct Printed {
 
 /// The output so far, while [`capture`] is running.
 static CAPTURED: Mutex<Option<Printed>> = Mutex::new(None);
+
+/// The recipient of the lines for stderr, while a line editor has the terminal.
+static DIVERSION: Mutex<Option<Sender<String>>> = Mutex::new(None);
+
+/// Sends the lines of [`print_error_line`] to `editor` from now on, or else to stderr again.
+pub(crate) fn divert_error_lines(editor: Option<Sender<String>>) {
+    *DIVERSION.lock() = editor;
+}
 
 /// Calls `work`, and returns the output of all threads meanwhile instead of writing it. Concurrent
 /// calls run one after another.
@@ -39,6 +48,10 @@ pub(crate) fn print_error_line(line: impl std::fmt::Display) {
     let line = printable::log(&line.to_string());
     if let Some(printed) = &mut *CAPTURED.lock() {
         printed.stderr.extend([&line, "\n"]);
+        return;
+    }
+    if let Some(editor) = &*DIVERSION.lock() {
+        drop(editor.send(line + "\n"));
         return;
     }
     drop(writeln!(io::stderr().lock(), "{line}"));

@@ -14,8 +14,10 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct Capabilities {
-    /// Whether workers send operations and record them. Otherwise the target drives itself.
+    /// Whether workers send operations and record them.
     pub(crate) has_history: bool,
+    /// Whether the target drives itself instead.
+    pub(crate) has_test_commands: bool,
     /// Whether the names of operations and anomalies have their built-in meaning, so that a
     /// reference model applies and the checks run no program.
     pub(crate) has_built_in_operations: bool,
@@ -64,9 +66,11 @@ impl Plan {
                 .unsupported
                 .contains(&UnsupportedOperation::Cas)
         };
-        let has_history = !system.is_some_and(|system| system.test_commands);
+        let drives_itself = system.is_some_and(|system| system.test_commands);
+        let has_history = self.clients.has_workload && !drives_itself;
         Capabilities {
             has_history,
+            has_test_commands: self.clients.has_workload && drives_itself,
             has_built_in_operations: self.clients.custom.is_none(),
             has_named_workload: has_history && !is_maelstrom,
             has_cas: !system.is_some_and(lacks_cas),

@@ -11,8 +11,8 @@ use ordeal_checker::render::counted;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{
-    Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Round, Subject, Theme, estimate,
-    pack,
+    Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Packed, Round, Subject, Theme,
+    estimate, pack,
 };
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
@@ -123,13 +123,13 @@ impl Plan {
         Ok(all)
     }
 
-    /// Returns new episodes of `themes`, with the other settings as they are `written`.
-    pub(super) fn pack(
+    /// Returns the episodes of `themes` that suit the target and the `budget`.
+    pub(super) fn pack_within(
         &self,
+        budget: Budget,
         themes: &[Theme],
-        written: Episodes,
         target: &dyn Target,
-    ) -> Result<Faults, PlanError> {
+    ) -> Packed {
         let mut model = self.model();
         model.admin = target.orders(&self.cluster.node_flags);
         for role in &mut model.topology.roles {
@@ -152,13 +152,23 @@ impl Plan {
             detects_corruption: target.distrusts_disks() && self.cluster.node_binary.is_none(),
             obstacle: &|fault, group| self.obstacle(fault, &model, group, target),
         };
+        pack(themes, &subject, budget, self.seed)
+    }
+
+    /// Returns new episodes of `themes`, with the other settings as they are `written`.
+    pub(super) fn pack(
+        &self,
+        themes: &[Theme],
+        written: Episodes,
+        target: &dyn Target,
+    ) -> Result<Faults, PlanError> {
         let budget = Budget {
             time: written.fills_time().then_some(self.phases.time.0),
             is_named: self.injection.nemesis != Nemesis::Mixed,
             election: target.times().elect,
             restart: target.times().serve,
         };
-        let mut packed = pack(themes, &subject, budget, self.seed);
+        let mut packed = self.pack_within(budget, themes, target);
         let needs_every_theme = budget.is_named || packed.episodes.is_empty();
         if needs_every_theme && let Some((theme, reason)) = packed.omitted.first_key_value() {
             let target = &self.cluster.target;
@@ -187,7 +197,7 @@ impl Plan {
     }
 
     /// Returns the reason why the target or the requested backends rule out `fault` in `group`.
-    fn obstacle(
+    pub(super) fn obstacle(
         &self,
         fault: &FaultSpec,
         model: &ClusterModel,

@@ -1,13 +1,15 @@
-//! The faults of a plan: a schedule, a scenario or episodes.
+//! The faults of a plan: a schedule, a scenario, episodes or a session.
 //!
 //! Only the code that executes or edits the faults matches on [`Faults`]. Every other stage reads
 //! what it needs from a [`FaultSource`], and follows its [`FaultPolicy`].
 
 mod episodes;
 mod policy;
+mod session;
 
 pub(crate) use episodes::Episodes;
 pub(crate) use policy::FaultPolicy;
+pub(crate) use session::Session;
 
 use super::scenario::Scenario;
 use super::{Plan, PlanError};
@@ -30,6 +32,8 @@ pub(crate) enum Faults {
     Scenario(Scenario),
     /// Rounds of steps, which advance at the pace of the system.
     Episodes(Episodes),
+    /// Steps that arrive at a prompt.
+    Session(Session),
 }
 
 impl Deref for Faults {
@@ -40,6 +44,7 @@ impl Deref for Faults {
             Faults::Schedule(schedule) => schedule,
             Faults::Scenario(scenario) => scenario,
             Faults::Episodes(episodes) => episodes,
+            Faults::Session(session) => session,
         }
     }
 }

@@ -138,6 +138,9 @@ impl Plan {
     }
 
     fn describe_workload(&self) -> String {
+        if !self.clients.has_workload {
+            return "none, so consistency is not checked".to_owned();
+        }
         if !self.capabilities().has_history {
             return format!(
                 "test commands, up to {} in parallel",

@@ -13,6 +13,7 @@ use super::settings::{
     PhaseSettings,
 };
 use super::timing::FaultTiming;
+use super::workload::NO_WORKLOAD;
 use crate::config::capacity::Capacity;
 use crate::config::guarantees::Guarantees;
 use crate::config::level::RequestedLevels;
@@ -25,7 +26,7 @@ use ordeal_nemesis::internal::FaultPlan;
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_workloads::mix::KeyLifetimes;
 use ordeal_workloads::{Mix, WorkloadName};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -35,8 +36,8 @@ use std::path::PathBuf;
 pub(super) struct PlanFile {
     format: u32,
     target: String,
-    #[serde(deserialize_with = "workload_name")]
-    workload: WorkloadName,
+    #[serde(deserialize_with = "workload_name", serialize_with = "name_or_none")]
+    workload: Option<WorkloadName>,
     level: Option<RequestedLevels>,
     loss_window: Option<Span>,
     nemesis: Nemeses,
@@ -109,7 +110,7 @@ impl From<Plan> for PlanFile {
         PlanFile {
             format: plan.format,
             target: plan.cluster.target,
-            workload: plan.clients.workload,
+            workload: plan.clients.has_workload.then_some(plan.clients.workload),
             level: plan.checks.level,
             loss_window: plan.checks.loss_window,
             nemesis: plan.injection.nemesis,
@@ -184,7 +185,8 @@ impl From<PlanFile> for Plan {
                 directories: file.directories,
             },
             clients: ClientSettings {
-                workload: file.workload,
+                workload: file.workload.unwrap_or(WorkloadName::CUSTOM),
+                has_workload: file.workload.is_some(),
                 mix: file.mix,
                 custom: file.custom,
                 maelstrom: file.maelstrom,
@@ -230,10 +232,15 @@ pub(super) const fn unset() -> Span {
     Span::from_millis(0)
 }
 
-/// Deserializes the name of a built-in workload, or `custom`.
-fn workload_name<'de, D: Deserializer<'de>>(from: D) -> Result<WorkloadName, D::Error> {
+/// Deserializes the name of a built-in workload, `custom` or `none`.
+fn workload_name<'de, D: Deserializer<'de>>(from: D) -> Result<Option<WorkloadName>, D::Error> {
     match String::deserialize(from)? {
-        name if name == WorkloadName::CUSTOM.as_str() => Ok(WorkloadName::CUSTOM),
-        name => name.parse().map_err(serde::de::Error::custom),
+        name if name == WorkloadName::CUSTOM.as_str() => Ok(Some(WorkloadName::CUSTOM)),
+        name if name == NO_WORKLOAD => Ok(None),
+        name => name.parse().map(Some).map_err(serde::de::Error::custom),
     }
+}
+
+fn name_or_none<S: Serializer>(name: &Option<WorkloadName>, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(name.map_or(NO_WORKLOAD, WorkloadName::as_str))
 }

@@ -1,5 +1,7 @@
 //! The `[scenario]` table of a plan: a script of steps with an expected exit code.
 
+mod recorded;
+
 use super::{Plan, PlanError};
 use crate::verdict::Exit;
 use ordeal_checker::render::counted;

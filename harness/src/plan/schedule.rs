@@ -117,6 +117,9 @@ fn generate(
     episode_settings: Episodes,
     target: &dyn Target,
 ) -> Result<(), PlanError> {
+    if !plan.faults.policy().can_be_generated {
+        return Ok(());
+    }
     if plan.backends.sandbox == SandboxSetting::Unprivileged && plan.injection.nemesis.is_combined()
     {
         let reason = |class| (class, "it needs namespaces and FUSE".to_owned());

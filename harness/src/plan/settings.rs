@@ -64,6 +64,8 @@ pub(crate) struct BackendSettings {
 pub(crate) struct ClientSettings {
     /// The name of the workload that clients run.
     pub(crate) workload: WorkloadName,
+    /// False for `--workload none`, with which `workload` is only a placeholder.
+    pub(crate) has_workload: bool,
     /// The workloads and weights of the `mixed` workload, or `None` for the default mix.
     pub(crate) mix: Option<Mix>,
     /// The user's own workload, if `workload` is `custom`.

@@ -151,6 +151,7 @@ impl Draft {
         let workers = self.workers(workload, &*load, topology, policy)?;
         Ok(ClientSettings {
             workload,
+            has_workload: self.has_workload(),
             mix: self.mix.clone(),
             custom: self.custom.clone(),
             maelstrom: self.maelstrom.clone(),

@@ -19,7 +19,14 @@ use std::path::{Path, PathBuf};
 /// The number of workers for which a workload is built here. Validation only inspects it.
 const ONE_WORKER: u32 = 1;
 
+/// The value of `workload` with which no client runs.
+pub(crate) const NO_WORKLOAD: &str = "none";
+
 impl Draft {
+    pub(super) fn has_workload(&self) -> bool {
+        self.workload.as_deref() != Some(NO_WORKLOAD)
+    }
+
     /// Returns the requested workload, or else a mix of all that the target supports. For `mixed`,
     /// also stores the mix in the draft.
     pub(super) fn select_workload(
@@ -30,12 +37,24 @@ impl Draft {
         if let Some(settings) = &self.maelstrom {
             return self.select_maelstrom(settings);
         }
+        if !self.has_workload() {
+            return self.select_none();
+        }
         if self
             .system
             .as_ref()
             .is_some_and(|system| system.test_commands)
         {
             return self.select_test_commands();
+        }
+        if let Some(system) = &self.system
+            && system.client.is_absent()
+        {
+            return Err(PlanError::Invalid(format!(
+                "target {} has no client.command; add a [client] table that has one, or explore \
+                 it with `ordeal session --workload none`",
+                system.name
+            )));
         }
         check_custom(self.workload.as_deref(), self.custom.as_ref()).map_err(PlanError::Invalid)?;
         if let Some(definition) = &self.custom {
@@ -135,6 +154,18 @@ impl Draft {
             return Err(PlanError::Invalid(message.to_owned()));
         }
         Ok((own, own.build(ONE_WORKER)))
+    }
+
+    /// Returns the placeholder for `--workload none`, whose requests are never sent.
+    fn select_none(&self) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
+        let problem = if self.scenario.is_none() {
+            "checks no history; choose another, or use it with `ordeal session`"
+        } else if self.custom.is_some() || self.mix.is_some() {
+            "cannot have a [mix] or [custom] table; remove it"
+        } else {
+            return Ok((WorkloadName::CUSTOM, WorkloadName::CUSTOM.build(ONE_WORKER)));
+        };
+        Err(PlanError::Invalid(format!("workload none {problem}")))
     }
 
     fn select_custom(

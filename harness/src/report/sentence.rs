@@ -41,6 +41,9 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         Exit::Valid if commands.is_some() => {
             "no assertion or test command failed; no history was checked"
         }
+        Exit::Valid if verdict.consistency.finding(Check::NoHistory).is_some() => {
+            "every node recovered; without a workload, there is no verdict on consistency"
+        }
         Exit::Valid => NO_VIOLATIONS,
         Exit::Violated => {
             return violations(&verdict.consistency, Some(&verdict.durability))

@@ -205,7 +205,10 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let may_be_false_alarm = verdict.sync_ignored && causes.any(destroyed_data);
     let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
                    this with `ordeal replay --disk ext4`";
+    let is_violated = verdict.exit().validity() == Validity::Invalid;
+    let own_commands = verdict.own_commands.filter(|_| is_violated);
     let notes = [
+        ("exec", own_commands.map(|commands| commands.to_string())),
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
         ("episode", verdict.episode.as_ref().map(episode)),
         ("early stop", verdict.interrupted.clone()),

@@ -38,8 +38,9 @@ impl Audit {
         // finding.
         let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
         let may_be_known = setting.known.iter().any(is_invariant);
-        let mut should_stop_run =
-            plan.phases.stop_on_violation && is_auditable(plan) && !may_be_known;
+        // An invariant often breaks before any fault, when a debugger would find nothing to see.
+        let wants_stop = plan.phases.stop_on_violation && !setting.is_pause_pending();
+        let mut should_stop_run = wants_stop && is_auditable(plan) && !may_be_known;
         let (stop, stopped) = mpsc::channel();
         let task = spawn_blocking(move || {
             let mut auditor = auditor?;

@@ -50,6 +50,10 @@ impl FaultStates {
         }
     }
 
+    pub(super) fn latest_id(&self) -> Option<u32> {
+        self.0.lock().keys().next_back().copied()
+    }
+
     pub(super) fn fault(&self, id: u32) -> Option<FaultSpec> {
         self.0.lock().get(&id).map(|entry| entry.fault.clone())
     }

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 /// A handle to the thread that runs the plan's schedule or scenario.
 pub(super) struct Injection {
-    stop: Stop,
+    pub(super) stop: Stop,
     records: oneshot::Receiver<PacedRun>,
     /// Cancelled when the scenario or the episodes have no more steps.
     ended: CancellationToken,
@@ -49,31 +49,39 @@ impl InjectionContext {
         }
     }
 
+    /// Passes the progress of a fault to all that follow it. A fault reports each action in
+    /// advance, so this is also where it waits while the run is paused.
+    fn publish(&self, mut event: FaultUpdate, fault_states: &FaultStates, stop: &Stop) {
+        let is_action = matches!(event.what, FaultPhase::Injecting | FaultPhase::Healing);
+        if is_action && self.nodes.wait_while_excluded() {
+            event.time_ns = self.clock.now().0;
+        }
+        // Faults for which no time was left are not announced. The verdict counts them.
+        let is_out_of_time = event.what == FaultPhase::Skipped && stop.is_requested();
+        if !is_out_of_time {
+            let notation = fault_states.notation(event.fault);
+            self.live.announce(&event, &notation);
+        }
+        if let Some(fault) = fault_states.fault(event.fault) {
+            self.cluster.mortality.lock().observe(&event, fault);
+        }
+        self.cluster.observe(&event);
+        self.cluster.revival.observe(&event);
+        if !fault_states.is_background(event.fault) {
+            self.nodes.tasks.observe(&event);
+        }
+        fault_states.observe(&event);
+        if (event.what, event.class) == (FaultPhase::Installed, FaultKind::PowerLoss) {
+            self.record_lost_files(&event);
+        }
+        self.lines.record(FaultLine::Fault(event));
+    }
+
     /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let plan = &self.plan;
         let fault_states = &FaultStates::of(self.plan.faults.scheduled());
-        let sink = |event: FaultUpdate| {
-            // Faults for which no time was left are not announced. The verdict counts them.
-            let is_out_of_time = event.what == FaultPhase::Skipped && stop.is_requested();
-            if !is_out_of_time {
-                let notation = fault_states.notation(event.fault);
-                self.live.announce(&event, &notation);
-            }
-            if let Some(fault) = fault_states.fault(event.fault) {
-                self.cluster.mortality.lock().observe(&event, fault);
-            }
-            self.cluster.observe(&event);
-            self.cluster.revival.observe(&event);
-            if !fault_states.is_background(event.fault) {
-                self.nodes.tasks.observe(&event);
-            }
-            fault_states.observe(&event);
-            if (event.what, event.class) == (FaultPhase::Installed, FaultKind::PowerLoss) {
-                self.record_lost_files(&event);
-            }
-            self.lines.record(FaultLine::Fault(event));
-        };
+        let sink = |event| self.publish(event, fault_states, stop);
         let injector = &FaultDriver {
             can_cause: crate::checks::can_cause,
             model: &plan.model(),

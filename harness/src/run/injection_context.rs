@@ -1,5 +1,6 @@
 //! The state that schedules and steps need to inject faults.
 
+use super::access::Access;
 use super::cluster_view::ClusterView;
 use super::deadline_clock::LoadAwareClock;
 use super::deployed_cluster::Nodes;
@@ -34,6 +35,8 @@ pub(super) struct InjectionContext {
     pub(super) workload: Arc<dyn Workload>,
     pub(super) deadline_clock: LoadAwareClock,
     pub(super) violation: FirstViolation,
+    /// The access for the prompt, if the steps come from one.
+    pub(super) session: Option<Access>,
     /// The known findings, which do not stop the run.
     pub(super) known: Vec<KnownEntry>,
     /// The episodes that have been played.
@@ -42,4 +45,12 @@ pub(super) struct InjectionContext {
     pub(super) times: Times,
     /// The files that power losses have changed so far.
     pub(super) lost_files: Arc<Mutex<Vec<LostFiles>>>,
+}
+
+impl InjectionContext {
+    /// Returns true if the user has pressed Ctrl-C to end the current step.
+    pub(super) fn is_step_cancelled(&self) -> bool {
+        let session = self.session.as_ref();
+        session.is_some_and(|access| access.interaction.prompt.is_line_cancelled())
+    }
 }

@@ -51,6 +51,7 @@ struct LiveState {
     planned: Duration,
     phase: &'static str,
     ended: bool,
+    has_shown_violation: bool,
     /// The time of the previous status line, and the `ok`, `fail` and `info` counts at that time.
     last: (Instant, [u64; 3]),
 }
@@ -68,6 +69,7 @@ impl Live {
             planned: Duration::ZERO,
             phase: "starting",
             ended: false,
+            has_shown_violation: false,
             last: (now, [0; 3]),
         };
         Live {
@@ -141,6 +143,19 @@ impl Live {
             && let Some(line) = fault_line(event, fault, self.is_detailed)
         {
             self.print(line);
+        }
+    }
+
+    /// Returns the notation of each active fault.
+    pub(super) fn active_faults(&self) -> Vec<String> {
+        self.state.lock().faults.values().cloned().collect()
+    }
+
+    /// Logs the run's first violation, unless that has been done.
+    pub(super) fn announce_violation(&self, violation: &str) {
+        let is_shown = std::mem::replace(&mut self.state.lock().has_shown_violation, true);
+        if !is_shown {
+            self.log("VIOLATION", violation);
         }
     }
 
@@ -227,7 +242,7 @@ impl Live {
     }
 
     fn print_verbatim(&self, line: &str) {
-        if self.terminal {
+        if self.terminal && !self.bar.is_finished() {
             self.bar.println(printable::log(line));
         } else {
             print_error_line(line);

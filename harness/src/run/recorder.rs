@@ -18,7 +18,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// The interval between flushes of buffered lines.
-const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A thread that writes values of type `T` to one file.
 ///

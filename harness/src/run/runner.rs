@@ -9,7 +9,9 @@ mod empty_keys;
 mod every_workload;
 mod first_start;
 mod first_write;
+mod interactive;
 mod main_phase;
+mod no_workload;
 mod recovery_watch;
 mod roles;
 mod stall;
@@ -33,7 +35,7 @@ use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::checks::Symptom;
 use crate::evidence::{FaultLine, RunRecord};
-use crate::finding::facts::NodeEventKind;
+use crate::finding::facts::{NodeEventKind, OwnCommands};
 use crate::finding::signature::Signature;
 use crate::plan::Plan;
 use crate::target::ClientError;
@@ -103,10 +105,9 @@ impl<'a> Runner<'a> {
         let live = Arc::new(live);
         let (is_set_up, setup) = setup_watcher();
         let violations = violation_watcher(&plan, setting, cluster.clone());
-        let stream = EventStream::new(
-            setting.clock,
-            vec![recordings.subscriber(), violations, setup],
-        );
+        let elections = interactive::election_announcer(&plan, live.clone());
+        let subscribers = vec![recordings.subscriber(), violations, setup, elections];
+        let stream = EventStream::new(setting.clock, subscribers);
         // The nodes' assertion files must be in place before the first process starts.
         let output = OutputMonitor::is_needed(&plan)
             .then(|| OutputMonitor::start(&plan, setting, stream.clone(), &cluster, &live))
@@ -117,7 +118,7 @@ impl<'a> Runner<'a> {
         let record = initial_record(&plan, setting, &deployed);
         let observers =
             ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
-        if plan.phases.stop_on_violation
+        if plan.watches_for_violations()
             && let Some(watched) = plan.monitor(&*setting.workload)
         {
             let known = setting.known.clone();
@@ -173,6 +174,10 @@ impl<'a> Runner<'a> {
         let responders_known = Some(self.context.knows_responders());
         let (plan, mut record, audit) = self.end_processes().await?;
         record.responders_known = responders_known;
+        if let Some(interaction) = &setting.interaction {
+            let first_exec = interaction.first_exec.get();
+            record.own_commands = first_exec.map(|&since| OwnCommands { since });
+        }
         setting.parts.target.finish().await?;
         setting.declaration_error.check()?;
         record.signal = setting.interrupt.signal();
@@ -243,9 +248,9 @@ fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster)
     }
 }
 
-/// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
+/// Returns a subscriber that reports the first certain violation, if the plan says so.
 fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
-    let stops = plan.phases.stop_on_violation;
+    let is_watching = plan.watches_for_violations();
     let violation = setting.violation.clone();
     let known = setting.known.clone();
     Box::new(move |event| {
@@ -256,7 +261,7 @@ fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView
         let error = Symptom::Error(event.node);
         let may_be_excused =
             || event.kind.is_excusable() && cluster.mortality.lock().may_excuse(error, event.time);
-        if stops && event.kind.is_violation() && !may_be_excused() {
+        if is_watching && event.kind.is_violation() && !may_be_excused() {
             drop(violation.set(event.to_string()));
         }
     })

@@ -3,6 +3,7 @@
 use super::cluster_view::ClusterView;
 use super::deployment::{Deployment, ExitHandler};
 use super::error::{DeclarationError, RunError};
+use super::interaction::Interaction;
 use super::interrupt::Interrupt;
 use super::limit::Limit;
 use super::live::Live;
@@ -34,7 +35,7 @@ pub(crate) struct RunSetting {
     pub(crate) site: Box<dyn Site>,
     /// The request to stop early, made by Ctrl-C or another signal.
     pub(crate) interrupt: Interrupt,
-    /// The first definite violation, if the plan stops on one.
+    /// The first definite violation, if the plan watches for one.
     pub(crate) violation: FirstViolation,
     /// The build under test.
     pub(crate) build: Build,
@@ -46,9 +47,17 @@ pub(crate) struct RunSetting {
     pub(crate) rerun: Rerun,
     /// Whether the log has a line for each fault of an episode.
     pub(crate) is_verbose: bool,
+    /// The prompt of a session, or of a run that pauses at a violation.
+    pub(crate) interaction: Option<Arc<Interaction>>,
 }
 
 impl RunSetting {
+    /// Returns true if the run will pause at its next violation.
+    pub(crate) fn is_pause_pending(&self) -> bool {
+        let interaction = self.interaction.as_ref();
+        interaction.is_some_and(|interaction| *interaction.is_pause_pending.lock())
+    }
+
     /// Returns the time that the limit leaves for faults, or `None` without a limit.
     pub(super) fn time_for_faults(&self) -> Option<Duration> {
         let end = self.limit?.faults_end();

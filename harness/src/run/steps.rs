@@ -7,6 +7,7 @@ mod running_fault;
 use self::live_cluster::LiveCluster;
 use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
+use super::session::run_session;
 use crate::checks::unexcused_outage;
 use crate::finding::anomaly_kind::AnomalyKind;
 use ordeal_nemesis::Node;
@@ -48,6 +49,12 @@ impl StepRunner<'_> {
             let mut engine = Engine::new(&settings, &mut cluster);
             engine.run(&mut ListedSteps::new(plan.faults.steps(), 1));
             play(&mut engine, plan.faults.episodes(), passes, self);
+            run_session(
+                &mut engine,
+                self.context,
+                self.fault_states,
+                self.injector.stop,
+            );
             cluster.release();
             ended();
             cluster.into_reports()

@@ -60,12 +60,14 @@ mod rust_target;
 mod scenario;
 mod script;
 mod serve;
+mod session;
 mod shutdown;
 mod simulation;
 mod starter;
 mod steps;
 mod stored_results;
 mod systems;
+mod terminal;
 mod triggers;
 mod unprivileged;
 mod untrusted;
@@ -128,6 +130,7 @@ const MODULES: &[&[runner::Test]] = &[
     scenario::TESTS,
     steps::TESTS,
     serve::TESTS,
+    session::TESTS,
     shutdown::TESTS,
     simulation::TESTS,
     starter::TESTS,

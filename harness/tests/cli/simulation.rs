@@ -49,7 +49,10 @@ pub(crate) fn simulated_ordeal(args: &[&str]) -> Command {
 pub(crate) fn main_if_requested() -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
     let args = Vec::from_iter(std::env::args_os());
-    let is_one_run = args[1] == "run" && !args.iter().any(|it| it == "--runs" || it == "--budget");
+    let starts_cluster = ["run", "scenario", "session"]
+        .iter()
+        .any(|name| args[1] == *name);
+    let is_one_run = starts_cluster && !args.iter().any(|it| it == "--runs" || it == "--budget");
     // The files of a described target, which its plan embeds, name the defects of its build.
     let plans = args
         .iter()

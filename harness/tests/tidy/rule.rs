@@ -367,6 +367,8 @@ fn names(source: &Source) -> Vec<Offense> {
         return Vec::new();
     }
     let mut offenses = source.offenses(&source.code, |line| {
+        // The line editor requires an implementation of this trait.
+        let line = line.replace("rustyline::Helper", "");
         let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
         let word = words.find(|word| HUMPS.iter().any(|hump| has_hump(word, hump)))?;
         Some(format!(

@@ -20,8 +20,15 @@ use crate::{
 /// The interval for polling thread states. The kernel cannot wait for them with a timeout.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
+/// The treatment of a throttled node by a request to pause it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfThrottled {
+    Refuse,
+    Pause,
+}
+
 impl Supervisor {
-    pub(super) fn pause(&self) -> Result<Paused, ProcessError> {
+    pub(super) fn pause(&self, if_throttled: IfThrottled) -> Result<Paused, ProcessError> {
         // Release the lock before waiting, so that an exit or a kill is not delayed.
         let (tree, sent) = {
             let mut state = self.lock();
@@ -29,7 +36,7 @@ impl Supervisor {
             if process.paused {
                 return Err(self.wrong_state("pause", "is already paused"));
             }
-            if process.slowed {
+            if process.slowed && if_throttled == IfThrottled::Refuse {
                 return Err(self.wrong_state("pause", "is throttled"));
             }
             process.paused = true;

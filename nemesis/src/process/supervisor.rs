@@ -69,6 +69,10 @@ pub(super) enum ProcessState {
 }
 
 impl ProcessState {
+    pub(super) fn is_paused(&self) -> bool {
+        matches!(self, Self::Live(process) if process.paused)
+    }
+
     /// Returns true if the process incarnation identified by `tree` is still live.
     pub(super) fn is_live(&self, tree: &ProcessTree) -> bool {
         matches!(self, Self::Live(process) if process.tree.root() == tree.root())
@@ -136,6 +140,15 @@ impl Supervisor {
             ProcessState::Ended(pid, _) => State::Ended { pid: *pid },
             ProcessState::Died(exit) => State::Died(exit.clone()),
         }
+    }
+
+    pub(super) fn pids(&self) -> Result<Vec<u32>, ProcessError> {
+        let tree = self.live_process("list", &mut self.lock())?.tree.clone();
+        let scan = self.scan(&tree)?;
+        Ok(scan
+            .processes()
+            .map(|(pid, _)| pid.unsigned_abs())
+            .collect())
     }
 
     pub(super) fn start(self: &Arc<Self>) -> Result<u32, ProcessError> {

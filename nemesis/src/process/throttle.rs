@@ -141,6 +141,9 @@ impl Supervisor {
     ) {
         let running_time = PERIOD * percent.into() / 100;
         while !stop.wait_for(running_time) && self.lock().is_live(tree) {
+            if self.lock().is_paused() {
+                continue;
+            }
             let Ok(scan) = tree.scan() else { break };
             // Errors are ignored: a stop is counted only if the scan below confirms it.
             let _ = tree.signal(&scan, Signal::STOP);
@@ -153,7 +156,11 @@ impl Supervisor {
                 stats.stopped += stopped_at.elapsed();
                 stats.cpu = scan.cpu_time();
             }
-            let _ = tree.signal(&scan, Signal::CONT);
+            // The lock keeps a pause from beginning before the signal is sent.
+            let state = self.lock();
+            if !state.is_paused() {
+                let _ = tree.signal(&scan, Signal::CONT);
+            }
             if is_cancelled {
                 break;
             }

@@ -69,7 +69,7 @@ pub enum ConditionError {
 }
 
 /// The first word of each condition, and the forms that begin with it.
-const FORMS: [(&str, &str); 12] = [
+pub(super) const FORMS: [(&str, &str); 12] = [
     (
         "leader",
         "`leader`, `leader is NODES` or `leader is not NODES`",

@@ -13,7 +13,7 @@ use super::{
 use crate::text::{expected_one_of, spaced};
 
 /// The words with which a line can begin.
-const ACTIONS: &[&str] = &[
+pub(super) const ACTIONS: &[&str] = &[
     "let", "inject", "admin", "await", "heal", "wait", "expect", "hold", "resume",
 ];
 /// The words that begin a clause at the end of a line.

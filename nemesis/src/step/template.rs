@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The built-in placeholders, which need no `let`.
-const ROLES: [&str; 8] = [
+pub(super) const ROLES: [&str; 8] = [
     "leader",
     "follower",
     "followers",

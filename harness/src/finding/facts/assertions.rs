@@ -1,6 +1,7 @@
 //! The facts of the checks on evidence from inside the nodes: logs, SDK assertions and digests.
 
 use super::events::NodeEvent;
+use ordeal_checker::history::Time;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -58,6 +59,15 @@ pub(crate) struct CommandCounts {
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum WithoutHistory {
     NotChecked,
+    /// The user asked for a run without clients.
+    NoWorkload,
     /// Every node was up after the last heal.
     NodesUp,
+}
+
+/// The fact that the user ran programs from a prompt, whose requests the history lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OwnCommands {
+    /// The time at which the first one started.
+    pub(crate) since: Time,
 }

@@ -2,7 +2,7 @@
 
 use super::{list, short_list, timestamp};
 use crate::finding::facts::{AssertionSummary, CommandCoverage, ReachedEvents, WithoutHistory};
-use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
+use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind, OwnCommands};
 use ordeal_checker::render::{counted, grouped};
 use std::fmt::{self, Display};
 
@@ -164,7 +164,19 @@ impl Display for WithoutHistory {
             WithoutHistory::NotChecked => {
                 "no history was checked, because the target has no client"
             }
+            WithoutHistory::NoWorkload => "not checked, because no workload ran",
             WithoutHistory::NodesUp => "every node was up after the last heal",
         })
+    }
+}
+
+impl Display for OwnCommands {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "your own commands ran from {} on; if they wrote to the workload's keys, the history \
+             is incomplete, and a later violation may be false",
+            timestamp(self.since)
+        )
     }
 }

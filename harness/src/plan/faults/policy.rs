@@ -1,4 +1,4 @@
-//! The table of everything that a run does differently for a schedule, a scenario and episodes.
+//! The table of everything that a run does differently for each kind of faults.
 
 use ordeal_nemesis::internal::Policy;
 
@@ -40,6 +40,10 @@ pub(crate) struct FaultPolicy {
     pub(crate) requires_failover: bool,
     /// Whether coverage requires every step to run, and every trigger to fire.
     pub(crate) requires_every_step: bool,
+    /// Whether the steps come from a prompt, at which someone watches for violations.
+    pub(crate) reads_prompt: bool,
+    /// Whether the live log shows each new leader.
+    pub(crate) announces_elections: bool,
 }
 
 impl FaultPolicy {
@@ -60,6 +64,8 @@ impl FaultPolicy {
         records_rounds: false,
         requires_failover: true,
         requires_every_step: false,
+        reads_prompt: false,
+        announces_elections: false,
     };
 
     pub(in crate::plan) const SCENARIO: Self = FaultPolicy {
@@ -79,6 +85,16 @@ impl FaultPolicy {
         records_rounds: false,
         requires_failover: false,
         requires_every_step: true,
+        reads_prompt: false,
+        announces_elections: false,
+    };
+
+    pub(in crate::plan) const SESSION: Self = FaultPolicy {
+        chooses_classes: true,
+        starts_spares_early: false,
+        reads_prompt: true,
+        announces_elections: true,
+        ..Self::SCENARIO
     };
 
     pub(in crate::plan) const EPISODES: Self = FaultPolicy {
@@ -98,5 +114,7 @@ impl FaultPolicy {
         records_rounds: true,
         requires_failover: false,
         requires_every_step: false,
+        reads_prompt: false,
+        announces_elections: false,
     };
 }

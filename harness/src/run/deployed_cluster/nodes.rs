@@ -11,7 +11,7 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{CustomStep, DeclaredFaults, Topology};
 use ordeal_nemesis::process::{Lifecycle, ProcessError, State};
 use ordeal_nemesis::proof::{Killed, Paused, Slowed, Starved, Stopped};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -31,6 +31,14 @@ pub(in crate::run) struct Nodes {
     /// The founder of each group and the time of its selection, until the group responds. The lock
     /// is held while one of the group's nodes starts.
     founders: BTreeMap<String, Mutex<Option<(Node, Instant)>>>,
+    /// Shared by the calls that act on processes, and held exclusively while the run is paused.
+    control: RwLock<()>,
+}
+
+/// The sole control over the nodes. Faults wait until it is dropped.
+pub(in crate::run) struct ExclusiveControl<'a> {
+    pub(in crate::run) processes: &'a dyn Lifecycle,
+    _guard: RwLockWriteGuard<'a, ()>,
 }
 
 impl Nodes {
@@ -53,7 +61,23 @@ impl Nodes {
             topology,
             programs,
             starts: Mutex::default(),
+            control: RwLock::default(),
         }
+    }
+
+    /// Waits for the actions in progress, and keeps faults from starting others.
+    pub(in crate::run) fn exclude_faults(&self) -> ExclusiveControl<'_> {
+        ExclusiveControl {
+            processes: &*self.processes,
+            _guard: self.control.write(),
+        }
+    }
+
+    /// Blocks while there is an [`ExclusiveControl`]. Returns true if there was one.
+    pub(in crate::run) fn wait_while_excluded(&self) -> bool {
+        let is_excluded = self.control.try_read().is_none();
+        drop(self.control.read());
+        is_excluded
     }
 
     /// Returns the lifecycle of the role of `node`.
@@ -67,7 +91,7 @@ impl Nodes {
     pub(in crate::run) fn join(&self, node: Node, members: BTreeSet<Node>) -> Result<(), String> {
         if self.is_running(node) {
             // This fails if the process has just exited, which is as good.
-            drop(self.processes.kill(node));
+            drop(self.kill(node));
         }
         let erased = self.programs.erase(node);
         erased.map_err(|error| format!("cannot erase the data of {node}: {error}"))?;
@@ -130,10 +154,11 @@ impl Nodes {
 }
 
 /// Implements methods of [`Lifecycle`] by calling those of `self.processes`. For example, `kill()
-/// -> R;` becomes `fn kill(&self, node: Node) -> R { self.processes.kill(node) }`.
+/// -> R;` becomes `fn kill(&self, node: Node) -> R { self.processes.kill(node) }`, under `control`.
 macro_rules! delegate {
     ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
         fn $name(&self, node: Node, $($argument: $type),*) -> $result {
+            let _shared = self.control.read();
             self.processes.$name(node, $($argument),*)
         }
     )*};
@@ -174,6 +199,7 @@ impl Lifecycle for Nodes {
         };
         let configured = self.programs.configure(node, &start);
         configured.map_err(|source| failed("its instructions", source))?;
+        let _shared = self.control.read();
         self.processes.start(node)
     }
 
@@ -191,7 +217,14 @@ impl Lifecycle for Nodes {
         refused_memory() -> Option<String>;
         allow_memory() -> Result<(), ProcessError>;
         reboot(id: u128) -> Result<(), ProcessError>;
-        state() -> State;
+    }
+
+    fn state(&self, node: Node) -> State {
+        self.processes.state(node)
+    }
+
+    fn pids(&self, node: Node) -> Vec<u32> {
+        self.processes.pids(node)
     }
 }
 

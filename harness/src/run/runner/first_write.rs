@@ -125,7 +125,7 @@ impl Runner<'_> {
     }
 
     /// Sends the setup request to each node in turn until one succeeds.
-    async fn set_up(&self, start: Time, within: Duration) -> Result<(), RunError> {
+    pub(super) async fn set_up(&self, start: Time, within: Duration) -> Result<(), RunError> {
         let target = &self.setting.parts.target;
         let deadline = self.plan.clients.op_timeout.0;
         for node in self.context.nodes[..self.probers.len()].iter().cycle() {

@@ -12,7 +12,7 @@ use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Halt;
-use ordeal_nemesis::internal::{FaultReport, ScheduledFault};
+use ordeal_nemesis::internal::{FaultReport, PacedRun, ScheduledFault};
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -105,6 +105,7 @@ impl Runner<'_> {
         let cutting_limit = self.setting.limit.filter(|_| shortened.is_some());
         let lost_files = Arc::default();
         let injection = self.inject(Arc::clone(&lost_files))?;
+        let stopping_violation = self.stopping_violation();
         self.record.interrupted = tokio::select! {
             biased;
             () = sleep_until(end) => {
@@ -120,12 +121,25 @@ impl Runner<'_> {
             () = self.cluster.died_out() => Some(DIED_OUT.to_owned()),
             () = self.setting.declaration_error.raised() => None,
             () = self.setting.interrupt.requested() => Some("interrupted by a signal".to_owned()),
-            violation = self.setting.violation.wait() => {
-                self.live.log("VIOLATION", violation);
+            violation = stopping_violation => {
                 Some(format!("stopped at the first violation: {violation}"))
             }
         };
+        let has_paused = self.pause_if_violated(injection.stop.clone()).await?;
         let run = injection.heal().await?;
+        let was_session = self.adopt_recorded_plan();
+        self.record.lost_files = std::mem::take(&mut *lost_files.lock());
+        self.end_main_phase(run).await?;
+        if has_paused || was_session {
+            // The time at the prompt must not count toward the recovery bound.
+            let phases = &mut self.record.phases;
+            phases.last_heal = phases.last_heal.max(phases.healed);
+        }
+        Ok(())
+    }
+
+    /// Records the faults of `run`, which have been healed, and stops the workers.
+    async fn end_main_phase(&mut self, run: PacedRun) -> Result<(), RunError> {
         self.setting.declaration_error.check()?;
         let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
@@ -135,7 +149,6 @@ impl Runner<'_> {
                 .interrupted
                 .get_or_insert_with(|| UNRECOVERED.to_owned());
         }
-        self.record.lost_files = std::mem::take(&mut *lost_files.lock());
         let disks = self.deployed.disks.as_ref();
         self.record.sync_ignored = disks.is_some_and(|disks| !disks.honors_sync());
         let active = self.deployed.active_faults();
@@ -222,6 +235,7 @@ impl Runner<'_> {
         lost_files: Arc<Mutex<Vec<LostFiles>>>,
     ) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
+            session: self.session_of(&plan),
             plan,
             backends: self.deployed.fault_backends(),
             nodes: self.deployed.nodes.clone(),

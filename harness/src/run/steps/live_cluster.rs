@@ -158,7 +158,7 @@ impl Cluster for LiveCluster<'_, '_> {
         if have_faults_lasted && self.answers != Answers::Timed {
             self.context.control.traffic.relax();
         }
-        !self.runner.injector.stop.wait_for(TICK)
+        !self.runner.injector.stop.wait_for(TICK) && !self.context.is_step_cancelled()
     }
 
     fn observe(&self, with_status: bool) -> Observation {
@@ -200,6 +200,10 @@ impl Cluster for LiveCluster<'_, '_> {
     }
 
     fn report(&mut self, event: StepEvent) {
+        // A session records its steps itself, because it leaves out those that were missed.
+        if self.context.session.is_some() {
+            return;
+        }
         self.context.live.announce_step(&event);
         self.context.lines.record(FaultLine::Step(event));
     }

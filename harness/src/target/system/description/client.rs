@@ -79,7 +79,7 @@ impl ClientProgram {
         toml::from_str("command = []").expect("only the command is required")
     }
 
-    pub(super) fn is_absent(&self) -> bool {
+    pub(crate) fn is_absent(&self) -> bool {
         self.command.is_empty()
     }
 

@@ -30,7 +30,7 @@ impl Description {
             .iter()
             .flat_map(|role| role.commands(sidecars))
             .collect();
-        if !self.test_commands {
+        if !self.client.is_absent() {
             commands.insert(1, ("client.command".to_owned(), &self.client.command));
         }
         // An image has a command of its own.
@@ -156,7 +156,7 @@ impl Description {
             bail!("test_commands: remove `workloads` and [client], or this key");
         } else if !self.test_commands && self.test_template.is_some() {
             bail!("test_template: requires `test_commands`");
-        } else if !self.test_commands && self.client.is_absent() {
+        } else if !self.test_commands && self.client.is_absent() && self.needs_client() {
             bail!(
                 "client.command must start with an executable; add a [client] table that has one"
             );
@@ -178,6 +178,15 @@ impl Description {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if even a run without a workload would use the client, or if it lists one.
+    fn needs_client(&self) -> bool {
+        let has_status = self
+            .roles()
+            .iter()
+            .any(|role| role.has_status == Some(true));
+        has_status || self.client.has_setup || !self.workloads.is_empty()
     }
 
     /// Validates the guarantees of the target and of each option value.

@@ -42,8 +42,13 @@ impl Process {
         node: SocketAddr,
         log: &ClientOutput,
     ) -> io::Result<Self> {
-        let mut program = Command::new(&command[0]);
-        log.connect(program.args(&command[1..]).env("PATH", search_path()), node)?;
+        let Some((executable, arguments)) = command.split_first() else {
+            return Err(io::Error::other(
+                "the target has none; add a [client] table",
+            ));
+        };
+        let mut program = Command::new(executable);
+        log.connect(program.args(arguments).env("PATH", search_path()), node)?;
         let mut child = program
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -1,0 +1,65 @@
+//! `ordeal replay --pause-on-violation`: repeats a plan on the terminal until it has a violation.
+
+use crate::campaign::Replays;
+use crate::failure::Failure;
+use crate::output::console::print_error_line;
+use crate::plan::Plan;
+use crate::store::confined;
+use crate::verdict::Exit;
+use nix::sys::signal::{SigSet, Signal};
+use ordeal_nemesis::internal::spawn_unblocked;
+use std::io;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::Path;
+use std::process::{Command, ExitStatus};
+
+/// Runs `plan` up to `times` times, one after another.
+pub(super) fn replay_until_paused(
+    replays: &Replays<'_>,
+    plan: &Plan,
+    times: u32,
+) -> Result<Exit, Failure> {
+    let file = replays.directory.join("paused.toml");
+    confined::replace(&file, plan.to_toml()).map_err(Failure::writing(&file))?;
+    let mut exit = Exit::Undecided;
+    for number in 1..=times {
+        print_error_line(format_args!("ordeal: replay {number} of at most {times}"));
+        let status = run_once(replays, plan, &file)
+            .map_err(|error| Failure::harness(format!("cannot start a run: {error}")))?;
+        match exit_of(status) {
+            Exit::Valid => exit = Exit::Valid,
+            Exit::Undecided => {}
+            Exit::NoProgress => return Ok(Exit::Violated),
+            other => return Ok(other),
+        }
+    }
+    print_error_line(format_args!("ordeal: {} did not recur", replays.sought));
+    Ok(exit)
+}
+
+fn run_once(replays: &Replays<'_>, plan: &Plan, file: &Path) -> io::Result<ExitStatus> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg("run").arg(file).arg("--pause-on-violation");
+    command.arg("--results").arg(&replays.directory);
+    command.arg("--known").arg(&replays.known);
+    command.args(["--with-parent", &std::process::id().to_string()]);
+    if let Some(target_file) = plan.target_file() {
+        command.arg("--target-file").arg(target_file);
+    }
+    // The terminal sends Ctrl-C to the run too, which decides what it means.
+    SigSet::from(Signal::SIGINT).thread_block()?;
+    spawn_unblocked(command)?.wait()
+}
+
+fn exit_of(status: ExitStatus) -> Exit {
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    match code.and_then(|code| u8::try_from(code).ok()) {
+        Some(0) => Exit::Valid,
+        Some(1) => Exit::Violated,
+        Some(2) => Exit::Undecided,
+        Some(3) => Exit::NoProgress,
+        Some(64) => Exit::Usage,
+        Some(code @ 129..) => Exit::Interrupted(code - 128),
+        _ => Exit::Harness,
+    }
+}

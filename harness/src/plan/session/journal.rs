@@ -1,0 +1,84 @@
+//! Turns the lines of a session into steps that a scenario can repeat.
+
+use crate::time::clock::millis;
+use ordeal_nemesis::internal::{Heal, Step, StepTime};
+use std::time::Duration;
+
+/// The precision of a saved pause. A script's lines follow each other faster, and so have none.
+const PAUSE_UNIT_MS: u64 = 100;
+/// The length to which a pause is cut, so that a coffee break does not slow down a test.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// The steps of a session so far.
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    pub(crate) steps: Vec<Step>,
+}
+
+impl Journal {
+    /// Returns the steps, followed by a wait for the `pause` since the last one, and by `next`.
+    pub(crate) fn followed_by(&self, pause: Duration, next: Step) -> Vec<Step> {
+        let mut steps = self.steps.clone();
+        if let Step::Inject {
+            name: Some(name), ..
+        } = &next
+        {
+            free_name(&mut steps, name);
+        }
+        let units = millis(pause.min(self.longest_pause())) / PAUSE_UNIT_MS;
+        if units > 0 {
+            let length = Duration::from_millis(units * PAUSE_UNIT_MS);
+            steps.push(Step::Sleep(StepTime::Fixed(length)));
+        }
+        steps.push(next);
+        steps
+    }
+
+    /// Returns the limit on a pause, which lets any fault with a duration run out.
+    fn longest_pause(&self) -> Duration {
+        let durations = self.steps.iter().filter_map(|step| match step {
+            Step::Inject {
+                lasts: Some(StepTime::Fixed(duration)),
+                ..
+            } => Some(*duration),
+            _ => None,
+        });
+        durations.fold(PAUSE_MAX, Duration::max)
+    }
+}
+
+/// Renames the fault called `reused` in `steps`, because the names of a scenario are unique.
+fn free_name(steps: &mut [Step], reused: &str) {
+    let replacement = format!("{reused}-until-{}", steps.len());
+    for step in steps {
+        if let Step::Inject {
+            name: Some(name), ..
+        }
+        | Step::Await(name)
+        | Step::Heal(Heal::Named(name)) = step
+            && name == reused
+        {
+            name.clone_from(&replacement);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_are_rounded_and_limited() {
+        for (earlier, pause_ms, expected) in [
+            ("inject kill n1", 99, "heal all"),
+            ("inject kill n1", 1290, "wait 1200ms"),
+            ("inject kill n1", 300_000, "wait 10s"),
+            ("inject kill n1 for 30s", 300_000, "wait 30s"),
+        ] {
+            let steps = vec![earlier.parse().unwrap()];
+            let pause = Duration::from_millis(pause_ms);
+            let steps = Journal { steps }.followed_by(pause, Step::Heal(Heal::All));
+            assert_eq!(steps[1].to_string(), expected);
+        }
+    }
+}

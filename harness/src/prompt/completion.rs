@@ -1,0 +1,84 @@
+//! Finds the words that can continue a line.
+
+use super::request::first_words;
+use ordeal_nemesis::internal::Vocabulary;
+use std::collections::BTreeSet;
+
+/// The names that depend on the cluster, or on earlier lines.
+#[derive(Debug, Default)]
+pub(crate) struct Names {
+    /// The nodes, and the placeholders of roles and `let` steps.
+    pub(crate) nodes: BTreeSet<String>,
+    /// The faults that the target declares.
+    pub(crate) custom_faults: BTreeSet<String>,
+    /// The names that faults were given with `as`.
+    pub(crate) injected: BTreeSet<String>,
+    pub(crate) themes: BTreeSet<String>,
+}
+
+impl Names {
+    /// Returns the offset of the last word of `line`, and its completions in alphabetical order.
+    pub(super) fn complete(&self, line: &str) -> (usize, Vec<String>) {
+        let start = line.rfind(' ').map_or(0, |space| space + 1);
+        let (earlier, partial) = line.split_at(start);
+        let mut words = self.words_after(&Vec::from_iter(earlier.split_whitespace()));
+        words.retain(|word| word.starts_with(partial));
+        (start, words.into_iter().collect())
+    }
+
+    fn words_after(&self, earlier: &[&str]) -> BTreeSet<String> {
+        let vocabulary = Vocabulary::of_steps();
+        let none = BTreeSet::new();
+        let mut nodes = self.nodes.clone();
+        nodes.extend(
+            vocabulary
+                .placeholders
+                .iter()
+                .map(|name| format!("${name}")),
+        );
+        let (keywords, names) = match earlier {
+            [] => (first_words(), &none),
+            ["inject" | "admin"] => (vocabulary.faults, &self.custom_faults),
+            ["wait" | "expect"] => (vocabulary.conditions, &none),
+            ["wait" | "expect", "leader"] => (vec!["is", "within"], &none),
+            ["wait" | "expect", "leader", "is"] => (vec!["not"], &nodes),
+            ["wait" | "expect", "no"] => (vec!["leader", "ok"], &none),
+            ["wait" | "expect", "term"] => (vec!["same"], &none),
+            ["heal"] => (vec!["all"], &self.injected),
+            ["await"] => (Vec::new(), &self.injected),
+            ["hold" | "resume"] => (vec!["the workload"], &none),
+            ["play"] => (Vec::new(), &self.themes),
+            ["exec" | "shell"] => (vec!["client"], &nodes),
+            ["exec", _] => (vec!["--"], &none),
+            ["exec" | "shell" | "play" | "heal" | "await", ..] => (Vec::new(), &none),
+            _ => (Vec::new(), &nodes),
+        };
+        let keywords = keywords.into_iter().map(str::to_owned);
+        keywords.chain(names.iter().cloned()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn completions_depend_on_the_earlier_words() {
+        let names = Names {
+            nodes: ["n1", "n2", "$old"].map(str::to_owned).into(),
+            injected: ["cut".to_owned()].into(),
+            ..Names::default()
+        };
+        for (line, expected) in [
+            ("inj", "inject"),
+            ("inject iso", "isolate"),
+            ("inject kill n", "n1 n2"),
+            ("wait leader is not $o", "$old $one"),
+            ("heal ", "all cut"),
+            ("exec n1 -- n", ""),
+            ("é é", ""),
+        ] {
+            assert_eq!(names.complete(line).1.join(" "), expected, "{line}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The command `status`.
+
+use super::Access;
+use crate::prompt::Reply;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::OutsideProcess;
+use ordeal_nemesis::process::{Lifecycle as _, State};
+use serde::Serialize;
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The operations are counted for one such part of a second.
+const SAMPLES_PER_SECOND: u32 = 2;
+
+/// The state of one node.
+#[derive(Serialize)]
+struct NodeLine {
+    node: Node,
+    address: SocketAddr,
+    state: &'static str,
+    /// The role that it reports, or `None` if it does not respond.
+    role: Option<String>,
+    term: Option<u64>,
+    processes: Vec<OutsideProcess>,
+}
+
+impl fmt::Display for NodeLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let role = match (&self.role, self.term) {
+            (Some(role), Some(term)) => format!("{role}, term {term}"),
+            (Some(role), None) => role.clone(),
+            (None, _) => "silent".to_owned(),
+        };
+        let Self { node, state, .. } = self;
+        write!(f, "{node} {role:<20} {state:<8} {}", self.address)?;
+        for process in &self.processes {
+            write!(f, "  pid {}", process.pid)?;
+            if self.processes.len() > 1 {
+                write!(f, " ({})", process.name)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Access {
+    pub(super) fn status(&self) -> Reply {
+        let rates = self.measure_rates();
+        let nodes = Vec::from_iter(self.used_nodes().into_iter().map(|node| self.line_of(node)));
+        let faults = self.live.active_faults();
+
+        let mut lines = Vec::from_iter(nodes.iter().map(NodeLine::to_string));
+        lines.push(if faults.is_empty() {
+            "no active faults".to_owned()
+        } else {
+            format!("active faults: {}", faults.join(" · "))
+        });
+        if let Some([ok, fail, info]) = rates {
+            lines.push(format!("{ok} ok/s, {fail} fail/s, {info} info/s"));
+        }
+        Reply::ok(lines.join("\n"))
+            .with("nodes", nodes)
+            .with("faults", faults)
+            .with("ok_per_second", rates.map(|[ok, ..]| ok))
+    }
+
+    /// Returns the `ok`, `fail` and `info` completions per second, if there are clients.
+    fn measure_rates(&self) -> Option<[u64; 3]> {
+        if self.frozen_reports.is_some() || !self.plan.capabilities().has_history {
+            return None;
+        }
+        let before = self.counters.read();
+        std::thread::sleep(Duration::from_secs(1) / SAMPLES_PER_SECOND);
+        let after = self.counters.read();
+        let rate = |kind: usize| (after[kind] - before[kind]) * u64::from(SAMPLES_PER_SECOND);
+        Some(std::array::from_fn(rate))
+    }
+
+    pub(super) fn address_of(&self, node: Node) -> SocketAddr {
+        let ip = self.nodes.tasks.network.address(node);
+        self.parts.driver.address(ip)
+    }
+
+    fn line_of(&self, node: Node) -> NodeLine {
+        let report = match &self.frozen_reports {
+            Some(reports) => reports.get(&node).cloned(),
+            None => self.cluster.view(node),
+        };
+        let (role, term) = report.map(|report| (report.role, report.term)).unzip();
+        NodeLine {
+            node,
+            address: self.address_of(node),
+            state: match self.nodes.state(node) {
+                State::Running { .. } => "running",
+                State::Paused { .. } if self.frozen_reports.is_some() => "frozen",
+                State::Paused { .. } => "paused",
+                State::Absent | State::Ended { .. } => "down",
+                State::Died(_) => "exited",
+            },
+            role,
+            term: term.filter(|term| *term > 0),
+            processes: self.processes_of(node),
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Passes the steps of a prompt to the engine, and records them as a scenario.
+//!
+//! A step runs only if the scenario stays valid with it, and is recorded only if it did something.
+//! The run directory of a session is therefore that of a scenario in which every step ran.
+
+use super::access::Access;
+use super::fault_states::FaultStates;
+use super::injection_context::InjectionContext;
+use super::recorder::Recorder;
+use crate::evidence::FaultLine;
+use crate::plan::{BackendChoices, Journal, Plan, ResolvedPlan};
+use crate::prompt::{Mistake, Reply, Request};
+use crate::store::StoreError;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::injector::Stop;
+use ordeal_nemesis::internal::{Break, Engine, FaultStatus, Heal, ListedSteps, Outcome, Step};
+use ordeal_nemesis::scenario::{StepEvent, StepStatus, Template, Workload};
+use std::ops::Range;
+use std::time::Duration;
+
+/// The name of the scenario in the run directory.
+pub(crate) const SESSION_FILE: &str = "session.toml";
+
+const HEAL_ALL: Step = Step::Heal(Heal::All);
+/// The last step, which gives the checks some operations from after the faults.
+const CLOSING_WAIT: &str = "wait ok 50 or 10s";
+const GREETING: &str = "The cluster is ready. Try `status`, `inject kill $leader` or `help`.";
+
+/// Executes the lines of the prompt, if the plan takes its steps from one.
+pub(super) fn run_session(
+    engine: &mut Engine<'_>,
+    context: &InjectionContext,
+    faults: &FaultStates,
+    stop: &Stop,
+) {
+    let Some(mut access) = context.session.clone() else {
+        return;
+    };
+    access.stop = stop.clone();
+    let mut session = Session {
+        engine,
+        access: &access,
+        faults,
+        lines: &context.lines,
+        backends: BackendChoices::stored(&access.directory.file("plan.toml")).unwrap_or_default(),
+        journal: Journal::default(),
+        idle_since: access.clock.now(),
+        rounds_played: 0,
+    };
+
+    access.serve(GREETING, &mut |request| session.execute(request));
+    session.clean_up();
+    if access.plan.capabilities().has_history {
+        session.run_step(CLOSING_WAIT.parse().expect("the step is valid"));
+    }
+}
+
+/// A session in progress.
+struct Session<'a, 'engine> {
+    engine: &'a mut Engine<'engine>,
+    access: &'a Access,
+    faults: &'a FaultStates,
+    lines: &'a Recorder<FaultLine>,
+    backends: BackendChoices,
+    journal: Journal,
+    /// The time at which the last recorded step ended.
+    idle_since: Time,
+    rounds_played: u64,
+}
+
+impl Session<'_, '_> {
+    fn execute(&mut self, request: Request) -> Reply {
+        match request {
+            Request::Steps(mut steps) if steps.len() == 1 => self.run_step(steps.remove(0)),
+            Request::Steps(steps) => self.run_steps(steps),
+            Request::Play(theme) => self.play(&theme),
+            Request::Query(query) => {
+                let engine = &mut *self.engine;
+                self.access.answer(query, &mut |word| look_up(engine, word))
+            }
+            Request::Quit => Reply::default(),
+        }
+    }
+
+    fn play(&mut self, theme: &str) -> Reply {
+        let Access { plan, parts, .. } = self.access;
+        let steps = match plan.round_of(theme, self.rounds_played, &*parts.target) {
+            Ok(steps) => steps,
+            Err(message) => return Reply::error(Mistake::Invalid, message),
+        };
+        self.rounds_played += 1;
+        let played = self.run_steps(steps);
+        self.access.interaction.prompt.resume_line();
+        let healed = self.clean_up();
+        if played.mistake.is_some() {
+            played
+        } else {
+            healed
+        }
+    }
+
+    /// Resumes the workload if it is held, and heals all faults.
+    fn clean_up(&mut self) -> Reply {
+        let mut steps = self.journal.steps.iter();
+        let last_change = steps.rfind(|step| matches!(step, Step::Workload(_)));
+        if last_change == Some(&Step::Workload(Workload::Hold)) {
+            self.run_step(Step::Workload(Workload::Resume));
+        }
+        if self.journal.steps.last() == Some(&HEAL_ALL) {
+            return Reply::default();
+        }
+        self.run_step(HEAL_ALL)
+    }
+
+    /// Shows and runs each of `steps`, until one goes wrong.
+    fn run_steps(&mut self, steps: Vec<Step>) -> Reply {
+        for step in steps {
+            let text = step.to_string();
+            self.access.interaction.prompt.show_progress(&text);
+            let reply = self.run_step(step);
+            if let Some(mistake) = reply.mistake {
+                return Reply::error(mistake, format!("`{text}`: {}", reply.message));
+            }
+        }
+        Reply::default()
+    }
+
+    fn run_step(&mut self, written: Step) -> Reply {
+        let access = self.access;
+        let pause = length(&(self.idle_since..access.clock.now()));
+        let steps = self.journal.followed_by(pause, written);
+        let plan = match access.plan.with_steps(steps, &*access.parts.target) {
+            Ok(plan) => plan,
+            Err(message) => return Reply::error(Mistake::Invalid, message),
+        };
+        // Validation has given the step its default timeout and its fixed nodes.
+        let number = plan.faults.steps().len();
+        let step = plan.faults.steps()[number - 1].clone();
+
+        let earlier_fault = self.faults.latest_id();
+        let start = access.clock.now();
+        let mut source = ListedSteps::new(std::slice::from_ref(&step), number);
+        let outcome = self.engine.run(&mut source).expect("there is a step");
+        let during = start..access.clock.now();
+        let new_id = self
+            .faults
+            .latest_id()
+            .filter(|id| Some(*id) != earlier_fault);
+        let fault = new_id.map(|id| self.faults.status(id));
+
+        let reply = reply_to(&step, outcome, fault.as_ref(), length(&during));
+        if reply.mistake != Some(Mistake::Missed) || has_acted(&step, fault.as_ref()) {
+            self.offer_name(&step);
+            self.record(plan, &during, &reply);
+        }
+        reply
+    }
+
+    /// Makes `plan` the scenario of the session. Its last step has just run.
+    fn record(&mut self, plan: Plan, during: &Range<Time>, reply: &Reply) {
+        let earlier_count = self.journal.steps.len();
+        self.journal.steps = plan.faults.steps().to_vec();
+        let number = self.journal.steps.len();
+        let has_pause = number > earlier_count + 1;
+        if has_pause {
+            let pause = self.idle_since..during.start;
+            self.record_events(number - 1, &pause, &Reply::ok("at the prompt"));
+        }
+        self.record_events(number, during, reply);
+        if let Err(error) = self.save(&plan) {
+            self.access.directory.alarm().raise(error);
+        }
+        *self.access.interaction.recorded_plan.lock() = Some(plan);
+        self.idle_since = self.access.clock.now();
+    }
+
+    fn record_events(&self, number: usize, during: &Range<Time>, reply: &Reply) {
+        let result = match reply.mistake {
+            Some(Mistake::Failed) => StepStatus::Failed,
+            _ => StepStatus::Met,
+        };
+        for (time, what, message) in [
+            (during.start, StepStatus::Begun, String::new()),
+            (during.end, result, reply.message.clone()),
+        ] {
+            self.lines.record(FaultLine::Step(StepEvent {
+                time_ns: time.0,
+                step: number,
+                what,
+                text: self.journal.steps[number - 1].to_string(),
+                message,
+            }));
+        }
+    }
+
+    /// Stores `plan`, so that even a session that is killed can be repeated.
+    fn save(&self, plan: &Plan) -> Result<(), StoreError> {
+        let directory = &self.access.directory;
+        let resolved = ResolvedPlan {
+            plan: plan.clone(),
+            backends: self.backends.clone(),
+        };
+        directory.write("plan.toml", resolved.to_toml().as_bytes())?;
+        directory.write(SESSION_FILE, plan.to_toml().as_bytes())
+    }
+
+    /// Lets the prompt complete the name that `step` defines, if it has one.
+    fn offer_name(&self, step: &Step) {
+        let mut names = self.access.interaction.prompt.names.lock();
+        match step {
+            Step::Let { name, .. } => names.nodes.extend([format!("${name}")]),
+            Step::Inject { name, .. } => names.injected.extend(name.clone()),
+            _ => {}
+        }
+    }
+}
+
+fn length(period: &Range<Time>) -> Duration {
+    Duration::from_nanos(period.end.0.saturating_sub(period.start.0))
+}
+
+/// Returns true if `step`, which started `fault`, changes the cluster even if it is not completed.
+fn has_acted(step: &Step, fault: Option<&FaultStatus>) -> bool {
+    let may_take_effect = |fault: &FaultStatus| fault.is_confirmed || fault.healed.is_none();
+    matches!(step, Step::Heal(_) | Step::Workload(_)) || fault.is_some_and(may_take_effect)
+}
+
+fn reply_to(step: &Step, outcome: Outcome, fault: Option<&FaultStatus>, took: Duration) -> Reply {
+    let seconds = took.as_secs_f64();
+    let is_confirmed = fault.map(|fault| fault.is_confirmed);
+    let reply = match outcome {
+        Ok(_) if is_confirmed == Some(true) => Reply::ok(format!("confirmed after {seconds:.1} s")),
+        Ok(_) if matches!(step, Step::Heal(_)) => Reply::ok(format!("healed after {seconds:.1} s")),
+        Ok(message) => Reply::ok(message),
+        Err(Break::Failed(message)) => Reply::error(Mistake::Failed, message),
+        Err(Break::Missed(message)) => Reply::error(Mistake::Missed, message),
+        Err(_) => Reply::error(Mistake::Missed, format!("interrupted after {seconds:.1} s")),
+    };
+    match is_confirmed {
+        Some(is_confirmed) => reply.with("confirmed", is_confirmed),
+        None => reply,
+    }
+}
+
+fn look_up(engine: &mut Engine<'_>, placeholder: &str) -> Result<Vec<Node>, String> {
+    let template = placeholder.parse::<Template>();
+    match engine.look_up(&template.map_err(|error| error.to_string())?) {
+        Ok(nodes) => Ok(nodes),
+        Err(Break::Missed(message)) => Err(message),
+        Err(_) => Err(format!("interrupted while waiting for {placeholder}")),
+    }
+}
