@@ -3,13 +3,17 @@
 use crate::config::names;
 use crate::plan::{Plan, themes};
 use crate::target::Target;
-use ordeal_nemesis::internal::{Budget, Heal, Step, StepTime, Theme, WaitLimit};
+use ordeal_nemesis::internal::{Budget, FaultKind, Heal, Step, StepTime, Theme, WaitLimit};
+use ordeal_nemesis::planner::atlas::CATCH_UP_MS;
 use ordeal_nemesis::scenario::Condition;
+use std::time::Duration;
 
 /// The time after which a theme gives up on a wait that has no limit.
 const PATIENCE: StepTime = StepTime::Elections(30);
 /// The wait that stands for some operations if there is no workload.
 const SOME_OPERATIONS: StepTime = StepTime::Elections(5);
+/// The time that a scenario must leave between damage and any other fault.
+const CATCH_UP: StepTime = StepTime::Fixed(Duration::from_millis(CATCH_UP_MS));
 
 impl Plan {
     /// Returns the setup and a round of the theme with this name or path. Each `turn` makes other
@@ -42,10 +46,15 @@ impl Plan {
                 "theme {theme} has no fixed steps; use `ordeal run --nemesis {theme}`"
             ));
         }
+        let model = self.model();
+        let has_damage = round
+            .faults(&model)
+            .any(|fault| fault.class() == FaultKind::Damage);
         let has_workload = self.capabilities().has_history;
         let steps = episode.setup.into_iter().chain(round.steps);
         let adapted = steps.filter_map(|step| for_scenario(step, has_workload));
-        Ok(adapted.collect())
+        let margin = Vec::from_iter(has_damage.then_some(Step::Sleep(CATCH_UP)));
+        Ok([margin.clone(), adapted.collect(), margin].concat())
     }
 
     fn find_theme(&self, word: &str) -> Result<Theme, String> {

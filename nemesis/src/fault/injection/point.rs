@@ -27,6 +27,9 @@ use crate::{
 /// The time for which the first node is held, so that the fault's other nodes can reach the point.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// The longest wait for a rare point. A step without `for` has the duration of its whole run.
+const RARE_WAIT_MAX: Duration = Duration::from_secs(10);
+
 /// A crash point, and the nodes that were held at it, each with the path of its operation.
 pub(super) type Reached = (CrashPoint, Vec<(Node, String)>);
 
@@ -55,6 +58,7 @@ impl<'a> Injection<'a> {
         let start = Instant::now();
         let is_first_start = fault.is_in_first_start();
         let holds_several = self.held_count(nodes) > 1;
+        let half_duration = self.heal_at.saturating_duration_since(start) / 2;
         let trap = Trap {
             trigger: trigger.clone(),
             nodes: nodes.iter().map(|node| (*node, 0)).collect(),
@@ -65,7 +69,7 @@ impl<'a> Injection<'a> {
                 self.seed_of(Node(0))
             },
             is_startup: is_first_start,
-            rare_until: start + self.heal_at.saturating_duration_since(start) / 2,
+            rare_until: start + half_duration.min(RARE_WAIT_MAX),
             held: BTreeMap::new(),
         };
         points.arm(self.planned.id, trap);
