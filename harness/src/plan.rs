@@ -39,6 +39,7 @@ mod stored;
 mod themes;
 mod timing;
 mod validation;
+mod variation;
 mod worker;
 mod workload;
 

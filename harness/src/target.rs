@@ -98,6 +98,7 @@ pub trait Target: Send + Sync {
 
     /// Returns true if `flag`, one of [`Target::variations`], lets a node start under any memory
     /// limit. Runs with memory faults omit such a flag, because the faults would have no effect.
+    /// Of the default runs, only every fifth seed does.
     fn saves_memory(&self, _flag: &str) -> bool {
         false
     }
@@ -157,7 +158,7 @@ pub trait Target: Send + Sync {
     }
 
     /// Returns the range of cluster sizes among which the seed of a default run chooses, or `None`
-    /// for a fixed size.
+    /// for three or five nodes.
     fn sizes(&self) -> Option<std::ops::RangeInclusive<u32>> {
         None
     }

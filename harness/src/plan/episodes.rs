@@ -3,6 +3,7 @@
 use super::faults::{Episodes, FaultPolicy, FaultSource, Faults};
 use super::size::sizes;
 use super::themes::{self, THEMES, built_in_themes};
+use super::variation::settings_of;
 use super::{DiskSetting, Draft, Plan, PlanError};
 use crate::config::span::Span;
 use crate::target::Target;
@@ -12,7 +13,7 @@ use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{
     Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Packed, Round, Subject, Theme,
-    estimate, pack,
+    estimate, pack, seeds_of_cycle,
 };
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
@@ -67,7 +68,7 @@ impl Draft {
     }
 
     /// Returns true if the plan will consist of episodes.
-    fn has_episodes(&self, model: &ClusterModel) -> bool {
+    pub(super) fn has_episodes(&self, model: &ClusterModel) -> bool {
         let own = self.theme.iter().flatten().map(|theme| theme.name.as_str());
         let themes = Vec::from_iter(own.chain(THEMES.iter().map(|(name, _)| *name)));
         let mut names = self
@@ -146,6 +147,9 @@ impl Plan {
             model: &model,
             groups: self.active_groups(&model),
             workloads: mix.flat_map(Mix::parts).map(WorkloadName::as_str).collect(),
+            settings: seeds_of_cycle(self.seed)
+                .map(|seed| settings_of(target, seed))
+                .collect(),
             has_failover: !self.capabilities().needs_promotion
                 || self.cluster.promote_after.is_some(),
             // A custom binary may detect less corruption than the target's own node.
@@ -416,6 +420,21 @@ mod tests {
             let one = whole.with_only_episode(number).unwrap();
             assert_eq!(one.faults.episodes(), std::slice::from_ref(episode));
             assert_eq!(plan(&one.to_toml()).unwrap().faults, one.faults);
+        }
+    }
+
+    #[test]
+    fn most_default_plans_rotate_their_logs() {
+        for (text, expected) in [
+            ("seed = 1", true),
+            ("seed = 5", false),
+            ("seed = 1; nemesis = 'memory'", false),
+        ] {
+            let flags = plan(text).unwrap().cluster.node_flags;
+            let rotates = flags
+                .iter()
+                .any(|flag| flag.starts_with("--log-file-bytes"));
+            assert_eq!(rotates, expected, "{text}");
         }
     }
 }

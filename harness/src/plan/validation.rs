@@ -1,6 +1,7 @@
 //! Turns a draft into a plan: checks its settings and fills in the defaults.
 
 mod faults;
+mod nodes;
 #[cfg(test)]
 mod tests;
 
@@ -16,13 +17,11 @@ use super::settings::{
     BackendSettings, CheckSettings, ClientSettings, ClusterSettings, InjectionSettings,
     PhaseSettings,
 };
-use super::size::size;
 use super::timing::WaitKeys;
 use super::worker::WorkerCounts;
-use super::{ClosingSteps, FORMAT, Plan, recipe};
+use super::{ClosingSteps, FORMAT, Plan, recipe, variation};
 use crate::config::names;
 use crate::config::span::Span;
-use crate::target::system::Description;
 use crate::target::{System, Target, Targets, system};
 use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, Topology};
 use ordeal_nemesis::network::BackendPreference;
@@ -40,8 +39,9 @@ const OP_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs
 const FULL_READ_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(600);
 const RECOVERY: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600);
 const PROMOTE_AFTER: RangeInclusive<Span> = Span::from_millis(50)..=Span::from_secs(600);
-const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32;
 const RATE: RangeInclusive<u32> = 1..=100_000;
+/// One in this many default plans omits the flags that save memory.
+const MEMORY_SEED_PERIOD: u64 = 5;
 
 impl Draft {
     /// Validates the draft, fills in the defaults and generates the fault schedule.
@@ -76,13 +76,7 @@ impl Draft {
         if !has_recovery_bound {
             plan.allow_for_tcp_backoff(*RECOVERY.end());
         }
-        // A random flag that saves memory would leave the memory faults without effect.
-        if has_random_flags
-            && plan
-                .possible_faults()
-                .classes()
-                .contains(&FaultKind::Memory)
-        {
+        if has_random_flags && favors_memory_faults(&plan) {
             plan.cluster
                 .node_flags
                 .retain(|flag| !target.saves_memory(flag));
@@ -105,7 +99,7 @@ impl Draft {
         let is_random = !self.lists_faults() && node_binary.is_none();
         let clients = self.client_settings(target, &model.topology, policy)?;
         let episodes = self.take_episodes(&model)?;
-        let random_flags = schedule::random_flags(target, seed, is_random);
+        let random_flags = variation::random_flags(target, seed, is_random);
         let plan = Plan {
             format: FORMAT,
             seed,
@@ -263,37 +257,6 @@ impl Draft {
         rate.unwrap_or(workers.default_rate())
     }
 
-    /// Returns the cluster size: the user's, or else that of an external cluster, or else one that
-    /// `seed` selects, or else the target's default.
-    fn node_count(&self, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
-        let options = self.options.clone().unwrap_or_default();
-        let system = self.system.as_ref();
-        let min = system.map_or(1, |system| system.min_nodes(&options));
-        let external_count = system
-            .map(Description::external_nodes)
-            .filter(|count| *count > 0);
-        if let Some((external_count, nodes)) = external_count.zip(self.nodes)
-            && external_count != nodes
-        {
-            return Err(PlanError::Invalid(format!(
-                "the external cluster has {external_count} nodes, but `nodes` is {nodes}; remove it"
-            )));
-        }
-        // Flags or a binary of the user's own may be meant for the fixed default.
-        let may_vary = self.node_flags.is_none() && self.node_binary.is_none();
-        let size_for_seed = match target.sizes() {
-            Some(sizes) if may_vary && self.has_default_faults() => {
-                let allowed = min.max(*sizes.start())..=min.max(*sizes.end());
-                Some(size(&allowed, seed))
-            }
-            _ => None,
-        };
-        let fixed_size = min.max(system.map_or(5, Description::default_nodes));
-        let default = external_count.or(size_for_seed).unwrap_or(fixed_size);
-        let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
-        Ok(u16::try_from(nodes).expect("the node count is within NODES"))
-    }
-
     fn binary(&self) -> Result<Option<PathBuf>, PlanError> {
         match (&self.node_binary, &self.system) {
             (Some(path), Some(_)) => Err(PlanError::Binary {
@@ -333,6 +296,17 @@ impl Draft {
             None => Ok(()),
         }
     }
+}
+
+/// Returns true if `plan` does without the random flags that could leave its memory faults without
+/// effect. Every default plan has such a fault, so there the flags usually take precedence.
+fn favors_memory_faults(plan: &Plan) -> bool {
+    let is_default = plan.injection.nemesis == Nemesis::Mixed && !plan.faults.episodes().is_empty();
+    let has_memory_fault = plan
+        .possible_faults()
+        .classes()
+        .contains(&FaultKind::Memory);
+    has_memory_fault && (!is_default || plan.seed.is_multiple_of(MEMORY_SEED_PERIOD))
 }
 
 fn check_promote_after(after: Option<Span>) -> Result<Option<Span>, PlanError> {

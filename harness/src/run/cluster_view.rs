@@ -1,6 +1,7 @@
 //! The latest status of every node, which observers write and faults read.
 
 use super::backward_step::SteppedBack;
+use super::member_watch::MemberWatch;
 use super::mortality::Mortality;
 use super::revival::Revival;
 use crate::evidence::NodeDeath;
@@ -51,11 +52,14 @@ pub(crate) struct ClusterView {
     attended_at: Mutex<Option<Instant>>,
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
+    pub(super) members: Mutex<MemberWatch>,
     pub(super) mortality: Mutex<Mortality>,
     pub(super) stepped_back: SteppedBack,
     pub(super) revival: Revival,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,
+    /// Cancelled when a deadlock has violated the target's promise of service.
+    pub(super) abandoned: CancellationToken,
 }
 
 /// Selects the node that faults treat as the leader of a group that does not report one: the fixed
@@ -109,6 +113,7 @@ impl ClusterView {
         let nodes = Node::first(plan.processes());
         let others = nodes.filter(|node| !topology.contains(topology.group(None), *node));
         ClusterView {
+            members: Mutex::new(member_watch(plan)),
             other_groups: others.collect(),
             substitutes: substitutes.collect(),
             reports_leader,
@@ -315,9 +320,24 @@ impl Observer for ClusterView {
         Some(report.last.max(report.applied.unwrap_or(0)))
     }
 
+    fn is_abandoned(&self) -> bool {
+        self.abandoned.is_cancelled()
+    }
+
     fn is_dead(&self) -> bool {
         self.dead.is_cancelled()
     }
+}
+
+fn member_watch(plan: &Plan) -> MemberWatch {
+    if !plan.watches_members() {
+        return MemberWatch::default();
+    }
+    let topology = plan.topology();
+    let group = topology.admin_group();
+    let nodes = Node::first(plan.processes()).filter(|node| topology.contains(group, *node));
+    let voters = BTreeSet::from_iter(topology.members(Some(group)));
+    MemberWatch::new(nodes.collect(), voters)
 }
 
 fn index_of(node: Node) -> usize {

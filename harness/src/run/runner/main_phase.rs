@@ -32,7 +32,10 @@ impl Runner<'_> {
         let sessions = self.connect_workers().await?;
         for (worker, session) in self.plan.each_worker().zip(sessions) {
             let generator = worker.requests(&*self.setting.workload, seed);
-            let pace = WorkerPace::new(&self.plan, worker);
+            let nodes = self.deployed.nodes.clone();
+            let node = session.node();
+            let is_node_down = move || nodes.live_pid(node).is_none();
+            let pace = WorkerPace::new(&self.plan, worker).idle_while(is_node_down);
             let control = self.control.clone();
             self.workers.spawn(work(session, generator, pace, control));
         }
@@ -125,6 +128,7 @@ impl Runner<'_> {
                 Some(format!("stopped at the first violation: {violation}"))
             }
         };
+        self.abandon_if_deadlocked();
         let has_paused = self.pause_if_violated(injection.stop.clone()).await?;
         let run = injection.heal().await?;
         let was_session = self.adopt_recorded_plan();
@@ -143,12 +147,7 @@ impl Runner<'_> {
         self.setting.declaration_error.check()?;
         let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
-        self.record.episodes = std::mem::take(&mut self.episodes.lock());
-        if self.record.episodes.last().and_then(|last| last.halt) == Some(Halt::Unrecovered) {
-            self.record
-                .interrupted
-                .get_or_insert_with(|| UNRECOVERED.to_owned());
-        }
+        self.record_episodes();
         let disks = self.deployed.disks.as_ref();
         self.record.sync_ignored = disks.is_some_and(|disks| !disks.honors_sync());
         let active = self.deployed.active_faults();
@@ -178,6 +177,15 @@ impl Runner<'_> {
             Err(RunError::InterruptedEarly)
         } else {
             Ok(())
+        }
+    }
+
+    fn record_episodes(&mut self) {
+        self.record.episodes = std::mem::take(&mut self.episodes.lock());
+        if self.record.episodes.last().and_then(|last| last.halt) == Some(Halt::Unrecovered) {
+            self.record
+                .interrupted
+                .get_or_insert_with(|| UNRECOVERED.to_owned());
         }
     }
 
