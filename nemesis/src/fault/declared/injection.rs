@@ -88,14 +88,14 @@ impl<'a> Injection<'a> {
         nodes: &BTreeSet<Node>,
         failures: &mut Failures,
     ) {
-        let until = Instant::now() + self.driver.timeouts.serving;
+        let start = Instant::now();
         let mut pending = nodes.clone();
         while let Some((healed, errors)) = run_step(backend, name, CustomStep::Heal, &pending) {
             pending.retain(|node| healed.iter().all(|(other, _)| other != node));
             if pending.is_empty() {
                 return;
             }
-            if Instant::now() >= until {
+            if self.driver.is_overdue(start, self.driver.timeouts.serving) {
                 return failures.push_unhealed(errors);
             }
             std::thread::sleep(RETRY_INTERVAL);
