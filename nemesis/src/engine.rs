@@ -30,6 +30,7 @@ mod demand;
 mod gating;
 mod healing;
 mod injection;
+mod lookup;
 mod nodes;
 mod outcome;
 mod policy;

@@ -51,11 +51,14 @@ pub use crate::{
         FaultEffect,
         confirmation::{Cause, Confirmation},
     },
-    sandbox::guard::{enter_unprivileged, namespace_obstacle},
+    sandbox::{
+        guard::{enter_unprivileged, namespace_obstacle},
+        outside::{OutsideProcess, OutsideView},
+    },
     scenario::script::StepList,
     schedule::fault_plan::FaultPlan,
-    step::{Control, Goal, Operations, Step, StepTime, WaitLimit, WrittenStep},
-    sys::{Machine, show_boot_id},
+    step::{Control, Goal, Heal, Operations, Step, StepTime, Vocabulary, WaitLimit, WrittenStep},
+    sys::{Machine, control_terminal_before_exec, copy_window_size, show_boot_id},
     terms::TermSettings,
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{

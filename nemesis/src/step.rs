@@ -19,6 +19,7 @@ mod observation;
 mod repetition;
 mod template;
 mod time;
+mod vocabulary;
 
 use std::fmt;
 
@@ -33,6 +34,7 @@ pub use self::{
     observation::{FaultState, NodeObservation, Observation},
     template::{Template, TemplateError},
     time::StepTime,
+    vocabulary::Vocabulary,
 };
 pub(crate) use self::{
     control::gate_of,

@@ -14,7 +14,7 @@ use super::{
 use crate::text::{expected_one_of, spaced};
 
 /// The words with which a line can begin.
-const ACTIONS: &[&str] = &[
+pub(super) const ACTIONS: &[&str] = &[
     "let", "inject", "admin", "await", "heal", "wait", "expect", "hold", "resume", "gate",
     "release", "drop", "campaign", "elect", "write", "read",
 ];

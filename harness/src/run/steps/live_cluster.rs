@@ -161,7 +161,7 @@ impl Cluster for LiveCluster<'_, '_> {
             self.context.control.traffic.relax();
         }
         self.context.cluster.doorbell.wait(TICK);
-        !self.runner.injector.stop.is_requested()
+        !self.runner.injector.stop.is_requested() && !self.context.is_step_cancelled()
     }
 
     fn observe(&self, with_status: bool) -> Observation {
@@ -203,6 +203,10 @@ impl Cluster for LiveCluster<'_, '_> {
     }
 
     fn report(&mut self, event: StepEvent) {
+        // A session records its steps itself, because it leaves out those that were missed.
+        if self.context.session.is_some() {
+            return;
+        }
         self.context.live.announce_step(&event);
         self.context.lines.record(FaultLine::Step(event));
     }
