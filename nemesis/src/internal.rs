@@ -59,7 +59,7 @@ pub use crate::{
     schedule::fault_plan::FaultPlan,
     step::{Control, Goal, Heal, Operations, Step, StepTime, Vocabulary, WaitLimit, WrittenStep},
     sys::{Machine, control_terminal_before_exec, copy_window_size, show_boot_id},
-    terms::TermSettings,
+    terms::{TermSettings, TermSource},
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{
         SendTrigger, Trigger,

@@ -19,5 +19,5 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use self::settings::TermSettings;
-pub(crate) use self::{settings::Move, source::TermSource};
+pub(crate) use self::settings::Move;
+pub use self::{settings::TermSettings, source::TermSource};

@@ -14,7 +14,10 @@ use crate::store::StoreError;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::Stop;
-use ordeal_nemesis::internal::{Break, Engine, FaultStatus, Heal, ListedSteps, Outcome, Step};
+use ordeal_nemesis::internal::{
+    Break, Engine, FaultStatus, Heal, ListedSteps, Outcome, Step, StepSource as _, TermSettings,
+    TermSource,
+};
 use ordeal_nemesis::scenario::{StepEvent, StepStatus, Template, Workload};
 use std::ops::Range;
 use std::time::Duration;
@@ -85,12 +88,15 @@ impl Session<'_, '_> {
 
     fn play(&mut self, theme: &str) -> Reply {
         let Access { plan, parts, .. } = self.access;
-        let steps = match plan.round_of(theme, self.rounds_played, &*parts.target) {
-            Ok(steps) => steps,
+        let round = match plan.round_of(theme, self.rounds_played, &*parts.target) {
+            Ok(round) => round,
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
         self.rounds_played += 1;
-        let played = self.run_steps(steps);
+        let mut played = self.run_steps(round.steps);
+        if let (None, Some(terms)) = (played.mistake, &round.terms) {
+            played = self.run_generated(terms);
+        }
         self.access.interaction.prompt.resume_line();
         let healed = self.clean_up();
         if played.mistake.is_some() {
@@ -98,6 +104,24 @@ impl Session<'_, '_> {
         } else {
             healed
         }
+    }
+
+    /// Runs a generated round. The generator makes up for a missed step, such as a lost election.
+    fn run_generated(&mut self, terms: &TermSettings) -> Reply {
+        let plan = &self.access.plan;
+        let mut source = TermSource::new(terms, plan.cluster.nodes, 1);
+        let mut last = None;
+        while let Some(next) = source.next_step(last.as_ref()) {
+            let reply = self.run_steps(Vec::from_iter(plan.adapt_generated(next.step)));
+            let is_cancelled =
+                self.access.interaction.prompt.is_line_cancelled() || self.access.is_stopped();
+            last = Some(match reply.mistake {
+                None => Ok(reply.message),
+                Some(Mistake::Missed) if !is_cancelled => Err(Break::Failed(reply.message)),
+                Some(_) => return reply,
+            });
+        }
+        Reply::default()
     }
 
     /// Resumes the workload if it is held, and heals all faults.
@@ -147,6 +171,8 @@ impl Session<'_, '_> {
             .faults
             .latest_id()
             .filter(|id| Some(*id) != earlier_fault);
+        // The faults of an exact control are only its means.
+        let new_id = new_id.filter(|_| !matches!(step, Step::Control(_)));
         let fault = new_id.map(|id| self.faults.status(id));
 
         let reply = reply_to(&step, outcome, fault.as_ref(), length(&during));

@@ -23,7 +23,7 @@ enum Part {
 }
 
 /// The steps of one generated round.
-pub(crate) struct TermSource {
+pub struct TermSource {
     script: Script,
     part: Part,
     /// The last term that took place.
@@ -36,7 +36,7 @@ pub(crate) struct TermSource {
 
 impl TermSource {
     /// Creates a round for `size` nodes, at least three. Its steps count from `first_number`.
-    pub(crate) fn new(settings: &TermSettings, size: u16, first_number: usize) -> Self {
+    pub fn new(settings: &TermSettings, size: u16, first_number: usize) -> Self {
         let mut script = Script::new(settings, size);
         Self {
             terms_left: script.dice.one_of(2..=4),

@@ -3,7 +3,9 @@
 use crate::config::names;
 use crate::plan::{Plan, themes};
 use crate::target::Target;
-use ordeal_nemesis::internal::{Budget, FaultKind, Heal, Step, StepTime, Theme, WaitLimit};
+use ordeal_nemesis::internal::{
+    Budget, FaultKind, Heal, Step, StepTime, TermSettings, Theme, WaitLimit,
+};
 use ordeal_nemesis::planner::atlas::CATCH_UP_MS;
 use ordeal_nemesis::scenario::Condition;
 use std::time::Duration;
@@ -14,6 +16,14 @@ const PATIENCE: StepTime = StepTime::Elections(30);
 const SOME_OPERATIONS: StepTime = StepTime::Elections(5);
 /// The time that a scenario must leave between damage and any other fault.
 const CATCH_UP: StepTime = StepTime::Fixed(Duration::from_millis(CATCH_UP_MS));
+
+/// One round of a theme.
+pub(crate) struct PlayedRound {
+    /// The steps that are known in advance, including the setup.
+    pub(crate) steps: Vec<Step>,
+    /// The settings from which the remaining steps are generated, if there are any.
+    pub(crate) terms: Option<TermSettings>,
+}
 
 impl Plan {
     /// Returns the setup and a round of the theme with this name or path. Each `turn` makes other
@@ -26,7 +36,7 @@ impl Plan {
         theme: &str,
         turn: u64,
         target: &dyn Target,
-    ) -> Result<Vec<Step>, String> {
+    ) -> Result<PlayedRound, String> {
         let budget = Budget {
             time: None,
             is_named: false,
@@ -41,11 +51,6 @@ impl Plan {
         }
         let episode = packed.episodes.into_iter().next().unwrap_or_default();
         let round = episode.rounds.into_iter().next().unwrap_or_default();
-        if round.steps.is_empty() {
-            return Err(format!(
-                "theme {theme} has no fixed steps; use `ordeal run --nemesis {theme}`"
-            ));
-        }
         let model = self.model();
         let has_damage = round
             .faults(&model)
@@ -54,7 +59,15 @@ impl Plan {
         let steps = episode.setup.into_iter().chain(round.steps);
         let adapted = steps.filter_map(|step| for_scenario(step, has_workload));
         let margin = Vec::from_iter(has_damage.then_some(Step::Sleep(CATCH_UP)));
-        Ok([margin.clone(), adapted.collect(), margin].concat())
+        Ok(PlayedRound {
+            steps: [margin.clone(), adapted.collect(), margin].concat(),
+            terms: round.terms,
+        })
+    }
+
+    /// Returns the step of a scenario that has the effect of the generated `step`.
+    pub(crate) fn adapt_generated(&self, step: Step) -> Option<Step> {
+        for_scenario(step, self.capabilities().has_history)
     }
 
     fn find_theme(&self, word: &str) -> Result<Theme, String> {
