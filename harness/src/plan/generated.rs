@@ -2,7 +2,7 @@
 
 use super::themes::built_in_themes;
 use super::{Draft, Plan};
-use ordeal_nemesis::internal::{EpisodeRecord, Round};
+use ordeal_nemesis::internal::EpisodeRecord;
 
 /// The built-in theme that has generated rounds.
 const THEME: &str = "terms";
@@ -31,17 +31,14 @@ impl Draft {
 }
 
 impl Plan {
-    /// Returns the plan in which each generated round lists the steps that it last took, or `None`
+    /// Returns the plan in which each generated round lists the steps that it took, or `None`
     /// if no such round was `played`.
     pub(crate) fn with_generated_steps(&self, played: &[EpisodeRecord]) -> Option<Plan> {
         let mut episodes = self.faults.episodes().to_vec();
         for record in played {
-            let rounds = &mut episodes.get_mut(record.number.checked_sub(1)?)?.rounds;
-            for (planned, round) in rounds.iter_mut().zip(&record.rounds) {
-                if !round.generated.is_empty() {
-                    *planned = Round::of(round.generated.clone());
-                }
-            }
+            episodes
+                .get_mut(record.number.checked_sub(1)?)?
+                .list_generated_steps(&record.rounds);
         }
         if episodes == self.faults.episodes() {
             return None;

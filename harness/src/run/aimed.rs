@@ -1,6 +1,8 @@
 //! The operations that steps aim at particular nodes. The workers of those nodes send them at once,
 //! whatever their pace, and even while the workload is held.
 
+use crate::plan::Plan;
+use crate::target::Times;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{AimedProgress, Operations};
 use ordeal_workloads::workload::Workload;
@@ -40,16 +42,18 @@ pub(super) struct Order {
 
 impl AimedOrders {
     /// Replaces the unsent orders by `operations` for each of `nodes`.
-    pub(super) fn place(&self, operations: Operations, nodes: &[Node], workload: &dyn Workload) {
+    pub(super) fn place(&self, operations: Operations, nodes: &[Node], reads: &AllowedReads<'_>) {
         let mut state = self.state.lock();
         let requests = match operations {
             _ if nodes.is_empty() => Vec::new(),
             Operations::Writes(count) => vec![None; count],
-            Operations::FullRead => reads_of(&state.written, workload).map(Some).collect(),
+            Operations::FullRead => reads.of(&state.written).map(Some).collect(),
             Operations::Read => {
                 let keys = &state.last_acknowledged;
                 let is_unrelated = |read: &Request| !read.keys().any(|key| keys.contains(&key));
-                let closest = reads_of(keys, workload).min_by_key(is_unrelated);
+                // A full read has a long timeout, for which it would block a frozen node's worker.
+                let brief = reads.of(keys).filter(|read| !read.is_full_read());
+                let closest = brief.min_by_key(is_unrelated);
                 closest.into_iter().map(Some).collect()
             }
         };
@@ -120,10 +124,50 @@ impl AimedOrders {
     }
 }
 
-/// Returns the final reads of `keys`, and of the data that has no keys.
-fn reads_of(keys: &BTreeSet<Key>, workload: &dyn Workload) -> impl Iterator<Item = Request> {
-    workload
-        .final_requests(keys)
-        .into_iter()
-        .filter(Request::is_read)
+/// The final reads that a correct system also passes in the middle of a run.
+pub(super) struct AllowedReads<'a> {
+    /// `None` if the final reads may change the data, or have a checker of the user's own.
+    workload: Option<&'a dyn Workload>,
+    /// Whether a read of all data must be current at any time. Its checker allows nothing else.
+    has_full_reads: bool,
+}
+
+impl<'a> AllowedReads<'a> {
+    pub(super) fn new(plan: &Plan, times: &Times, workload: &'a dyn Workload) -> Self {
+        let capabilities = plan.capabilities();
+        let are_harmless = capabilities.can_repeat_reads && capabilities.has_built_in_operations;
+        AllowedReads {
+            workload: are_harmless.then_some(workload),
+            has_full_reads: !plan.checks.guarantees.needs_convergence() && times.settle.is_zero(),
+        }
+    }
+
+    /// Returns the reads of `keys`, and of the data that has no keys.
+    fn of(&self, keys: &BTreeSet<Key>) -> impl Iterator<Item = Request> {
+        let requests = self
+            .workload
+            .iter()
+            .flat_map(|workload| workload.final_requests(keys));
+        requests
+            .filter(|request| request.is_read() && (self.has_full_reads || !request.is_full_read()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::plan;
+
+    #[test]
+    fn set_is_read_early_only_if_reads_are_current() {
+        for (reads, expected) in [("linearizable", 1), ("serializable", 0)] {
+            let text = format!("target = 'etcd'; workload = 'set'; options.reads = '{reads}'");
+            let plan = plan(&text).unwrap();
+            let workload = plan.load();
+            let allowed = AllowedReads::new(&plan, &Times::default(), &*workload);
+            let orders = AimedOrders::default();
+            orders.place(Operations::FullRead, &[Node(1)], &allowed);
+            assert_eq!(orders.progress().unsent, expected);
+        }
+    }
 }

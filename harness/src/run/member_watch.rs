@@ -108,6 +108,12 @@ impl MemberWatch {
         match response {
             Ok(()) => request.stage = Stage::Accepted(Instant::now()),
             Err(AdminError::Unclear { .. }) => request.stage = Stage::Indeterminate,
+            // A change of several voters may have been refused after the first.
+            Err(AdminError::Refused { .. })
+                if matches!(request.command, AdminCommand::Change(_)) =>
+            {
+                request.stage = Stage::Accepted(Instant::now());
+            }
             Err(AdminError::Refused { .. }) => drop(self.requests.remove(&id)),
         }
     }

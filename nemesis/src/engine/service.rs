@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{
     Engine,
-    demand::{ActiveFault, must_serve},
+    demand::{ActiveFault, is_harmless, must_serve},
     outcome::{Break, Flow, Halt, Outage},
 };
 use crate::node::Node;
@@ -118,6 +118,12 @@ impl Engine<'_> {
                     edges: status.edges,
                 });
             }
+        }
+        // The quorums are those of the original members, so they say nothing about further faults.
+        let is_harmful =
+            |active: &ActiveFault<'_>| !is_harmless(active.fault, self.limits.delay_max);
+        if self.open.iter().any(|open| open.is_being_undone) && active.iter().any(is_harmful) {
+            return false;
         }
         must_serve(&self.model.topology, self.limits, &active, down.collect())
     }

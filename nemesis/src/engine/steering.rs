@@ -37,24 +37,12 @@ impl Engine<'_> {
         voters: Option<&Template>,
     ) -> Outcome {
         let ballot = self.ballot(goal, candidate, voters)?;
-        let mut own_faults = Vec::new();
-        if !ballot
-            .group_edges()
-            .into_iter()
-            .all(|edge| self.is_closed(edge))
-        {
-            let gate = format!("gate {0} -> {0}", spaced(ballot.group()));
-            let gate = self.model.parse(&gate).map_err(Break::Missed)?;
-            own_faults.push(self.close_gate(&gate)?);
-        }
-        // A node that has just crashed is still starting.
-        self.for_at_most(self.election_time(), |engine| {
-            !engine.has_self_ending_fault()
-        })?;
-        // Their futile campaigns would raise their terms, so that no two would ever be the same.
-        own_faults.extend(self.pause_nodes(&ballot.bystanders)?);
-        let result = self.make_attempts(&ballot)?;
-        self.heal_faults(&own_faults)?;
+        let earlier_fault = self.last_fault_id;
+        let result = self
+            .freeze_group(&ballot)
+            .and_then(|()| self.make_attempts(&ballot));
+        self.heal_faults(&self.open_ids(|open| open.id > earlier_fault))?;
+        let result = result?;
         self.note_action();
         // While the members may differ, it is unknown which nodes can win.
         let changes = self.open_ids(|open| open.fault.class() == FaultKind::Membership);
@@ -105,6 +93,24 @@ impl Engine<'_> {
             voters,
             bystanders,
         })
+    }
+
+    /// Closes all links of the group, and pauses the bystanders.
+    fn freeze_group(&mut self, ballot: &Ballot) -> Flow {
+        if !ballot
+            .group_edges()
+            .into_iter()
+            .all(|edge| self.is_closed(edge))
+        {
+            let gate = format!("gate {0} -> {0}", spaced(ballot.group()));
+            self.close_gate(&self.model.parse(&gate).map_err(Break::Missed)?)?;
+        }
+        // A node that has just crashed is still starting.
+        self.for_at_most(self.election_time(), |engine| {
+            !engine.has_self_ending_fault()
+        })?;
+        // Their futile campaigns would raise their terms, so that no two would ever be the same.
+        self.pause_nodes(&ballot.bystanders).map(drop)
     }
 
     fn make_attempts(&mut self, ballot: &Ballot) -> Flow<ElectionResult> {

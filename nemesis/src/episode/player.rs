@@ -58,7 +58,9 @@ pub fn play(
         engine,
         step_number: 1,
     };
-    for (index, episode) in episodes.iter().enumerate().cycle().take(count) {
+    let mut episodes = episodes.to_vec();
+    for index in (0..episodes.len()).cycle().take(count) {
+        let episode = &episodes[index];
         player.pace.reserve_for(&episodes[index + 1..]);
         if !player.pace.admits(episode, 1, player.engine.now_ns()) {
             continue;
@@ -66,6 +68,8 @@ pub fn play(
         player.step_number = 1 + episodes[..index].iter().flat_map(Episode::steps).count();
         listener.begin(episode);
         let record = player.play_episode(index + 1, episode);
+        // A later pass repeats the same steps, so that the stored plan describes every pass.
+        episodes[index].list_generated_steps(&record.rounds);
         let has_halted = record.halt.is_some();
         listener.end(record);
         if has_halted {

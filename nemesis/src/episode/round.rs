@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    engine::RoundRecord,
     fault::{ClusterModel, FaultSpec},
     step::{Condition, Step, WaitLimit},
     terms::TermSettings,
@@ -55,6 +56,15 @@ pub struct Round {
 }
 
 impl Episode {
+    /// Replaces each generated round by the steps that it took when it was `played`.
+    pub fn list_generated_steps(&mut self, played: &[RoundRecord]) {
+        for (round, record) in self.rounds.iter_mut().zip(played) {
+            if !record.generated.is_empty() {
+                *round = Round::of(record.generated.clone());
+            }
+        }
+    }
+
     /// Returns the steps of the setup and of all rounds, in order.
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
         let of_rounds = self.rounds.iter().flat_map(|round| &round.steps);

@@ -1,7 +1,7 @@
 //! Shortens the end of a run whose cluster has already had its time to recover, and serves nobody.
 //!
 //! No wait ends before the recovery bound has passed since the last heal. The phases only stop
-//! granting that bound anew, one after the other.
+//! granting that bound again, one after the other.
 
 use super::Runner;
 use crate::checks::unexcused_outage;

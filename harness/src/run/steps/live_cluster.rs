@@ -4,6 +4,7 @@ use super::StepRunner;
 use super::running_fault::RunningFault;
 use crate::checks::Symptom;
 use crate::evidence::FaultLine;
+use crate::run::aimed::AllowedReads;
 use crate::run::injection_context::InjectionContext;
 use crate::time::clock::{millis, nanos};
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
@@ -274,15 +275,9 @@ impl Cluster for LiveCluster<'_, '_> {
 
     fn aim(&mut self, operations: Operations, nodes: &[Node]) {
         let context = self.context;
-        // Such reads would change what the final reads find.
-        let is_write = matches!(operations, Operations::Writes(_));
-        let can_send =
-            self.has_history && (is_write || context.plan.capabilities().can_repeat_reads);
-        let nodes = if can_send { nodes } else { &[] };
-        context
-            .control
-            .aimed
-            .place(operations, nodes, &*context.workload);
+        let reads = AllowedReads::new(&context.plan, &context.times, &*context.workload);
+        let nodes = if self.has_history { nodes } else { &[] };
+        context.control.aimed.place(operations, nodes, &reads);
     }
 
     fn aimed(&self) -> AimedProgress {

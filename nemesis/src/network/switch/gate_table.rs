@@ -160,7 +160,7 @@ impl GateTable {
             return;
         };
         // The receiver is gone, or a new connection has the same ports.
-        if header.has(RST | SYN) || !header.has(ACK) {
+        if header.has(RST) || !header.has(ACK) {
             self.streams.remove(&key);
             return;
         }
@@ -178,7 +178,10 @@ impl GateTable {
     fn withholds_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
         let key = (edge, header.ends);
         let is_closed = self.is_closed(edge);
-        if header.has(SYN) {
+        // A stream that may lack earlier data owes nothing, and would never be complete.
+        let is_abandoned =
+            header.has(RST) && self.streams.get(&key).is_some_and(HeldStream::may_have_gap);
+        if header.has(SYN) || is_abandoned {
             self.streams.remove(&key);
             return false;
         }
@@ -209,5 +212,38 @@ impl GateTable {
         self.send(edge, onward);
         *self.arrived.entry(edge).or_default() += usize::from(ends_message);
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{network::tap::PSH, node::Node};
+
+    #[test]
+    fn reset_waits_only_behind_data_that_can_be_delivered() {
+        let edge = Edge::new(Node(1), Node(2));
+        let ends = Ends([10, 77, 0, 1, 10, 77, 0, 2, 0, 1, 0, 2]);
+        let header = |ends, sequence, acknowledged, flags| TcpHeader {
+            ends,
+            sequence,
+            acknowledged,
+            flags,
+            window: 100,
+        };
+        for (receiver_position, is_held) in [(u32::MAX, true), (u32::MAX - 5, false)] {
+            let mut gates = GateTable::default();
+            gates.close(1, &[edge].into());
+            assert!(gates.withholds(edge, &header(ends, u32::MAX, 7, ACK | PSH).packet(b"abc")));
+            let answer = header(ends.reversed(), 7, receiver_position, ACK);
+            assert!(!gates.withholds(edge.reversed(), &answer.packet(&[])));
+            let has_acknowledged = gates.outbox.iter().any(|sent| sent.edge != edge);
+            assert_eq!(has_acknowledged, is_held);
+            assert_eq!(
+                gates.withholds(edge, &header(ends, 2, 0, RST).packet(&[])),
+                is_held
+            );
+            assert_eq!(gates.has_streams(), is_held);
+        }
     }
 }

@@ -75,6 +75,11 @@ impl HeldStream {
         first.map_or(self.end, |segment| segment.sequence)
     }
 
+    /// Returns true until the receiver is known to have all data that precedes the stream.
+    pub(super) fn may_have_gap(&self) -> bool {
+        self.receiver.is_none()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.released.is_empty() && self.waiting.is_empty()
     }
@@ -93,7 +98,7 @@ impl HeldStream {
             return false;
         }
         // Earlier data was lost. Nothing has been acknowledged, so the sender will repeat the rest.
-        if self.receiver.is_none() && precedes(header.sequence, self.start()) {
+        if self.may_have_gap() && precedes(header.sequence, self.start()) {
             *self = Self::new(header);
         }
         let segment = HeldSegment {

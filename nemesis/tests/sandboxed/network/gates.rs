@@ -16,7 +16,7 @@ use ordeal_nemesis::{
     sandbox::Sandbox,
 };
 
-use crate::support::{N1, N2, TIMEOUT, eventually};
+use crate::support::{N1, N2, TIMEOUT, eventually, in_node};
 
 /// A connection from n1 to n2, whose direction is closed.
 struct Gated {
@@ -32,9 +32,9 @@ impl Gated {
         let link = BTreeSet::from([Edge::new(N1, N2)]);
         switch.close(1, &link);
         let listen = || TcpListener::bind((address(N2), 80)).unwrap();
-        let listener = switch.namespace(N2).run(listen).unwrap();
+        let listener = in_node(&switch, N2, listen);
         let connect = || TcpStream::connect((address(N2), 80)).unwrap();
-        let sender = switch.namespace(N1).run(connect).unwrap();
+        let sender = in_node(&switch, N1, connect);
         let (receiver, _) = listener.accept().unwrap();
         for stream in [&sender, &receiver] {
             stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -120,7 +120,7 @@ pub(crate) fn drop_resets_a_connection_and_loses_datagrams(sandbox: &Sandbox) {
     let mut gated = Gated::new(sandbox);
     let [from, to] = [N1, N2].map(|node| {
         let bind = move || UdpSocket::bind((address(node), 53)).unwrap();
-        gated.switch.namespace(node).run(bind).unwrap()
+        in_node(&gated.switch, node, bind)
     });
     to.set_read_timeout(Some(TIMEOUT)).unwrap();
     gated.send_each(b"a");
