@@ -148,6 +148,9 @@ pub(crate) struct LaunchArgs {
 #[command(mut_arg("stop_at_first", |flag| flag.requires("many")))]
 #[command(mut_arg("baseline", |flag| flag.requires("many")))]
 #[command(mut_arg("regressions", |flag| flag.requires("many")))]
+#[command(mut_arg("runs", |flag| flag.conflicts_with("pause_on_violation")))]
+#[command(mut_arg("budget", |flag| flag.conflicts_with("pause_on_violation")))]
+#[command(mut_arg("limit", |flag| flag.conflicts_with("pause_on_violation")))]
 #[command(mut_arg("budget", |flag| flag.help(
     "Start no more runs after this time. Without --runs, search with new seeds until then"
 )))]
@@ -188,7 +191,7 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     pub(crate) keep_data: bool,
     /// Freeze all nodes at the first certain violation, with the faults in place, and open a prompt
-    #[arg(long, conflicts_with_all = ["runs", "budget", "limit"])]
+    #[arg(long)]
     pub(crate) pause_on_violation: bool,
     /// Print each fault with its evidence, and the status every few seconds
     #[arg(long)]

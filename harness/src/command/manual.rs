@@ -49,10 +49,14 @@ impl NameCompletions<'_> {
         let subcommands = command
             .get_subcommands()
             .filter(|subcommand| !subcommand.is_hide_set());
-        // Visible flags require this group. The others may contain hidden flags.
+        // Visible flags require this group, unless `--runs` is hidden. The others may contain
+        // hidden flags.
+        let has_runs = command
+            .get_arguments()
+            .any(|arg| arg.get_id() == "runs" && !arg.is_hide_set());
         let groups = command
             .get_groups()
-            .filter(|group| group.get_id() == "many");
+            .filter(|group| has_runs && group.get_id() == "many");
         Command::new(command.get_name().to_owned())
             .about(command.get_about().cloned().unwrap_or_default())
             .args(args.map(|arg| self.completed_arg(command, arg)))
