@@ -405,6 +405,22 @@ impl Observer for LateObserver {
 }
 
 #[test]
+fn node_that_hangs_at_its_memory_limit_is_restarted() {
+    for (first_serving_pid, pid) in [(1, 1), (100, 100)] {
+        let fixture = Fixture::default();
+        fixture.with_injector(NODES, &fixture.backends(), &[], |injector, _| {
+            let injector = Injector {
+                observer: &LateObserver(first_serving_pid),
+                patience: injector.patience.clone(),
+                ..*injector
+            };
+            injector.inject(&planned(1, "0+20 memory n1: 1mb"), &Stop::new())
+        });
+        assert_eq!(fixture.processes.state(Node(1)), State::Running { pid });
+    }
+}
+
+#[test]
 fn node_killed_twice_recovers_with_latest_process() {
     let fixture = Fixture::default();
     let records = fixture.with_injector(NODES, &fixture.backends(), &[], |injector, _| {

@@ -1,6 +1,6 @@
 //! The `memory` fault. It is confirmed if a process reached its memory limit.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Instant};
 
 use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
@@ -85,6 +85,7 @@ impl Injection<'_> {
             if let Some(error) = self.lift_limit(processes, process) {
                 failures.push_unhealed(error);
             }
+            self.sample_hang(processes, process);
         }
         // Few programs still work after a failed allocation. Kill them, as the OOM killer would.
         for process in limited.iter().filter(|process| process.ended.is_some()) {
@@ -140,6 +141,24 @@ impl Injection<'_> {
                 process.ended = processes.refused_memory(process.node);
             }
         }
+    }
+
+    /// Notes if a process that reached its limit does not respond once that is lifted. A failed
+    /// allocation can hang a program before it has printed anything.
+    fn sample_hang(&self, processes: &dyn Lifecycle, process: &mut Starved) {
+        let (node, pid) = (process.node, process.pid);
+        let is_running = || processes.state(node) == State::Running { pid };
+        if process.ended.is_some() || !process.reached_limit() || !is_running() {
+            return;
+        }
+        if self
+            .await_serving(processes, node, pid, Instant::now())
+            .is_err()
+            && is_running()
+        {
+            process.ended = Some("stopped responding".to_owned());
+        }
+        self.sample_exit(processes, process);
     }
 
     fn sample_exit(&self, processes: &dyn Lifecycle, process: &mut Starved) {

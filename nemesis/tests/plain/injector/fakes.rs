@@ -394,8 +394,7 @@ impl Observer for FakeObserver {
         *self.leader.lock().unwrap()
     }
 
-    fn serving(&self, _: Node, pid: u32) -> bool {
-        assert!(pid >= 100, "queried a process that was killed");
+    fn serving(&self, _: Node, _: u32) -> bool {
         self.serving.load(Relaxed)
     }
 }
