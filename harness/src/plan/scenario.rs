@@ -15,7 +15,7 @@ use std::time::Duration;
 use toml::Spanned;
 
 /// The maximum number of steps in a scenario.
-const STEPS_MAX: usize = 1000;
+pub(super) const STEPS_MAX: usize = 1000;
 /// The time allowed for a scenario's injections and heals, in addition to its waits.
 const SLACK: Duration = Duration::from_secs(60);
 

@@ -129,7 +129,7 @@ impl Plan {
     pub(crate) fn with_steps(&self, steps: Vec<Step>, target: &dyn Target) -> Result<Plan, String> {
         let needs_clients = steps.last().is_some_and(round::counts_operations);
         if needs_clients && !self.capabilities().has_history {
-            return Err("this condition counts operations, so it needs a --workload".to_owned());
+            return Err("this step involves operations, so it needs a --workload".to_owned());
         }
         let mut plan = self.clone();
         plan.phases.time = TIME_MAX;

@@ -162,6 +162,8 @@ impl Draft {
             "checks no history; choose another, or use it with `ordeal session`"
         } else if self.custom.is_some() || self.mix.is_some() {
             "cannot have a [mix] or [custom] table; remove it"
+        } else if self.level.is_some() {
+            "has no levels; remove --level"
         } else {
             return Ok((WorkloadName::CUSTOM, WorkloadName::CUSTOM.build(ONE_WORKER)));
         };

@@ -19,7 +19,7 @@ pub(crate) enum Mistake {
 
 impl Mistake {
     /// Returns the least severe exit status of a script that ends with this mistake.
-    pub(super) fn exit(self) -> Exit {
+    pub(crate) fn exit(self) -> Exit {
         match self {
             Mistake::Invalid => Exit::Usage,
             Mistake::Missed | Mistake::Failed => Exit::Undecided,

@@ -88,6 +88,13 @@ impl Request {
             ["help", ..] => Query::Help,
             ["shell", place] => Query::Shell(place.into()),
             ["exec", place, "--", _, ..] => Query::Exec(place.into(), parse_program(line)?),
+            ["shell", chosen, "of", role] => {
+                Query::Shell(Place::Node(format!("{chosen} of {role}")))
+            }
+            ["exec", chosen, "of", role, "--", _, ..] => Query::Exec(
+                Place::Node(format!("{chosen} of {role}")),
+                parse_program(line)?,
+            ),
             ["logs", ref arguments @ ..] if arguments.len() <= 2 => parse_logs(arguments)?,
             [first, ..] => return parse_step(first, line),
         };

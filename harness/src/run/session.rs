@@ -9,14 +9,14 @@ use super::injection_context::InjectionContext;
 use super::recorder::Recorder;
 use crate::evidence::FaultLine;
 use crate::plan::{BackendChoices, Journal, Plan, ResolvedPlan};
-use crate::prompt::{Mistake, Reply, Request};
+use crate::prompt::{Mistake, Query, Reply, Request};
 use crate::store::StoreError;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::Stop;
 use ordeal_nemesis::internal::{
-    Break, Engine, FaultStatus, Heal, ListedSteps, Outcome, Step, StepSource as _, TermSettings,
-    TermSource,
+    Break, Control, Engine, FaultStatus, Goal, Heal, ListedSteps, Outcome, Step, StepSource as _,
+    TermSettings, TermSource,
 };
 use ordeal_nemesis::scenario::{StepEvent, StepStatus, Template, Workload};
 use std::ops::Range;
@@ -75,15 +75,50 @@ struct Session<'a, 'engine> {
 impl Session<'_, '_> {
     fn execute(&mut self, request: Request) -> Reply {
         match request {
-            Request::Steps(mut steps) if steps.len() == 1 => self.run_step(steps.remove(0)),
-            Request::Steps(steps) => self.run_steps(steps),
+            Request::Steps(steps) => self.run_own_steps(steps),
             Request::Play(theme) => self.play(&theme),
-            Request::Query(query) => {
-                let engine = &mut *self.engine;
-                self.access.answer(query, &mut |word| look_up(engine, word))
-            }
+            Request::Query(query) => self.answer(query),
             Request::Quit => Reply::default(),
         }
+    }
+
+    fn run_own_steps(&mut self, mut steps: Vec<Step>) -> Reply {
+        if let Err(message) = self.journal.check_room(steps.len()) {
+            return Reply::error(Mistake::Invalid, message);
+        }
+        for step in &steps {
+            if let Step::Let { name, .. } = step {
+                self.journal.own_names.insert(format!("${name}"));
+            }
+        }
+        if steps.len() == 1 {
+            self.run_step(steps.remove(0))
+        } else {
+            self.run_steps(steps)
+        }
+    }
+
+    fn answer(&mut self, query: Query) -> Reply {
+        let mut matches_no_node = false;
+        let mut reply = self.access.answer(query, &mut |placeholder| {
+            let template = placeholder
+                .parse::<Template>()
+                .map_err(|error| error.to_string())?;
+            let nodes = look_up(self.engine, &template);
+            matches_no_node = nodes.is_err();
+            nodes
+        });
+        if matches_no_node {
+            reply.mistake = Some(Mistake::Missed);
+        }
+        reply
+    }
+
+    fn run_theme_steps(&mut self, steps: impl IntoIterator<Item = Step>) -> Reply {
+        let renamed = steps
+            .into_iter()
+            .map(|step| self.journal.without_own_names(step));
+        self.run_steps(renamed.collect())
     }
 
     fn play(&mut self, theme: &str) -> Reply {
@@ -93,7 +128,7 @@ impl Session<'_, '_> {
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
         self.rounds_played += 1;
-        let mut played = self.run_steps(round.steps);
+        let mut played = self.run_theme_steps(round.steps);
         if let (None, Some(terms)) = (played.mistake, &round.terms) {
             played = self.run_generated(terms);
         }
@@ -112,12 +147,15 @@ impl Session<'_, '_> {
         let mut source = TermSource::new(terms, plan.cluster.nodes, 1);
         let mut last = None;
         while let Some(next) = source.next_step(last.as_ref()) {
-            let reply = self.run_steps(Vec::from_iter(plan.adapt_generated(next.step)));
+            let reply = self.run_theme_steps(plan.adapt_generated(next.step));
             let is_cancelled =
                 self.access.interaction.prompt.is_line_cancelled() || self.access.is_stopped();
             last = Some(match reply.mistake {
                 None => Ok(reply.message),
-                Some(Mistake::Missed) if !is_cancelled => Err(Break::Failed(reply.message)),
+                Some(Mistake::Missed) if !is_cancelled => {
+                    self.access.interaction.prompt.show_progress(&reply.message);
+                    Err(Break::Failed(reply.message))
+                }
                 Some(_) => return reply,
             });
         }
@@ -140,6 +178,9 @@ impl Session<'_, '_> {
     /// Shows and runs each of `steps`, until one goes wrong.
     fn run_steps(&mut self, steps: Vec<Step>) -> Reply {
         for step in steps {
+            if let Err(message) = self.journal.check_room(1) {
+                return Reply::error(Mistake::Invalid, message);
+            }
             let text = step.to_string();
             self.access.interaction.prompt.show_progress(&text);
             let reply = self.run_step(step);
@@ -163,6 +204,7 @@ impl Session<'_, '_> {
         let step = plan.faults.steps()[number - 1].clone();
 
         let earlier_fault = self.faults.latest_id();
+        let term_before = self.highest_term();
         let start = access.clock.now();
         let mut source = ListedSteps::new(std::slice::from_ref(&step), number);
         let outcome = self.engine.run(&mut source).expect("there is a step");
@@ -179,8 +221,22 @@ impl Session<'_, '_> {
         if reply.mistake != Some(Mistake::Missed) || has_acted(&step, fault.as_ref()) {
             self.offer_name(&step);
             self.record(plan, &during, &reply);
+        } else if self.highest_term() > term_before
+            && let Some(campaign) = as_campaign(step)
+        {
+            let steps = self.journal.followed_by(pause, campaign);
+            if let Ok(plan) = access.plan.with_steps(steps, &*access.parts.target) {
+                self.record(plan, &during, &reply);
+            }
         }
         reply
+    }
+
+    fn highest_term(&self) -> Option<u64> {
+        let nodes = self.access.used_nodes().into_iter();
+        nodes
+            .filter_map(|node| Some(self.access.cluster.view(node)?.term))
+            .max()
     }
 
     /// Makes `plan` the scenario of the session. Its last step has just run.
@@ -252,6 +308,15 @@ fn has_acted(step: &Step, fault: Option<&FaultStatus>) -> bool {
     matches!(step, Step::Heal(_) | Step::Workload(_)) || fault.is_some_and(may_take_effect)
 }
 
+/// Returns the step that repeats the effect of `step` without being missed, if it is an election.
+fn as_campaign(mut step: Step) -> Option<Step> {
+    let Step::Control(Control::Election { goal, .. }) = &mut step else {
+        return None;
+    };
+    *goal = Goal::Requested;
+    Some(step)
+}
+
 fn reply_to(step: &Step, outcome: Outcome, fault: Option<&FaultStatus>, took: Duration) -> Reply {
     let seconds = took.as_secs_f64();
     let is_confirmed = fault.map(|fault| fault.is_confirmed);
@@ -269,9 +334,8 @@ fn reply_to(step: &Step, outcome: Outcome, fault: Option<&FaultStatus>, took: Du
     }
 }
 
-fn look_up(engine: &mut Engine<'_>, placeholder: &str) -> Result<Vec<Node>, String> {
-    let template = placeholder.parse::<Template>();
-    match engine.look_up(&template.map_err(|error| error.to_string())?) {
+fn look_up(engine: &mut Engine<'_>, placeholder: &Template) -> Result<Vec<Node>, String> {
+    match engine.look_up(placeholder) {
         Ok(nodes) => Ok(nodes),
         Err(Break::Missed(message)) => Err(message),
         Err(_) => Err(format!("interrupted while waiting for {placeholder}")),

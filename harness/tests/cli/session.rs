@@ -15,6 +15,9 @@ tests! {
     saved_scenario_repeats_the_violation,
     each_line_gets_one_json_response,
     script_ends_at_its_first_error,
+    script_that_cannot_finish_is_undecided,
+    theme_keeps_the_names_of_the_user,
+    skipped_fault_leaves_its_name_to_the_active_one,
     themes_and_repetitions_become_valid_steps,
     target_without_a_client_runs_without_a_workload,
     flags_that_cannot_work_are_refused,
@@ -79,6 +82,8 @@ fn script_ends_at_its_first_error() {
         ("exec n1 ls", "invalid", 64),
         ("exec n0 -- ls", "invalid", 64),
         ("shell n1", "invalid", 64),
+        ("elect $all", "invalid", 64),
+        ("{ repeat = 999, steps = ['wait 1ms'] }", "invalid", 64),
         ("wait no leader within 10ms", "missed", 2),
         ("exec client -- false", "failed", 2),
         ("expect no leader", "failed", 3),
@@ -90,6 +95,49 @@ fn script_ends_at_its_first_error() {
         assert_eq!(responses.len(), 1, "{line}");
         assert_eq!(responses[0]["error"], error, "{line}");
     }
+}
+
+fn script_that_cannot_finish_is_undecided() {
+    let results = Results::new();
+    piped(
+        &results,
+        &format!("{SIMULATED} --time 5s"),
+        "wait 20s\ninject kill n1",
+        2,
+    );
+    piped(
+        &results,
+        SIMULATED,
+        "inject kill $all\nexec $leader -- true",
+        2,
+    );
+}
+
+fn theme_keeps_the_names_of_the_user() {
+    let results = Results::new();
+    let steps = "{ let = 'old', is = 'n1' }, 'inject pause $old'";
+    results.write(
+        "a.toml",
+        format!("name = 'a'\nsummary = 'a'\nrounds = 1\nsteps = [{steps}]"),
+    );
+    piped(
+        &results,
+        SIMULATED,
+        "let $old = n2\nplay a.toml\ninject kill $old\nexpect down n2",
+        0,
+    );
+}
+
+fn skipped_fault_leaves_its_name_to_the_active_one() {
+    let results = Results::new();
+    let arguments = format!("session --results . --nodes 3 --seed 1 {SIMULATED}");
+    let mut terminal = Terminal::start(results.enter(simulated_ordeal(&words(&arguments))));
+    terminal.expect("ready");
+    terminal.enter("inject kill n1 as a", "confirmed");
+    terminal.enter("inject kill n1 as a", "error");
+    terminal.enter("heal a", "healed");
+    terminal.enter("status", "no active faults");
+    terminal.enter("quit", "session.toml");
 }
 
 fn themes_and_repetitions_become_valid_steps() {
@@ -116,6 +164,7 @@ fn target_without_a_client_runs_without_a_workload() {
     results.simulated("check runs/latest", 0);
     results.simulated("scenario runs/latest/session.toml", 0);
     piped(&results, flags, "wait ok 1", 64);
+    piped(&results, flags, "write 1 at n1", 64);
     results.exits("run --target ./described", 64);
 }
 

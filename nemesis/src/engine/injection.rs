@@ -50,7 +50,14 @@ impl Engine<'_> {
             Tempo::Verified if fault.class() == FaultKind::Upgrade => {
                 return self.verify_confirmed(id, "command");
             }
-            Tempo::Verified => return self.verify_injected(id),
+            Tempo::Verified => {
+                let outcome = self.verify_injected(id);
+                // A fault that never began must not take the name of one that is active.
+                if outcome.is_err() && self.cluster.fault(id).healed == Some(true) {
+                    self.open.retain(|open| open.id != id);
+                }
+                return outcome;
+            }
         }
         Ok(format!("fault {id} is armed"))
     }

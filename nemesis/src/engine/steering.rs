@@ -52,11 +52,12 @@ impl Engine<'_> {
         let candidate = ballot.candidate;
         match (result, goal) {
             (ElectionResult::Won, Goal::Won) => Ok(format!("{candidate} leads")),
-            (ElectionResult::Won, Goal::Requested) => Ok(format!("{candidate} has asked for votes")),
+            (ElectionResult::Won, Goal::Requested) => Ok(format!("{candidate} asked for votes")),
+            (_, Goal::Requested) => Ok(format!("the voters ignored {candidate}")),
             (ElectionResult::Refused, _) => Err(self.setback(format!(
-                "the voters refused {candidate}; hold the workload first, so that its log is complete"
+                "the voters refused {candidate}; to give it a complete log, hold the workload first"
             ))),
-            (ElectionResult::Lost, _) => Err(self.setback(format!("{candidate} got no majority in time"))),
+            (ElectionResult::Lost, _) => Err(self.setback(format!("{candidate} got no majority"))),
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::{num::NonZeroU8, ops::RangeInclusive};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 
 use super::round::Traffic;
-use crate::step::is_name;
+use crate::step::{WrittenStep, is_name};
 
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
 /// The beginnings of the steps that inject a fault.
@@ -65,7 +65,7 @@ pub(super) enum Requirement {
                  { repeat = 1 to 255, steps = [...] }"
 )]
 pub(super) enum Item {
-    Line(String),
+    Line(#[serde(deserialize_with = "line_or_table")] String),
     All(Vec<Item>),
     /// One of the alternatives that the target supports. Each has its turn before any repeats.
     Any {
@@ -84,6 +84,23 @@ pub(super) enum Item {
         times: NonZeroU8,
         repeat: Vec<String>,
     },
+}
+
+/// Reads a line, or a step in the table form of a scenario, which becomes a line.
+fn line_or_table<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Written {
+        Line(String),
+        Table(Box<WrittenStep>),
+    }
+    match Written::deserialize(from)? {
+        Written::Line(line) => Ok(line),
+        Written::Table(table) => table
+            .single()
+            .map(|step| step.to_string())
+            .map_err(D::Error::custom),
+    }
 }
 
 impl Item {

@@ -48,6 +48,7 @@ impl StepDraft {
             "inject" => draft.inject = Some(rest.parse()?),
             "admin" => draft.admin = Some(rest.parse()?),
             "await" => draft.awaited = Some(rest),
+            "heal" if rest.is_empty() => return Err(expected("`heal all` or `heal NAME`")),
             "heal" => draft.heal = Some(rest),
             "wait" => draft.wait = Some(rest.trim_start_matches("until ").to_owned()),
             "expect" => draft.expect = Some(rest.parse()?),
@@ -57,7 +58,7 @@ impl StepDraft {
             "hold" => draft.workload = Some(Workload::Hold),
             "resume" => draft.workload = Some(Workload::Resume),
             _ if VERBS.contains(&action) => {
-                draft.control = Some(format!("{action} {rest}").parse()?)
+                draft.control = Some(format!("{action} {rest}").parse()?);
             }
             _ => {
                 let advice = expected_one_of(action, ACTIONS);
@@ -120,6 +121,13 @@ fn expected(form: &str) -> StepError {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct WrittenStep(pub(super) StepDraft);
+
+impl WrittenStep {
+    /// Returns the step, unless it is invalid or a repetition.
+    pub(crate) fn single(self) -> Result<Step, StepError> {
+        self.0.try_into()
+    }
+}
 
 impl<'de> Deserialize<'de> for WrittenStep {
     fn deserialize<D: de::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {

@@ -126,17 +126,35 @@ impl<'a> BoundNames<'a> {
         for template in control.templates() {
             self.check_names_and_nodes(template)?;
         }
-        let topology = &self.model.topology;
-        let reports_leader = topology.roles.iter().any(|role| role.reports_leader);
-        if matches!(control, Control::Election { .. }) && !reports_leader {
-            return Err(
-                "an election can be steered only if the target reports its leader".to_owned(),
-            );
+        if let Control::Election { candidate, .. } = control {
+            self.check_candidate(candidate)?;
         }
         let faults = control.faults().into_iter();
         faults
             .map(|text| self.fault(&text).map(|fault| (text, fault)))
             .collect()
+    }
+
+    fn check_candidate(&self, candidate: &Template) -> Result<(), String> {
+        if !self
+            .model
+            .topology
+            .roles
+            .iter()
+            .any(|role| role.reports_leader)
+        {
+            return Err("steering an election needs a target that reports its leader".to_owned());
+        }
+        // The number of nodes that remain after `except` is known only at run time.
+        let is_list = !candidate.to_string().contains(" except ");
+        let is_group = |name| matches!(name, "all" | "majority");
+        let words = candidate.names().count() + candidate.literals().count();
+        if is_list && (words > 1 || candidate.names().any(is_group)) {
+            return Err(format!(
+                "expected one candidate, got `{candidate}`; name the voters after `with`"
+            ));
+        }
+        Ok(())
     }
 
     /// Checks that every `$name` in `template` is defined and every named node exists.

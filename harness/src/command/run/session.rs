@@ -8,7 +8,7 @@ use crate::command::run_report::{display_path, shell_quote};
 use crate::failure::Failure;
 use crate::output::console::{print, print_document, print_error_line};
 use crate::plan::{self, Plan, PlanError};
-use crate::prompt::{Ending, Prompt, Reply};
+use crate::prompt::{Ending, Mistake, Prompt, Reply};
 use crate::run::{Interaction, RunSetting, SESSION_FILE};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -94,6 +94,18 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
             let code = exit.code();
             print_error_line(format_args!(
                 "ordeal: an error ended the input (exit {code})"
+            ));
+            exit
+        }
+        Some(Ending::Stopped) if !setting.interrupt.is_requested() => {
+            let exit = if interaction.prompt.is_interactive() {
+                exit
+            } else {
+                exit.worse(Mistake::Missed.exit())
+            };
+            print_error_line(format_args!(
+                "ordeal: a time limit or a violation ended the session before its input (exit {})",
+                exit.code()
             ));
             exit
         }

@@ -1,7 +1,9 @@
 //! Turns the lines of a session into steps that a scenario can repeat.
 
+use crate::plan::scenario::STEPS_MAX;
 use crate::time::clock::millis;
 use ordeal_nemesis::internal::{Heal, Step, StepTime};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The precision of a saved pause. A script's lines follow each other faster, and so have none.
@@ -9,10 +11,15 @@ const PAUSE_UNIT_MS: u64 = 100;
 /// The length to which a pause is cut, so that a coffee break does not slow down a test.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
+/// The room that is kept for the steps that end a session, and for the pauses before them.
+const CLOSING_STEPS: usize = 10;
+
 /// The steps of a session so far.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) steps: Vec<Step>,
+    /// The placeholders that the user has bound, with their `$`.
+    pub(crate) own_names: BTreeSet<String>,
 }
 
 impl Journal {
@@ -32,6 +39,30 @@ impl Journal {
         }
         steps.push(next);
         steps
+    }
+
+    /// Fails if `count` more steps would leave no room for those that end the session.
+    pub(crate) fn check_room(&self, count: usize) -> Result<(), String> {
+        let left = (STEPS_MAX - CLOSING_STEPS).saturating_sub(self.steps.len());
+        if count <= left {
+            return Ok(());
+        }
+        Err(format!(
+            "the session has room for {left} more steps, got {count}; `quit` and start another"
+        ))
+    }
+
+    /// Returns the `step` of a theme with other names in place of those that the user has bound.
+    pub(crate) fn without_own_names(&self, step: Step) -> Step {
+        let rename = |word: &str| {
+            if self.own_names.contains(word.trim_end_matches([':', ','])) {
+                word.replacen('$', "$theme-", 1)
+            } else {
+                word.to_owned()
+            }
+        };
+        let words = Vec::from_iter(step.to_string().split(' ').map(rename));
+        words.join(" ").parse().unwrap_or(step)
     }
 
     /// Returns the limit on a pause, which lets any fault with a duration run out.
@@ -77,7 +108,11 @@ mod tests {
         ] {
             let steps = vec![earlier.parse().unwrap()];
             let pause = Duration::from_millis(pause_ms);
-            let steps = Journal { steps }.followed_by(pause, Step::Heal(Heal::All));
+            let steps = Journal {
+                steps,
+                ..Journal::default()
+            }
+            .followed_by(pause, Step::Heal(Heal::All));
             assert_eq!(steps[1].to_string(), expected);
         }
     }

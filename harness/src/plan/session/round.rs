@@ -4,7 +4,7 @@ use crate::config::names;
 use crate::plan::{Plan, themes};
 use crate::target::Target;
 use ordeal_nemesis::internal::{
-    Budget, FaultKind, Heal, Step, StepTime, TermSettings, Theme, WaitLimit,
+    Budget, Control, FaultKind, Heal, Step, StepTime, TermSettings, Theme, WaitLimit,
 };
 use ordeal_nemesis::planner::atlas::CATCH_UP_MS;
 use ordeal_nemesis::scenario::Condition;
@@ -104,6 +104,7 @@ pub(super) fn counts_operations(step: &Step) -> bool {
     let condition = match step {
         Step::Wait { until, .. } => until,
         Step::Expect { that, .. } => that,
+        Step::Control(Control::Aim { .. }) => return true,
         _ => return false,
     };
     matches!(

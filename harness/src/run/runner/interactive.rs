@@ -9,6 +9,8 @@ use crate::run::events::Subscriber;
 use crate::run::live::Live;
 use crate::run::pause::pause;
 use ordeal_nemesis::injector::Stop;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Runner<'_> {
@@ -99,12 +101,15 @@ impl Runner<'_> {
 /// Returns a subscriber that logs each node that reports itself as leader, if `plan` wants that.
 pub(super) fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
     let is_wanted = plan.faults.policy().announces_elections;
+    let announced = Mutex::new(BTreeSet::new());
     Box::new(move |event| {
         if is_wanted
             && let NodeEventKind::Status { role, term } = &event.kind
             && role == "leader"
         {
             match term {
+                // A deposed leader claims its old term again when it resumes.
+                Some(term @ 1..) if !announced.lock().insert((event.node, *term)) => {}
                 Some(term @ 1..) => live.log("leader", format!("{}, term {term}", event.node)),
                 _ => live.log("leader", event.node),
             }
