@@ -64,18 +64,31 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 /// Expectations are in real time, so an overload makes their failure inconclusive. It cannot
 /// explain an operation that succeeded although `no ok` was expected.
 pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    // An event has its step in the stored form. Its number does not count generated steps.
-    let step = |line: &str| line.parse::<Step>().ok();
+    // An event has its step in the stored form, except in old runs. Its number identifies the step
+    // only if no generated round came before.
+    let step = |line: &str, number: usize| {
+        let planned = || {
+            evidence
+                .plan
+                .faults
+                .all_steps()
+                .nth(number.checked_sub(1)?)
+                .cloned()
+        };
+        line.parse::<Step>().ok().or_else(planned)
+    };
     let is_expectation = |step: &Step| matches!(step, Step::Expect { .. });
     let is_planned = evidence.plan.faults.all_steps().any(is_expectation);
     // A run may end before a step, and episodes that fill a set time repeat theirs.
-    let evaluated = evidence
-        .steps
-        .iter()
-        .filter(|event| has_run(event) && step(&event.text).as_ref().is_some_and(is_expectation));
+    let evaluated = evidence.steps.iter().filter(|event| {
+        has_run(event)
+            && step(&event.text, event.step)
+                .as_ref()
+                .is_some_and(is_expectation)
+    });
     let expected = evaluated.count();
     let failed = failed_steps(&evidence.steps, StepStatus::Failed);
-    let forbids_success = |failed: &FailedStep| match step(&failed.text) {
+    let forbids_success = |failed: &FailedStep| match step(&failed.text, failed.step) {
         Some(Step::Expect { that, .. }) => matches!(that, Condition::NoOk(_)),
         _ => false,
     };

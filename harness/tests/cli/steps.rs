@@ -105,7 +105,12 @@ fn controls_run_in_a_scenario() {
     let results = run_on_bundled_node(&scenario(&examples("controls").concat()));
     assert_eq!(results.finding("scenario")["validity"], "valid");
     assert!(results.has_proof("gated"));
-    assert!(results.read("faults.jsonl").contains("0 ok, 1 pending"));
+    let events = results.json_lines("faults.jsonl");
+    let write = events
+        .iter()
+        .rfind(|event| event["text"] == "write 2 at $old");
+    let outcome = write.unwrap()["message"].as_str().unwrap();
+    assert!(outcome.starts_with("0 ok"), "{outcome}");
 }
 
 fn controls_run_in_a_theme() {

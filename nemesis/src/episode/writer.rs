@@ -6,11 +6,13 @@
 //! theme.
 
 mod generated;
+mod leaderless;
 
 use std::collections::BTreeMap;
 
 use rand::rngs::ChaCha8Rng;
 
+use self::leaderless::without_leader_reports;
 use super::{
     check::Checker,
     choice::{choose, is_empty_wait},
@@ -380,24 +382,4 @@ pub(super) fn split_deck(text: &str) -> Option<(usize, &str)> {
     let mut decks = DECKS.iter().enumerate();
     let found = decks.find_map(|(deck, name)| Some((deck, text.strip_prefix(name)?)));
     found.filter(|(_, rest)| rest.is_empty() || rest.starts_with(' '))
-}
-
-/// Adapts `step` to a group that does not report its leader.
-fn without_leader_reports(step: Step) -> Result<Step, String> {
-    use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
-    match step {
-        // An acknowledged write is the sign of a new leader.
-        Step::Wait {
-            until: Leader | LeaderIs(_) | LeaderIsNot(_),
-            limit,
-        } => {
-            let until = "ok 1".parse().expect("the condition is valid");
-            Ok(Step::Wait { until, limit })
-        }
-        Step::Expect {
-            that: Leader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | NoLeader,
-            ..
-        } => Err(format!("`{step}` needs a target that reports its leader")),
-        _ => Ok(step),
-    }
 }

@@ -90,7 +90,7 @@ impl Script {
         }
     }
 
-    /// Delivers the leader's entries and their acknowledgments, as far as the depth allows. A leader
+    /// Delivers the leader's entries and their acknowledgments, as far as the depth allows. It
     /// may need several exchanges to find out what its followers lack.
     fn exchange(&mut self, term: &Term) {
         if term.depth < Depth::Entries {

@@ -127,7 +127,7 @@ fn local_addresses_stay_within_their_node(mark: Mark) {
     }
     let from_outside = dial(&relay, N1.into(), &relay.address(N2).to_string(), TIMEOUT);
     assert_eq!(from_outside.unwrap_err(), ErrorKind::ConnectionRefused);
-    let _beside_them = ["0.0.0.0", "::"].map(|ip| listen(&relay, N1, ip));
+    drop(listeners);
     let of_peer = relay.address(N2);
     let server = listen(&relay, N2, "0.0.0.0");
     connect(&relay, N1.into(), &server);

@@ -12,7 +12,6 @@
 
 use std::{
     collections::BTreeSet,
-    sync::Mutex,
     time::{Duration, Instant},
 };
 
@@ -27,15 +26,11 @@ use crate::{
     network::NetworkError,
     node::Node,
     proof::{Confirmation, FaultEffect, Members},
-    sync::lock,
     text::spaced,
 };
 
 /// The interval between polls of a pending change. Each poll sends a request to one node.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Held while members are restored. Faults that heal together would otherwise repeat each command.
-static RESTORING: Mutex<()> = Mutex::new(());
 
 /// A membership change that no leader committed in time.
 struct UncommittedChange {
@@ -216,14 +211,22 @@ impl Injection<'_> {
         admin: &dyn Admin,
         may_hide_change: &dyn Fn(Node) -> bool,
     ) -> Result<Members, String> {
+        self.restore_members_from(Instant::now(), admin, may_hide_change)
+    }
+
+    /// Restores the original members, with a timeout that counts from `start`.
+    pub(super) fn restore_members_from(
+        &self,
+        start: Instant,
+        admin: &dyn Admin,
+        may_hide_change: &dyn Fn(Node) -> bool,
+    ) -> Result<Members, String> {
         let driver = self.driver;
-        let start = Instant::now();
         let is_hopeless = || {
             driver.is_overdue(start, driver.timeouts.members)
                 || driver.observer.is_dead()
                 || driver.observer.is_abandoned()
         };
-        let _turn = lock(&RESTORING);
         let original = self.original_members();
         let restored = self.change_to(admin, &original, may_hide_change, &is_hopeless);
         let members = restored.map_err(|change| {

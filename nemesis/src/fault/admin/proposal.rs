@@ -3,7 +3,7 @@
 //! It is confirmed if the node accepts the command. Several can overlap, and healing any of them
 //! restores the original members.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, sync::Mutex, time::Instant};
 
 use crate::{
     backend::{AdminCommand, AdminCommandKind},
@@ -14,10 +14,14 @@ use crate::{
     },
     node::Node,
     proof::{Confirmation, FaultEffect},
+    sync::lock,
 };
 
 const FORM: &str = "propose n1: remove n2` or `propose n1: change n1 n2` or `propose n1: \
                     add-learner n2` or `propose n1: promote n2";
+
+/// Held while a proposal is undone. Those that heal together would otherwise repeat each command.
+static RESTORING: Mutex<()> = Mutex::new(());
 
 /// A membership command that is sent once.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,8 +84,10 @@ impl Injection<'_> {
             Err(error) => FaultEffect::Indeterminate(error.to_string()),
         };
         self.await_healing();
+        let start = Instant::now();
+        let _turn = lock(&RESTORING);
         // A command of several parts may have been refused after the first.
-        let restored = self.restore_members(admin, &|_| true);
+        let restored = self.restore_members_from(start, admin, &|_| true);
         self.extend_window();
         restored.map_err(Abort::unhealed)?;
         Ok((effect, true))
