@@ -8,6 +8,7 @@ use crate::{
         Engine,
         outcome::{Break, Flow},
     },
+    fault::FaultKind,
     node::Node,
     text::spaced,
 };
@@ -161,15 +162,21 @@ impl Engine<'_> {
         self.election_time() * 3 / 2
     }
 
-    /// Pauses those of `nodes` that respond, and returns the id of that fault.
+    /// Pauses those of `nodes` that are running, and returns the id of that fault. They need not
+    /// respond: a restarted node may campaign long before it serves its status.
     pub(super) fn pause_nodes(&mut self, nodes: &[Node]) -> Flow<Option<u32>> {
-        let observed = self.observe_with_status();
-        let responds = |node: &&Node| {
-            observed
-                .of(**node)
-                .is_some_and(|state| state.runs && state.answers)
+        let pauses = self.open_ids(|open| open.fault.class() == FaultKind::Pause);
+        let pauses = pauses.into_iter().map(|id| self.cluster.fault(id));
+        let paused = Vec::from_iter(
+            pauses
+                .filter(|pause| !pause.has_finished())
+                .flat_map(|pause| pause.nodes),
+        );
+        let observed = self.observe_without_status();
+        let is_running = |node: &&Node| {
+            observed.of(**node).is_some_and(|state| state.runs) && !paused.contains(node)
         };
-        let nodes = spaced(nodes.iter().filter(responds));
+        let nodes = spaced(nodes.iter().filter(is_running));
         if nodes.is_empty() {
             return Ok(None);
         }
