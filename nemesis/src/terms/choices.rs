@@ -110,6 +110,11 @@ impl Dice {
     ) -> Term {
         use Depth::{Acknowledgments, All, Entries, VoteRequests, Votes};
         let mut voters = self.majority_after(belief, previous);
+        // A leader that is ahead of all others would vote for none of them.
+        let leader = Members::from_iter(belief.leader);
+        if belief.electable(&voters) == leader {
+            voters = self.some_of(&(&belief.all - &leader), voters.len());
+        }
         let candidate = self.candidate(belief, &voters);
         voters.remove(&candidate);
         if is_last {

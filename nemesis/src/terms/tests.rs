@@ -79,6 +79,18 @@ fn lost_election_is_followed_by_another_and_the_round_still_serves() {
 }
 
 #[test]
+fn lost_election_is_not_simply_repeated() {
+    for seed in 0..200 {
+        let lines = round(seed, 3, &Move::ALL, 1);
+        let lost = lines
+            .iter()
+            .position(|line| line.starts_with("elect"))
+            .unwrap();
+        assert_ne!(lines[lost], lines[lost + 1]);
+    }
+}
+
+#[test]
 fn round_that_is_cut_short_still_ends_healed() {
     let moves = Vec::new();
     let mut source = TermSource::new(&TermSettings { seed: 1, moves }, 3, 1);
