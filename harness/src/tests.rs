@@ -11,7 +11,7 @@ use crate::target::Targets;
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultEffect, FaultReport};
+use ordeal_nemesis::internal::{ActionSpec, Confirmation, FaultEffect, FaultReport};
 use ordeal_nemesis::internal::{FaultSpec, ScheduledFault};
 use ordeal_nemesis::proof::Dropped;
 use serde::de::DeserializeOwned;
@@ -45,7 +45,7 @@ pub(crate) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
     let fault: FaultSpec = fault.parse().unwrap();
     let nodes = fault.targets().map(|it| it.resolve(5, Some(Node(1)), 0));
     let grudge = match &fault.action {
-        FaultAction::Partition(shape) => shape.grudge(5, &[Node(1)]),
+        ActionSpec::Partition(shape) => shape.grudge(5, &[Node(1)]),
         _ => None,
     };
     let edges = grudge.iter().flat_map(ordeal_nemesis::Grudge::edges);

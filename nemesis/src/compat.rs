@@ -2,7 +2,7 @@
 //!
 //! | released | current |
 //! |---|---|
-//! | `Fault`, `FaultClass` | `FaultSpec` with its `FaultAction`, `FaultKind` |
+//! | `Fault`, `FaultAction`, `FaultClass` | `FaultSpec`, `ActionSpec`, `FaultKind` |
 //! | `PlannedFault`, `Schedule` | `ScheduledFault`, `FaultPlan` |
 //! | `scenario::Step`, `Script`, `Interpreter` | `step::Step`, `StepList`, `Engine` |
 //! | `Effect`, `Proof` | `FaultEffect`, `Confirmation` |
@@ -13,6 +13,7 @@
 //! signature, such as `PlanSpec::without` or a target's `unsupported_faults`.
 #![allow(deprecated, reason = "this module defines the deprecated items")]
 
+mod action;
 mod additions;
 mod aliases;
 mod fault;
@@ -26,7 +27,7 @@ mod schedule;
 use std::collections::BTreeSet;
 
 pub use self::{
-    additions::*, aliases::*, fault::*, functions::*, injector::*, planner::*, proof::*,
+    action::*, additions::*, aliases::*, fault::*, functions::*, injector::*, planner::*, proof::*,
     schedule::*,
 };
 use crate::{fault::DiskFaultKind, node::Node};

@@ -63,7 +63,9 @@ pub(crate) use self::{
     spec::{FaultSpec, ScheduledFault, Selector},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{Addressee, Ailment, Asked, Fault, FaultClass, PlannedFault, Whom};
+pub use crate::compat::{
+    Addressee, Ailment, Asked, Fault, FaultAction, FaultClass, PlannedFault, Whom,
+};
 pub use crate::shaping::{self, PacketEffect, Shaping};
 use crate::{node::Node, probe::Probe, text::named_enum};
 
@@ -74,7 +76,7 @@ use crate::{node::Node, probe::Probe, text::named_enum};
 /// ```text
 /// Pause "pause" "Processes are paused." {                  // FaultKind::Pause
 ///     probe: Some(process::pause::PROBE);
-///     Pause(Targets) "Sends SIGSTOP." "pause" => pause;    // FaultAction::Pause, Injection::pause
+///     Pause(Targets) "Sends SIGSTOP." "pause" => pause;    // ActionSpec::Pause, Injection::pause
 /// }
 /// ```
 macro_rules! faults {
@@ -85,8 +87,9 @@ macro_rules! faults {
         }
     )*) => {
         /// What a fault does, without its scope and its trigger.
+        #[doc(hidden)]
         #[derive(Debug, Clone, PartialEq, Eq)]
-        pub enum FaultAction {
+        pub enum ActionSpec {
             $($(#[doc = $effect] $variant($parameters),)+)*
         }
 
@@ -112,12 +115,12 @@ macro_rules! faults {
             /// Injects the planned fault on `nodes`, keeps it for its duration, and heals it.
             pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
                 match &self.planned.fault.action {
-                    $($(FaultAction::$variant(fault) => self.$inject(nodes, fault),)+)*
+                    $($(ActionSpec::$variant(fault) => self.$inject(nodes, fault),)+)*
                 }
             }
         }
 
-        impl FaultAction {
+        impl ActionSpec {
             /// All keywords that can start a fault's notation.
             pub(crate) const WORDS: &[&str] = &[$($($($word,)+)+)*];
 
@@ -135,7 +138,7 @@ macro_rules! faults {
                 match self { $($(Self::$variant(_) => [$($word),+][0],)+)* }
             }
 
-            fn parse(keyword: &str, rest: &str) -> Result<Self, NotationError> {
+            pub(crate) fn parse(keyword: &str, rest: &str) -> Result<Self, NotationError> {
                 match keyword {
                     $($($($word)|+ => {
                         FaultParameters::read(keyword, rest).map(Self::$variant)
@@ -250,7 +253,7 @@ impl FaultKind {
     }
 }
 
-impl fmt::Display for FaultAction {
+impl fmt::Display for ActionSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.parameters().write(self.keyword(), f)
     }
@@ -264,7 +267,7 @@ pub struct FaultTextError {
     problem: NotationError,
 }
 
-impl FromStr for FaultAction {
+impl FromStr for ActionSpec {
     type Err = FaultTextError;
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
@@ -295,7 +298,7 @@ mod tests {
     fn slow_fsync_accepts_seconds() {
         let parse = |delay| {
             format!("disk n1: slow-fsync {delay}")
-                .parse::<FaultAction>()
+                .parse::<ActionSpec>()
                 .unwrap()
         };
         assert_eq!(parse("2s"), parse("2000ms"));

@@ -23,7 +23,7 @@ pub use crate::{
         Traffic, estimate, pack, play, possible_faults, seeds_of_cycle, unsurvivable,
     },
     fault::{
-        FaultAction, FaultKind,
+        ActionSpec, FaultKind,
         admin::injection::NOTHING_TO_SNAPSHOT,
         admin::proposal::Proposal,
         chase::Chase,

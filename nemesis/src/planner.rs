@@ -64,7 +64,7 @@ use self::{
 };
 use crate::{
     fault::{
-        FaultAction, FaultKind, FaultSpec, ScheduledFault,
+        ActionSpec, FaultKind, FaultSpec, ScheduledFault,
         generator::{ClusterView, Draw, DurationRule, Generator, Strength},
     },
     node::Node,
@@ -315,10 +315,10 @@ impl<'a> ScheduleBuilder<'a> {
             _ => random_ms.min(end_ms - at_ms),
         };
         let heal_ms = at_ms.saturating_add(for_ms);
-        if matches!(fault.action, FaultAction::Member(_)) {
+        if matches!(fault.action, ActionSpec::Member(_)) {
             self.members_until_ms = heal_ms.saturating_add(MEMBERSHIP_REST_MS);
         }
-        if matches!(fault.action, FaultAction::Clock(_)) {
+        if matches!(fault.action, ActionSpec::Clock(_)) {
             // Healing takes a moment, and no other fault may change the clock until it is done.
             self.clocks_until_ms = heal_ms.saturating_add(REST_MS);
         }
@@ -326,7 +326,7 @@ impl<'a> ScheduleBuilder<'a> {
         if !atlas::is_damage_safe(&fault) {
             self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
         }
-        if matches!(fault.action, FaultAction::Damage(_)) {
+        if matches!(fault.action, ActionSpec::Damage(_)) {
             self.damaged_until_ms = caught_up_ms;
         }
         let unavailable = missing(&fault, self.spec.nodes);

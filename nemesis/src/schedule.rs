@@ -19,7 +19,7 @@ pub(crate) use self::fault_plan::FaultPlan;
 pub use crate::compat::{PlannedFault, Schedule};
 use crate::{
     fault::{
-        CommandTarget, DiskFaultKind, FaultAction, FaultSpec, PacketEffect, ScheduledFault, Shaping,
+        ActionSpec, CommandTarget, DiskFaultKind, FaultSpec, PacketEffect, ScheduledFault, Shaping,
     },
     node::Node,
     topology::Topology,
@@ -126,7 +126,7 @@ impl FaultPlan {
     /// Returns the packet effects in the schedule.
     pub fn effects(&self) -> BTreeSet<PacketEffect> {
         let shapings = self.actions().filter_map(|fault| match fault {
-            FaultAction::Packets(packets) => Some(&packets.shaping),
+            ActionSpec::Packets(packets) => Some(&packets.shaping),
             _ => None,
         });
         shapings.flat_map(Shaping::effects).collect()
@@ -136,14 +136,14 @@ impl FaultPlan {
     /// members.
     pub fn spares(&self, count: u16) -> u16 {
         let highest = self.actions().filter_map(|fault| match fault {
-            FaultAction::Member(fault) => fault.joining().last().copied(),
+            ActionSpec::Member(fault) => fault.joining().last().copied(),
             _ => None,
         });
         let highest = highest.map(|node| node.0).max();
         highest.unwrap_or(count).saturating_sub(count)
     }
 
-    fn actions(&self) -> impl Iterator<Item = &FaultAction> {
+    fn actions(&self) -> impl Iterator<Item = &ActionSpec> {
         self.faults.iter().map(|planned| &planned.fault.action)
     }
 
@@ -210,11 +210,11 @@ fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<
     let other = &other.fault;
     let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
     Some(match (&one.action, &other.action) {
-        (FaultAction::Member(_), FaultAction::Member(_) | FaultAction::Propose(_))
-        | (FaultAction::Propose(_), FaultAction::Member(_)) => {
+        (ActionSpec::Member(_), ActionSpec::Member(_) | ActionSpec::Propose(_))
+        | (ActionSpec::Propose(_), ActionSpec::Member(_)) => {
             ScheduleError::SameMembers { first, second }
         }
-        (FaultAction::Clock(_), FaultAction::Clock(_)) => ScheduleError::SameClock {
+        (ActionSpec::Clock(_), ActionSpec::Clock(_)) => ScheduleError::SameClock {
             first,
             second,
             node: shared()?,
@@ -232,7 +232,7 @@ fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<
 /// them from the cluster.
 pub(crate) fn missing(fault: &FaultSpec, count: u16) -> BTreeSet<Node> {
     let is_missing = match &fault.action {
-        FaultAction::Member(member) => member.asked == CommandTarget::Leader,
+        ActionSpec::Member(member) => member.asked == CommandTarget::Leader,
         _ => fault.hits_processes(),
     };
     if is_missing {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     clock::VdsoClocks,
     disk::SeccompDisks,
-    fault::{DiskFaultKind, FaultAction, FaultKind, FaultSpec},
+    fault::{ActionSpec, DiskFaultKind, FaultKind, FaultSpec},
     mark::Mark,
     network::{NetworkError, Relay},
 };
@@ -35,9 +35,9 @@ pub fn create_relay(
 /// Returns the reason why `fault` needs namespaces, if it does.
 pub fn needs_namespaces(fault: &FaultSpec) -> Option<String> {
     let shaping = match &fault.action {
-        FaultAction::Gate(_) => return Some("a gate needs namespaces".to_owned()),
-        FaultAction::Packets(packets) => Some(&packets.shaping),
-        FaultAction::Chase(chase) => chase.shaping.as_ref(),
+        ActionSpec::Gate(_) => return Some("a gate needs namespaces".to_owned()),
+        ActionSpec::Packets(packets) => Some(&packets.shaping),
+        ActionSpec::Chase(chase) => chase.shaping.as_ref(),
         _ => None,
     };
     let mut effects = shaping.iter().flat_map(|shaping| shaping.effects());

@@ -6,7 +6,7 @@
 use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::{EpisodeRecord, FaultAction, FaultReport, FaultSpec, Outage};
+use ordeal_nemesis::internal::{ActionSpec, EpisodeRecord, FaultReport, FaultSpec, Outage};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::process::internal::Ending;
 use std::time::Duration;
@@ -61,12 +61,12 @@ impl Symptom<'_> {
 pub(crate) fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
     match &fault.action {
         _ if !fault.may_stop_nodes() => false,
-        FaultAction::Custom(_) => true,
+        ActionSpec::Custom(_) => true,
         // Programs report a failed allocation in any words, and some do not check for one.
-        FaultAction::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
+        ActionSpec::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
             exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
         }
-        FaultAction::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
+        ActionSpec::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
         _ => exit.is_self_terminated(),
     }
 }

@@ -8,7 +8,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
-use ordeal_nemesis::internal::{FaultAction, FaultReport};
+use ordeal_nemesis::internal::{ActionSpec, FaultReport};
 use ordeal_nemesis::{DiskFaultKind, Node};
 use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::pairing::{Operation, Pairing};
@@ -172,7 +172,7 @@ fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingW
 /// between the starts of the two faults.
 fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>)> {
     let is_fsync_error = |record: &FaultReport| match &record.planned.fault.action {
-        FaultAction::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
+        ActionSpec::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
         _ => false,
     };
     let started = || {
@@ -185,7 +185,7 @@ fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
             let power_losses = started().filter(|(at, record)| {
-                matches!(record.planned.fault.action, FaultAction::PowerLoss(_))
+                matches!(record.planned.fault.action, ActionSpec::PowerLoss(_))
                     && *at > from
                     && record.nodes.contains(&node)
             });

@@ -3,7 +3,7 @@
 use crate::evidence::RunRecord;
 use crate::output::node_names::NodeNames;
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultEffect, FaultReport, FaultSpec};
+use ordeal_nemesis::internal::{ActionSpec, Confirmation, FaultEffect, FaultReport, FaultSpec};
 use ordeal_nemesis::proof::Lost;
 use ordeal_nemesis::{Edge, Endpoint, Node, Packets, Scope, Shape, Targets};
 use std::collections::BTreeSet;
@@ -184,8 +184,8 @@ fn affected_nodes(record: &FaultReport) -> Vec<Node> {
     };
     let shape = match &record.planned.fault.action {
         _ if record.planned.fault.selector.is_some() => return record.nodes.clone(),
-        FaultAction::Partition(shape) => shape,
-        FaultAction::Packets(packets) => return packet_targets(record, packets),
+        ActionSpec::Partition(shape) => shape,
+        ActionSpec::Packets(packets) => return packet_targets(record, packets),
         _ => return record.nodes.clone(),
     };
     match shape {

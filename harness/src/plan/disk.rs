@@ -3,7 +3,7 @@
 use super::{Draft, Plan, PlanError};
 use crate::config::span::Span;
 use ordeal_nemesis::disk::{DEFAULT_CAPACITY, DiskBackendPreference, FileSystem, LoopDisks};
-use ordeal_nemesis::internal::{FaultAction, FaultSpec};
+use ordeal_nemesis::internal::{ActionSpec, FaultSpec};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -49,8 +49,8 @@ impl DiskSetting {
         matches!(self, DiskSetting::Real(_))
             && match &fault.action {
                 _ if fault.watches_disk() => true,
-                FaultAction::Disk(fault) => !LoopDisks::supports(fault.ailment),
-                FaultAction::Damage(_) => true,
+                ActionSpec::Disk(fault) => !LoopDisks::supports(fault.ailment),
+                ActionSpec::Damage(_) => true,
                 _ => false,
             }
     }

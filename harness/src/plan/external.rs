@@ -5,7 +5,7 @@ use super::{DiskSetting, Plan, PlanError, SandboxSetting};
 use crate::config::span::Span;
 use crate::target::system::{Description, External};
 use crate::time::clock::millis;
-use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultKind, FaultSpec, Trigger};
+use ordeal_nemesis::internal::{ActionSpec, ClusterModel, FaultKind, FaultSpec, Trigger};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, Node};
@@ -111,10 +111,10 @@ impl Plan {
             (_, Some(Trigger::Event(wanted, _))) if wanted.is_logged() => {
                 "ordeal does not read the logs of an external cluster"
             }
-            (FaultAction::Chase(chase), _) if chase.shaping.is_some() => {
+            (ActionSpec::Chase(chase), _) if chase.shaping.is_some() => {
                 "an external cluster has no packet faults"
             }
-            (FaultAction::Partition(shape), _) => {
+            (ActionSpec::Partition(shape), _) => {
                 let example_leaders = [Node(1)];
                 let grudge = shape.grudge(self.cluster.nodes, &example_leaders)?;
                 let mut ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);

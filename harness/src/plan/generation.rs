@@ -216,7 +216,7 @@ mod tests {
     use super::*;
     use crate::target::Targets;
     use ordeal_nemesis::backend::AdminCommandKind;
-    use ordeal_nemesis::internal::{FaultAction, FaultKind};
+    use ordeal_nemesis::internal::{ActionSpec, FaultKind};
 
     fn plan(target: &str, seed: u64, nemesis: &str) -> Plan {
         let target = target.replace("./", concat!(env!("CARGO_MANIFEST_DIR"), "/"));
@@ -231,7 +231,7 @@ mod tests {
         let faults = plan.possible_faults();
         let actions = faults.faults.iter().map(|planned| &planned.fault.action);
         let shapes = actions.filter_map(|action| match action {
-            FaultAction::Partition(shape) => Some(shape.name().to_owned()),
+            ActionSpec::Partition(shape) => Some(shape.name().to_owned()),
             _ => None,
         });
         let classes = plan.classes().into_keys().map(|class| class.to_string());

@@ -7,7 +7,7 @@ use crate::finding::facts::NodeEventKind;
 use crate::finding::known::KnownEntry;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;
-use ordeal_nemesis::internal::FaultAction;
+use ordeal_nemesis::internal::ActionSpec;
 use ordeal_nemesis::{Damage, DiskFaultKind, Node};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
@@ -77,8 +77,8 @@ fn is_auditable(plan: &Plan) -> bool {
     schedule
         .faults
         .retain(|planned| match &planned.fault.action {
-            FaultAction::Disk(fault) => fault.ailment != DiskFaultKind::FsyncError,
-            FaultAction::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
+            ActionSpec::Disk(fault) => fault.ailment != DiskFaultKind::FsyncError,
+            ActionSpec::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
             _ => true,
         });
     schedule.max_destroyed(plan.cluster.nodes) == 0

@@ -117,8 +117,8 @@ mod tests {
     /// Classifies a report of `ahead_ms`, requested `after_ms` after the skew was applied and with
     /// a round-trip time of 2 ms.
     fn verdict_for(skew: &str, after_ms: u64, ahead_ms: i64) -> TimeVerdict {
-        let fault: crate::fault::FaultAction = format!("clock n1: {skew}").parse().unwrap();
-        let crate::fault::FaultAction::Clock(fault) = fault else {
+        let fault: crate::fault::ActionSpec = format!("clock n1: {skew}").parse().unwrap();
+        let crate::fault::ActionSpec::Clock(fault) = fault else {
             panic!("{fault}")
         };
         let asked_ns = SET_NS.1 + after_ms * 1_000_000;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     fault::{
-        AdminFault, ClockFault, CrashLoop, DamageFault, DiskFault, FaultAction, FaultKind,
+        ActionSpec, AdminFault, ClockFault, CrashLoop, DamageFault, DiskFault, FaultKind,
         FaultSpec, FaultTextError, MemberFault, MemoryLimit, Packets, PowerLoss, Shape, SlowCpu,
         StartKill, Targets, notation::NotationError, parameters::FaultParameters, parse_notation,
     },
@@ -41,7 +41,7 @@ macro_rules! released_faults {
 
         impl From<Fault> for FaultSpec {
             fn from(fault: Fault) -> Self {
-                match fault { $(Fault::$variant(it) => FaultAction::$variant(it).into(),)* }
+                match fault { $(Fault::$variant(it) => ActionSpec::$variant(it).into(),)* }
             }
         }
 
@@ -49,7 +49,7 @@ macro_rules! released_faults {
             /// Returns the action as a released fault, if it is one.
             pub(super) fn released(self) -> Option<Fault> {
                 match self.action {
-                    $(FaultAction::$variant(it) => Some(Fault::$variant(it)),)*
+                    $(ActionSpec::$variant(it) => Some(Fault::$variant(it)),)*
                     _ => None,
                 }
             }

@@ -11,7 +11,7 @@ use crate::{
     backend::{FaultBackends, Observer},
     deadline::RealTime,
     fault::{
-        ClusterModel, FaultAction, FaultSpec,
+        ActionSpec, ClusterModel, FaultSpec,
         injection::{FaultDriver, FaultPhase, FaultReport, FaultUpdate, Timeouts},
     },
     injector::Pacing,
@@ -172,12 +172,12 @@ const TIGHT_HEADROOM_MB: u32 = 1;
 fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
     match &fault.action {
         _ if !fault.may_stop_nodes() => false,
-        FaultAction::Custom(_) => true,
+        ActionSpec::Custom(_) => true,
         // Programs report a failed allocation in any words, and some do not check for one.
-        FaultAction::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
+        ActionSpec::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
             exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
         }
-        FaultAction::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
+        ActionSpec::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
         _ => exit.is_self_terminated(),
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::policy::Limits;
 use crate::{
-    fault::{AdminFault, CommandTarget, FaultAction, FaultKind, FaultSpec, PacketEffect},
+    fault::{ActionSpec, AdminFault, CommandTarget, FaultKind, FaultSpec, PacketEffect},
     node::{Edge, Endpoint, Node},
     topology::Topology,
 };
@@ -34,7 +34,7 @@ impl FaultSpec {
     #[doc(hidden)]
     pub fn only_delays(&self) -> bool {
         match &self.action {
-            FaultAction::Packets(packets) => packets.shaping.effects().eq([PacketEffect::Delay]),
+            ActionSpec::Packets(packets) => packets.shaping.effects().eq([PacketEffect::Delay]),
             _ => matches!(
                 self.disk_fault_kind(),
                 Some(crate::DiskFaultKind::SlowFsync(_))
@@ -46,7 +46,7 @@ impl FaultSpec {
 /// Returns an upper bound for the delay of a packet under `faults`. Delays on one link add up.
 pub(super) fn total_delay<'a>(faults: impl IntoIterator<Item = &'a FaultSpec>) -> Duration {
     let delay = |fault: &FaultSpec| match &fault.action {
-        FaultAction::Packets(packets) => packets
+        ActionSpec::Packets(packets) => packets
             .shaping
             .delay()
             .map(|(shortest, jitter)| shortest + jitter),
@@ -59,9 +59,9 @@ pub(super) fn total_delay<'a>(faults: impl IntoIterator<Item = &'a FaultSpec>) -
 /// `delay_max`.
 pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
     match &fault.action {
-        FaultAction::Packets(_) => fault.only_delays() && total_delay([fault]) <= delay_max,
-        FaultAction::Admin(AdminFault::Transfer { asked, .. }) => *asked == CommandTarget::Leader,
-        FaultAction::Admin(_) => true,
+        ActionSpec::Packets(_) => fault.only_delays() && total_delay([fault]) <= delay_max,
+        ActionSpec::Admin(AdminFault::Transfer { asked, .. }) => *asked == CommandTarget::Leader,
+        ActionSpec::Admin(_) => true,
         _ => false,
     }
 }
@@ -92,12 +92,12 @@ pub(super) fn must_serve(
     } in &harmful
     {
         match (&fault.action, fault.class()) {
-            (FaultAction::Chase(_), _) => return false,
+            (ActionSpec::Chase(_), _) => return false,
             (_, Partition) => cut.extend(edges),
             (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
             // The quorums are those of the original members, so they say nothing about a changed
             // cluster with further faults.
-            (FaultAction::Member(change), _)
+            (ActionSpec::Member(change), _)
                 if harmful.len() == 1 && change.asked == CommandTarget::Leader =>
             {
                 let named = fault.named();
@@ -173,7 +173,7 @@ mod tests {
         let faults = Vec::from_iter(faults.iter().map(|text| text.parse::<FaultSpec>().unwrap()));
         let active = faults.iter().map(|fault| {
             let grudge = match &fault.action {
-                FaultAction::Partition(shape) => shape.grudge(5, &[]).unwrap(),
+                ActionSpec::Partition(shape) => shape.grudge(5, &[]).unwrap(),
                 _ => crate::Grudge::default(),
             };
             let nodes = Vec::from_iter(fault.possible_targets(5));

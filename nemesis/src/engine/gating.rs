@@ -8,7 +8,7 @@ use super::{
     outcome::{Break, Flow, Outcome},
 };
 use crate::{
-    fault::{FaultAction, FaultSpec},
+    fault::{ActionSpec, FaultSpec},
     network::gates::Gates,
     node::Edge,
     step::{Template, gate_of},
@@ -120,7 +120,7 @@ impl Engine<'_> {
 
     /// Returns the edges of `links` that are closed. The step is missed if there is none.
     fn closed_edges(&mut self, links: &Template) -> Flow<BTreeSet<Edge>> {
-        let FaultAction::Gate(gate) = self.resolve_fault(&gate_of(links))?.action else {
+        let ActionSpec::Gate(gate) = self.resolve_fault(&gate_of(links))?.action else {
             unreachable!("the notation begins with `gate`");
         };
         // The links now list their nodes, so they need neither a leader nor a seed.

@@ -9,7 +9,7 @@ use super::{
     policy::Tempo,
 };
 use crate::{
-    fault::{CommandTarget, FaultAction},
+    fault::{ActionSpec, CommandTarget},
     step::{EARLIER, Heal},
     text::joined,
 };
@@ -111,7 +111,7 @@ impl Engine<'_> {
     fn restore_members(&mut self, ids: &[u32]) -> Flow {
         let mut has_change = false;
         for open in self.open.iter_mut().filter(|open| ids.contains(&open.id)) {
-            if let FaultAction::Member(change) = &mut open.fault.action {
+            if let ActionSpec::Member(change) = &mut open.fault.action {
                 // Healing reconnects an isolated leader immediately.
                 change.asked = CommandTarget::Leader;
                 has_change = true;

@@ -6,7 +6,7 @@ use rand::{rngs::ChaCha8Rng, seq::SliceRandom};
 
 use crate::{
     fault::{
-        ClusterModel, FaultAction, FaultKind, FaultSpec, Shape,
+        ActionSpec, ClusterModel, FaultKind, FaultSpec, Shape,
         generator::{ClusterView, Draw, Strength},
     },
     node::Node,
@@ -19,10 +19,10 @@ pub(super) type Variety = (FaultKind, Option<mem::Discriminant<Shape>>);
 
 pub(super) fn variety(fault: &FaultSpec) -> Variety {
     let shape = match &fault.action {
-        FaultAction::Partition(Shape::IsolateLeader | Shape::IsolateLeaders) => {
+        ActionSpec::Partition(Shape::IsolateLeader | Shape::IsolateLeaders) => {
             Some(mem::discriminant(&Shape::Isolate(Node(1))))
         }
-        FaultAction::Partition(shape) => Some(mem::discriminant(shape)),
+        ActionSpec::Partition(shape) => Some(mem::discriminant(shape)),
         _ => None,
     };
     (fault.class(), shape)

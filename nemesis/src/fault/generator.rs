@@ -9,7 +9,7 @@ pub(crate) use self::{
     strength::{Strength, StrengthStream},
 };
 use crate::{
-    fault::{FaultAction, FaultKind},
+    fault::{ActionSpec, FaultKind},
     node::{NODES_MAX, Node},
 };
 
@@ -27,7 +27,7 @@ pub(crate) struct Generator {
     /// replication nor leadership.
     pub(crate) is_damage_safe: bool,
     /// The function that generates a fault with random parameters.
-    pub(crate) draw: fn(&mut Draw<'_>) -> FaultAction,
+    pub(crate) draw: fn(&mut Draw<'_>) -> ActionSpec,
 }
 
 /// The nodes whose processes a fault may kill or stop. The fault is scheduled only when such nodes
@@ -66,7 +66,7 @@ impl Generator {
     pub(crate) const fn new(
         class: FaultKind,
         blast_radius: BlastRadius,
-        draw: fn(&mut Draw<'_>) -> FaultAction,
+        draw: fn(&mut Draw<'_>) -> ActionSpec,
     ) -> Self {
         Self {
             class,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{FaultAction, FaultSpec, Targets, target::is_selector};
+use super::{ActionSpec, FaultSpec, Targets, target::is_selector};
 use crate::{
     backend::AdminCommandKind,
     node::Node,
@@ -44,7 +44,7 @@ pub fn is_reserved(word: &str) -> bool {
         "of in on at after before any that ahead clients leaders follower rest partition";
     is_selector(word)
         || OTHERS.split(' ').any(|other| other == word)
-        || FaultAction::WORDS.contains(&word)
+        || ActionSpec::WORDS.contains(&word)
         || word.parse::<Node>().is_ok()
 }
 
@@ -179,17 +179,17 @@ impl ClusterModel {
         let first = fault.named().pop_first();
         let named_role = first.map(|node| self.topology.role_of(node).name.as_str());
         match &mut fault.action {
-            FaultAction::Admin(_) | FaultAction::Member(_) | FaultAction::Propose(_) => {
+            ActionSpec::Admin(_) | ActionSpec::Member(_) | ActionSpec::Propose(_) => {
                 Ok(Some(self.topology.admin_group()))
             }
-            FaultAction::Custom(custom) => {
+            ActionSpec::Custom(custom) => {
                 let name = &custom.name;
                 let unknown = || format!("the target has no [faults.{name}]{}", self.names_hint());
                 let declaration = self.custom.get(name).ok_or_else(unknown)?;
                 custom.may_stop = declaration.may_stop;
                 Ok(Some(&declaration.role))
             }
-            FaultAction::Version(change) => {
+            ActionSpec::Version(change) => {
                 let wanted = fault.scope.as_deref().or(named_role);
                 let mut roles = self.upgrades.iter();
                 match roles.find(|(role, _)| wanted.is_none_or(|wanted| wanted == *role)) {

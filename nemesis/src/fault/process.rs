@@ -31,7 +31,7 @@ pub use self::{
 };
 use crate::{
     fault::generator::{BlastRadius, Draw, Generator},
-    fault::{FaultAction, FaultKind, FaultParameters, NotationError, Targets, target::targets},
+    fault::{ActionSpec, FaultKind, FaultParameters, NotationError, Targets, target::targets},
     text::{duration_in, unsigned},
 };
 
@@ -113,12 +113,12 @@ fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
 }
 
 /// Builds a generator whose faults pick among the nodes that no other process fault affects.
-const fn on_available_nodes(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn on_available_nodes(class: FaultKind, draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(class, BlastRadius::Some, draw)
 }
 
 /// Builds a generator whose faults may hit any node, and so overlap no other process fault.
-const fn on_any_node(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn on_any_node(class: FaultKind, draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(class, BlastRadius::AnyNode, draw)
 }
 

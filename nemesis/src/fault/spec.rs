@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Damage, DiskFaultKind, FaultAction, FaultKind, FaultTextError, InvalidFault, Targets,
+    ActionSpec, Damage, DiskFaultKind, FaultKind, FaultTextError, InvalidFault, Targets,
     notation::NotationError,
 };
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
 #[serde(into = "String", try_from = "String")]
 pub struct FaultSpec {
     /// The fault.
-    pub action: FaultAction,
+    pub action: ActionSpec,
     /// The role or group to which words such as `leader` and `all` refer, or `None` for the whole
     /// cluster.
     pub scope: Option<String>,
@@ -73,7 +73,7 @@ impl FaultSpec {
 
     /// Returns true for a membership command that is sent once. Those can overlap each other.
     pub(crate) fn is_proposal(&self) -> bool {
-        matches!(self.action, FaultAction::Propose(_))
+        matches!(self.action, ActionSpec::Propose(_))
     }
 
     /// Returns true for a kill or a power loss.
@@ -90,7 +90,7 @@ impl FaultSpec {
 
     /// Returns true if the fault may end much later than planned, because it waits for events.
     pub(crate) fn may_overrun(&self) -> bool {
-        self.trigger.is_some() || matches!(self.action, FaultAction::Chase(_))
+        self.trigger.is_some() || matches!(self.action, ActionSpec::Chase(_))
     }
 
     /// Returns true if the fault happens before the cluster first serves.
@@ -105,7 +105,7 @@ impl FaultSpec {
 
     /// Returns true if the fault looks at single packets, which iptables cannot do.
     pub fn needs_switch(&self) -> bool {
-        matches!(self.action, FaultAction::Hold(_) | FaultAction::Gate(_))
+        matches!(self.action, ActionSpec::Hold(_) | ActionSpec::Gate(_))
             || matches!(self.trigger, Some(Trigger::Send(_)))
     }
 
@@ -113,12 +113,10 @@ impl FaultSpec {
     fn conflict(&self) -> Option<&'static str> {
         use DiskFaultKind::{FsyncError, Full, WriteError};
         let is_disk_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
-        let is_pause_or_partition = matches!(
-            self.action,
-            FaultAction::Pause(_) | FaultAction::Partition(_)
-        );
+        let is_pause_or_partition =
+            matches!(self.action, ActionSpec::Pause(_) | ActionSpec::Partition(_));
         let is_outage = self.is_crash() || is_pause_or_partition;
-        let is_in_file = matches!(&self.action, FaultAction::Damage(fault)
+        let is_in_file = matches!(&self.action, ActionSpec::Damage(fault)
             if matches!(fault.damage, Damage::BitFlip(_) | Damage::Truncate));
         Some(match (&self.trigger, self.selector) {
             _ if self.aim.is_some() && !is_in_file => {
@@ -146,12 +144,12 @@ impl FaultSpec {
 
     /// Returns true if the fault only adds the normal latency of a real cluster, at most 10 ms.
     pub fn is_background_latency(&self) -> bool {
-        matches!(&self.action, FaultAction::Packets(packets) if packets.is_background_latency())
+        matches!(&self.action, ActionSpec::Packets(packets) if packets.is_background_latency())
     }
 
     pub(crate) fn disk_fault_kind(&self) -> Option<DiskFaultKind> {
         match &self.action {
-            FaultAction::Disk(fault) => Some(fault.ailment),
+            ActionSpec::Disk(fault) => Some(fault.ailment),
             _ => None,
         }
     }
@@ -189,8 +187,8 @@ impl FaultSpec {
     }
 }
 
-impl From<FaultAction> for FaultSpec {
-    fn from(action: FaultAction) -> Self {
+impl From<ActionSpec> for FaultSpec {
+    fn from(action: ActionSpec) -> Self {
         Self {
             action,
             scope: None,

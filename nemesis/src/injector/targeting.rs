@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     fault::{
-        AdminFault, FaultAction, Scope, Selector, Shape, Targets,
+        ActionSpec, AdminFault, Scope, Selector, Shape, Targets,
         injection::{Abort, FaultReport, FaultResult, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
@@ -179,18 +179,18 @@ impl<'a> Injection<'a> {
         let planned = self.planned;
         match &planned.fault.action {
             // Damage must wait until all nodes are up and can catch up. See the atlas module.
-            FaultAction::Damage(_) => match reservations.any_reserved(planned) {
+            ActionSpec::Damage(_) => match reservations.any_reserved(planned) {
                 Some(reserved) => Err(reserved),
                 None => reservations.reserve(nodes, planned).map(Some),
             },
             _ if planned.fault.hits_processes() => reservations.reserve(nodes, planned).map(Some),
             _ if reservations.has_triggered(nodes) => Ok(None),
             // A node that is down cannot receive a command.
-            FaultAction::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_))
-            | FaultAction::Version(_)
-            | FaultAction::Custom(_)
-            | FaultAction::Hold(_)
-            | FaultAction::Chase(_) => reservations.reserve(nodes, planned).map(|_| None),
+            ActionSpec::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_))
+            | ActionSpec::Version(_)
+            | ActionSpec::Custom(_)
+            | ActionSpec::Hold(_)
+            | ActionSpec::Chase(_) => reservations.reserve(nodes, planned).map(|_| None),
             _ => Ok(None),
         }
     }
@@ -200,12 +200,12 @@ impl<'a> Injection<'a> {
     pub(crate) fn find_role_holders(&self) -> Vec<Node> {
         let leaders = self.leaders.iter().copied();
         match &self.planned.fault.action {
-            FaultAction::Partition(Shape::IsolateLeader) => match self.planned.fault.selector {
+            ActionSpec::Partition(Shape::IsolateLeader) => match self.planned.fault.selector {
                 Some(Selector::Ahead) => self.most_advanced().into_iter().collect(),
                 _ => leaders.take(1).collect(),
             },
-            FaultAction::Partition(Shape::IsolateLeaders) => leaders.collect(),
-            FaultAction::Packets(packets) => match &packets.scope {
+            ActionSpec::Partition(Shape::IsolateLeaders) => leaders.collect(),
+            ActionSpec::Packets(packets) => match &packets.scope {
                 Scope::Around(Targets::Nodes(_) | Targets::All) | Scope::Between { .. } => {
                     Vec::new()
                 }

@@ -56,7 +56,7 @@ use super::spec::{PlanSpec, Stream};
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{destroyed, destroyed_most, expendable_most, max_destroyed, too_close};
 use crate::{
-    fault::{AdminFault, DiskFaultKind, FaultAction, FaultSpec, ScheduledFault, Shape, Targets},
+    fault::{ActionSpec, AdminFault, DiskFaultKind, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
     schedule::FaultPlan,
     topology::Topology,
@@ -82,10 +82,10 @@ pub(crate) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
 /// damage.
 pub(crate) fn is_damage_safe(fault: &FaultSpec) -> bool {
     match &fault.action {
-        FaultAction::Partition(Shape::ClientCut(_)) => true,
-        FaultAction::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
+        ActionSpec::Partition(Shape::ClientCut(_)) => true,
+        ActionSpec::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
         // A lying disk has no effect until the power is lost.
-        FaultAction::Disk(fault) => fault.ailment.is_silent_loss(),
+        ActionSpec::Disk(fault) => fault.ailment.is_silent_loss(),
         _ => fault.is_background_latency(),
     }
 }
@@ -101,19 +101,19 @@ impl FaultPlan {
         for planned in &self.faults {
             let nodes = planned.fault.possible_targets(count);
             match &planned.fault.action {
-                FaultAction::Damage(_) => destroyed.extend(nodes),
-                FaultAction::PowerLoss(_) => {
+                ActionSpec::Damage(_) => destroyed.extend(nodes),
+                ActionSpec::PowerLoss(_) => {
                     // Only earlier fsync errors count: data whose fsync fails later was never
                     // acknowledged.
                     destroyed.extend(nodes.intersection(&unwritten));
                     powered_off.extend(nodes);
                 }
-                FaultAction::Disk(fault) if fault.ailment.is_silent_loss() => lied_to.extend(nodes),
-                FaultAction::Disk(fault) if fault.ailment == DiskFaultKind::FsyncError => {
+                ActionSpec::Disk(fault) if fault.ailment.is_silent_loss() => lied_to.extend(nodes),
+                ActionSpec::Disk(fault) if fault.ailment == DiskFaultKind::FsyncError => {
                     unwritten.extend(nodes);
                 }
                 // A node that reads corrupt data during startup may truncate its log.
-                FaultAction::Disk(fault) if fault.ailment == DiskFaultKind::ReadFlip => {
+                ActionSpec::Disk(fault) if fault.ailment == DiskFaultKind::ReadFlip => {
                     destroyed.extend(nodes);
                 }
                 _ => {}
@@ -133,9 +133,9 @@ impl FaultPlan {
         };
         let lies: Vec<&ScheduledFault> = faults.iter().filter(is_lie).collect();
         let loses_data = |planned: &ScheduledFault| match &planned.fault.action {
-            FaultAction::Damage(_) => true,
-            FaultAction::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
-            FaultAction::PowerLoss(_) => {
+            ActionSpec::Damage(_) => true,
+            ActionSpec::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
+            ActionSpec::PowerLoss(_) => {
                 let powered_off = planned.fault.possible_targets(count);
                 lies.iter().any(|lie| {
                     lie.at_ms <= planned.heal_ms()
@@ -183,19 +183,19 @@ impl FaultPlan {
         let mut powered_off = 0;
         let faults = self.faults.iter().map(|planned| &planned.fault);
         let mut later_losses: VecDeque<&FaultSpec> = faults
-            .filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)))
+            .filter(|fault| matches!(fault.action, ActionSpec::PowerLoss(_)))
             .collect();
         for planned in &self.faults {
             let fault = &planned.fault;
-            if matches!(fault.action, FaultAction::PowerLoss(_)) {
+            if matches!(fault.action, ActionSpec::PowerLoss(_)) {
                 later_losses.pop_front();
             }
             match (&fault.action, fault.targets()) {
-                (FaultAction::Damage(_), Some(Targets::Nodes(_))) => {
+                (ActionSpec::Damage(_), Some(Targets::Nodes(_))) => {
                     named.faults.push(planned.clone());
                 }
-                (FaultAction::Damage(_), Some(targets)) => unnamed += targets.max_nodes(count),
-                (FaultAction::Disk(disk), Some(targets))
+                (ActionSpec::Damage(_), Some(targets)) => unnamed += targets.max_nodes(count),
+                (ActionSpec::Disk(disk), Some(targets))
                     if disk.ailment == DiskFaultKind::FsyncError =>
                 {
                     let max_failing = targets.max_nodes(count);

@@ -11,7 +11,7 @@
 
 use super::{atlas::CATCH_UP_MS, spec::FINAL_IDLE_MS};
 use crate::{
-    fault::{ClusterModel, FaultAction, FaultKind, FaultSpec, ScheduledFault, Shape, Targets},
+    fault::{ActionSpec, ClusterModel, FaultKind, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
     schedule::FaultPlan,
     topology::Topology,
@@ -145,20 +145,20 @@ pub fn within(fault: &FaultSpec, topology: &Topology, group: &str) -> Option<Fau
     let mut fault = fault.renamed(|node| nodes.clone().nth(usize::from(node.0) - 1))?;
     // Nodes that are chosen at run time, such as the leader, must be chosen within the group.
     let needs_scope = match &fault.action {
-        FaultAction::Partition(Shape::ClientCut(nodes)) => {
+        ActionSpec::Partition(Shape::ClientCut(nodes)) => {
             let serves_clients = nodes.iter().any(|node| node.0 <= topology.serving_count());
             if !serves_clients {
                 return None;
             }
             false
         }
-        FaultAction::Packets(_)
-        | FaultAction::Version(_)
-        | FaultAction::Custom(_)
-        | FaultAction::Hold(_)
-        | FaultAction::Chase(_) => fault.named().is_empty() && !fault.is_background_latency(),
-        FaultAction::Partition(_) => fault.needs_leader(),
-        FaultAction::Admin(_) | FaultAction::Member(_) => true,
+        ActionSpec::Packets(_)
+        | ActionSpec::Version(_)
+        | ActionSpec::Custom(_)
+        | ActionSpec::Hold(_)
+        | ActionSpec::Chase(_) => fault.named().is_empty() && !fault.is_background_latency(),
+        ActionSpec::Partition(_) => fault.needs_leader(),
+        ActionSpec::Admin(_) | ActionSpec::Member(_) => true,
         _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
     };
     fault.scope = needs_scope.then(|| group.to_owned());

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::timeline::Timeline;
 use crate::{
     engine::ACTION_TIMEOUT,
-    fault::{ClusterModel, DiskFaultKind, FaultAction, FaultSpec},
+    fault::{ActionSpec, ClusterModel, DiskFaultKind, FaultSpec},
     schedule::FaultPlan,
     step::{BoundNames, Heal, Step, StepDraft, StepError, StepTime, WaitLimit},
     topology::Topology,
@@ -191,13 +191,13 @@ impl StepList {
         };
         let power_losses_from = |index: usize| -> usize {
             let later = faults[index..].iter().map(|planned| &planned.fault);
-            let losses = later.filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)));
+            let losses = later.filter(|fault| matches!(fault.action, ActionSpec::PowerLoss(_)));
             losses.map(max_targets).sum()
         };
         let destroyed = faults.iter().enumerate().map(|(index, planned)| {
             let targeted = max_targets(&planned.fault);
             let disks = match (&planned.fault.action, planned.fault.disk_fault_kind()) {
-                (FaultAction::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => targeted,
+                (ActionSpec::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => targeted,
                 (_, Some(kind)) if kind.is_silent_loss() && power_losses_from(0) > 0 => targeted,
                 // The data of a failed fsync is lost only if a power loss follows.
                 (_, Some(DiskFaultKind::FsyncError)) => targeted.min(power_losses_from(index)),

@@ -8,7 +8,7 @@ use super::ScheduleError;
 use crate::{
     backend::{AdminCommand, AdminCommandKind},
     fault::{
-        AdminFault, CommandTarget, FaultAction, FaultClass, FaultKind, FaultSpec, InvalidFault,
+        ActionSpec, AdminFault, CommandTarget, FaultClass, FaultKind, FaultSpec, InvalidFault,
         ScheduledFault, Shape, Targets,
     },
     node::Node,
@@ -48,10 +48,10 @@ impl FaultPlan {
     /// crash point needs the simulated disk, as a power loss does.
     pub fn needs(&self) -> Self {
         let mut schedule = self.with_actions(|fault| match &fault.action {
-            FaultAction::Hold(_)
-            | FaultAction::Gate(_)
-            | FaultAction::Chase(_)
-            | FaultAction::Propose(_) => None,
+            ActionSpec::Hold(_)
+            | ActionSpec::Gate(_)
+            | ActionSpec::Chase(_)
+            | ActionSpec::Propose(_) => None,
             action => Some(action.clone()),
         });
         for planned in &self.faults {
@@ -59,7 +59,7 @@ impl FaultPlan {
             if planned.fault.watches_disk() {
                 texts.push("power-loss all".to_owned());
             }
-            if let FaultAction::Chase(chase) = &planned.fault.action {
+            if let ActionSpec::Chase(chase) = &planned.fault.action {
                 texts.push("isolate leader".to_owned());
                 if let Some(shaping) = &chase.shaping {
                     texts.push(format!("packets all: {shaping}"));
@@ -96,7 +96,7 @@ impl FaultPlan {
     }
 
     /// Replaces each fault by the action that `convert` returns, without a scope or a trigger.
-    fn with_actions(&self, convert: impl Fn(&FaultSpec) -> Option<FaultAction>) -> Self {
+    fn with_actions(&self, convert: impl Fn(&FaultSpec) -> Option<ActionSpec>) -> Self {
         let faults = self.faults.iter();
         let faults =
             faults.filter_map(|planned| Some(planned.with(convert(&planned.fault)?.into())));
@@ -133,8 +133,8 @@ impl FaultSpec {
     /// Returns the kind of admin command that the target must support for this fault, if any.
     pub fn admin_kind(&self) -> Option<AdminCommandKind> {
         match &self.action {
-            FaultAction::Member(_) | FaultAction::Propose(_) => Some(AdminCommandKind::Membership),
-            FaultAction::Admin(fault) => fault.kinds().last().copied(),
+            ActionSpec::Member(_) | ActionSpec::Propose(_) => Some(AdminCommandKind::Membership),
+            ActionSpec::Admin(fault) => fault.kinds().last().copied(),
             _ => None,
         }
     }
@@ -143,8 +143,8 @@ impl FaultSpec {
     #[doc(hidden)]
     pub fn changes_members_at_once(&self) -> bool {
         match &self.action {
-            FaultAction::Member(change) => change.asked == CommandTarget::Isolated,
-            FaultAction::Propose(proposal) => matches!(proposal.command, AdminCommand::Change(_)),
+            ActionSpec::Member(change) => change.asked == CommandTarget::Isolated,
+            ActionSpec::Propose(proposal) => matches!(proposal.command, AdminCommand::Change(_)),
             _ => false,
         }
     }
@@ -157,7 +157,7 @@ impl FaultSpec {
             CrashLoop | Damage | Memory | PowerLoss | StartKill
         );
         let shapes_packets =
-            matches!(&self.action, FaultAction::Chase(chase) if chase.shaping.is_some());
+            matches!(&self.action, ActionSpec::Chase(chase) if chase.shaping.is_some());
         let others = [
             (kills, FaultClass::Kill),
             (shapes_packets, FaultClass::Packet),
@@ -201,7 +201,7 @@ impl FaultSpec {
     }
 
     /// Returns an action on the whole cluster that conflicts with the same faults.
-    pub(crate) fn footprint(&self, topology: &Topology) -> FaultAction {
+    pub(crate) fn footprint(&self, topology: &Topology) -> ActionSpec {
         let mut nodes = self.targets().cloned().unwrap_or(Targets::All);
         if self.scope.is_some() && !matches!(nodes, Targets::Nodes(_)) {
             nodes = Targets::Nodes(
@@ -213,20 +213,20 @@ impl FaultSpec {
         }
         match (&self.action, self.targets(), &nodes) {
             (
-                FaultAction::Version(_)
-                | FaultAction::Custom(_)
-                | FaultAction::Hold(_)
-                | FaultAction::Gate(_)
-                | FaultAction::Propose(_)
-                | FaultAction::Chase(_),
+                ActionSpec::Version(_)
+                | ActionSpec::Custom(_)
+                | ActionSpec::Hold(_)
+                | ActionSpec::Gate(_)
+                | ActionSpec::Propose(_)
+                | ActionSpec::Chase(_),
                 ..,
             ) => match topology.count() {
-                _ if self.hits_processes() => FaultAction::Restart(nodes),
+                _ if self.hits_processes() => ActionSpec::Restart(nodes),
                 // A custom fault may keep nodes from replicating, like a partition.
-                2.. => FaultAction::Partition(Shape::IsolateLeader),
-                _ => FaultAction::Admin(AdminFault::StepDown),
+                2.. => ActionSpec::Partition(Shape::IsolateLeader),
+                _ => ActionSpec::Admin(AdminFault::StepDown),
             },
-            (fault @ FaultAction::Member(_), ..) => fault.clone(),
+            (fault @ ActionSpec::Member(_), ..) => fault.clone(),
             (fault, Some(targets), Targets::Nodes(nodes)) => {
                 // Replace the targets in the notation: `kill leader` becomes `kill n4 n5 n6`.
                 let text = fault.to_string();

@@ -15,7 +15,7 @@ use super::{
     time::EXAMPLE_ELECTION,
 };
 use crate::{
-    fault::{ClusterModel, FaultAction, FaultKind, FaultSpec},
+    fault::{ActionSpec, ClusterModel, FaultKind, FaultSpec},
     node::Node,
     text::joined,
 };
@@ -106,7 +106,7 @@ impl<'a> BoundNames<'a> {
             return Err("steps begin after the first start; use a [[fault]] table".to_owned());
         }
         let spares = match &fault.action {
-            FaultAction::Member(fault) => fault.joining(),
+            ActionSpec::Member(fault) => fault.joining(),
             _ => BTreeSet::new(),
         };
         check_nodes_exist(template, self.model.topology.count(), &spares)?;

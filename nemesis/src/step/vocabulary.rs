@@ -1,7 +1,7 @@
 //! The words of the step language, for a prompt that completes them.
 
 use super::{condition::FORMS, fixed_nodes::FIXED_NAMES, line::ACTIONS, template::ROLES};
-use crate::fault::FaultAction;
+use crate::fault::ActionSpec;
 
 /// The words that have the same meaning in every cluster.
 #[derive(Debug, Clone)]
@@ -21,7 +21,7 @@ impl Vocabulary {
     pub fn of_steps() -> Self {
         Self {
             actions: ACTIONS.to_vec(),
-            faults: FaultAction::WORDS.to_vec(),
+            faults: ActionSpec::WORDS.to_vec(),
             conditions: FORMS.iter().map(|(word, _)| *word).collect(),
             placeholders: ROLES.into_iter().chain(FIXED_NAMES).collect(),
         }

@@ -5,7 +5,7 @@ use super::scene::{Effect, Scene};
 use crate::evidence::fault_view::{FaultStatus, FaultView, TimeInterval};
 use crate::finding::facts::{Cause, Link};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{FaultAction, majority};
+use ordeal_nemesis::internal::{ActionSpec, majority};
 use ordeal_nemesis::{PacketEffect, Scope, Shape, Targets};
 use std::cmp::Reverse;
 
@@ -48,7 +48,7 @@ fn suspects<'a>(scene: &Scene<'_>, course: &Course<'a>) -> Vec<&'a FaultView> {
 fn cuts_only_clients(fault: &FaultView) -> bool {
     matches!(
         fault.what.action,
-        FaultAction::Partition(Shape::ClientCut(_))
+        ActionSpec::Partition(Shape::ClientCut(_))
     )
 }
 
@@ -100,14 +100,14 @@ fn best(
 /// Returns true if `fault` only adds latency to the whole network. That widens races, but a network
 /// without faults has latency too.
 pub(crate) fn is_background(fault: &FaultView) -> bool {
-    matches!(&fault.what.action, FaultAction::Packets(packets)
+    matches!(&fault.what.action, ActionSpec::Packets(packets)
         if packets.scope == Scope::Around(Targets::All)
             && packets.shaping.effects().eq([PacketEffect::Delay]))
 }
 
 /// Returns true if `fault` stops its nodes or cuts them off.
 fn removes(fault: &FaultView) -> bool {
-    use FaultAction::{Chase, Gate, Hold, Partition, Pause};
+    use ActionSpec::{Chase, Gate, Hold, Partition, Pause};
     let cuts = matches!(
         fault.what.action,
         Partition(_) | Chase(_) | Gate(_) | Hold(_) | Pause(_)
@@ -160,10 +160,10 @@ fn link(fault: &FaultView, window: TimeInterval, scene: &Scene<'_>, nodes: usize
 }
 
 /// Returns true if `fault` separates its smaller side from a majority of all `nodes`.
-pub(super) fn leaves_majority(fault: &FaultAction, nodes: usize) -> bool {
+pub(super) fn leaves_majority(fault: &ActionSpec, nodes: usize) -> bool {
     let other_side = match fault {
-        FaultAction::Partition(Shape::Isolate(_) | Shape::IsolateLeader) => nodes.saturating_sub(1),
-        FaultAction::Partition(Shape::Halves { left, right }) => left.len().max(right.len()),
+        ActionSpec::Partition(Shape::Isolate(_) | Shape::IsolateLeader) => nodes.saturating_sub(1),
+        ActionSpec::Partition(Shape::Halves { left, right }) => left.len().max(right.len()),
         _ => 0,
     };
     other_side >= majority(nodes).max(1)

@@ -10,7 +10,7 @@
 use crate::evidence::Evidence;
 use ordeal_nemesis::internal::Step;
 use ordeal_nemesis::internal::{
-    Confirmation, FaultAction, FaultEffect, FaultKind, FaultReport, Topology,
+    ActionSpec, Confirmation, FaultEffect, FaultKind, FaultReport, Topology,
 };
 use ordeal_nemesis::scenario::Condition;
 use ordeal_nemesis::{Edge, Node};
@@ -103,7 +103,7 @@ pub(super) fn confirmed(
 fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
     // A chase leaves a majority connected, but deposes each leader before it can serve.
     let is_chase =
-        |record: &&FaultReport| matches!(record.planned.fault.action, FaultAction::Chase(_));
+        |record: &&FaultReport| matches!(record.planned.fault.action, ActionSpec::Chase(_));
     if active.iter().any(is_chase) {
         return false;
     }

@@ -3,7 +3,7 @@
 //! if no series is required, the run needs one such round.
 
 use crate::finding::facts::Shortfall;
-use ordeal_nemesis::internal::{FaultAction, FaultEffect, FaultKind, FaultReport};
+use ordeal_nemesis::internal::{ActionSpec, FaultEffect, FaultKind, FaultReport};
 
 /// One attempt at a situation: a round of an episode, or a part of a schedule.
 pub(super) struct Round<'a> {
@@ -36,7 +36,7 @@ impl Round<'_> {
     pub(super) fn is_confirmed(&self) -> bool {
         let rank = |report: &&FaultReport| {
             let fault = &report.planned.fault;
-            let is_idle_gate = matches!(fault.action, FaultAction::Gate(_))
+            let is_idle_gate = matches!(fault.action, ActionSpec::Gate(_))
                 && matches!(report.effect, FaultEffect::NoEffect(_));
             (
                 !is_idle_gate,

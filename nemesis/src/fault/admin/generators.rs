@@ -6,7 +6,7 @@ use rand::{RngExt, seq::SliceRandom};
 
 use crate::{
     fault::{
-        AdminFault, CommandTarget, FaultAction, FaultKind, Follower, MemberChange, MemberFault,
+        ActionSpec, AdminFault, CommandTarget, FaultKind, Follower, MemberChange, MemberFault,
         Targets,
         generator::{BlastRadius, Draw, Generator},
     },
@@ -67,16 +67,16 @@ pub(crate) const TRANSFER: Generator =
 pub(crate) const TRANSFER_ISOLATED: Generator =
     command_generator(|_| transfer(CommandTarget::Isolated)).at_least(2);
 pub(crate) const CAMPAIGN: Generator =
-    command_generator(|_| FaultAction::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
+    command_generator(|_| ActionSpec::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
 pub(crate) const STEP_DOWN: Generator =
-    command_generator(|_| FaultAction::Admin(AdminFault::StepDown));
+    command_generator(|_| ActionSpec::Admin(AdminFault::StepDown));
 pub(crate) const SNAPSHOT: Generator = Generator {
     is_damage_safe: true,
-    ..command_generator(|draw| FaultAction::Admin(AdminFault::Snapshot(pick_running(draw))))
+    ..command_generator(|draw| ActionSpec::Admin(AdminFault::Snapshot(pick_running(draw))))
 };
 pub(crate) const COMPACT: Generator = Generator {
     is_damage_safe: true,
-    ..command_generator(|draw| FaultAction::Admin(AdminFault::Compact(pick_running(draw))))
+    ..command_generator(|draw| ActionSpec::Admin(AdminFault::Compact(pick_running(draw))))
 };
 
 /// The maximum number of spare nodes that a generated fault adds.
@@ -84,12 +84,12 @@ const SPARES: usize = 2;
 
 const fn membership_generator(
     blast_radius: BlastRadius,
-    draw: fn(&mut Draw<'_>) -> FaultAction,
+    draw: fn(&mut Draw<'_>) -> ActionSpec,
 ) -> Generator {
     Generator::new(FaultKind::Membership, blast_radius, draw)
 }
 
-const fn command_generator(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn command_generator(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Admin, BlastRadius::NoNodes, draw)
 }
 
@@ -98,19 +98,19 @@ fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
     all.take(SPARES).collect()
 }
 
-fn change(change: MemberChange, asked: CommandTarget) -> FaultAction {
-    FaultAction::Member(MemberFault { change, asked })
+fn change(change: MemberChange, asked: CommandTarget) -> ActionSpec {
+    ActionSpec::Member(MemberFault { change, asked })
 }
 
 /// Returns a fault that replaces the `old` members with the first spare node.
-fn replace(draw: &Draw<'_>, old: Targets) -> FaultAction {
+fn replace(draw: &Draw<'_>, old: Targets) -> ActionSpec {
     let new = spares(draw).into_iter().take(1).collect();
     change(MemberChange::Replace { old, new }, CommandTarget::Leader)
 }
 
-fn transfer(asked: CommandTarget) -> FaultAction {
+fn transfer(asked: CommandTarget) -> ActionSpec {
     let to = Follower::Any;
-    FaultAction::Admin(AdminFault::Transfer { to, asked })
+    ActionSpec::Admin(AdminFault::Transfer { to, asked })
 }
 
 /// Picks a random nonempty subset of the available nodes, or the leader if none is available. A

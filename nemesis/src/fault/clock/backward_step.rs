@@ -3,13 +3,13 @@
 //! Healing a clock that is ahead steps it backward. As on any Linux machine, every deadline that a
 //! process holds then moves into the future by the size of the step.
 
-use crate::fault::{FaultAction, Skew, injection::FaultReport};
+use crate::fault::{ActionSpec, Skew, injection::FaultReport};
 
 impl FaultReport {
     /// Returns the time at which the clocks of the processes in `met_by` have made up for the
     /// backward step of the heal, if there was one.
     pub fn backward_step_end_ns(&self) -> Option<u64> {
-        let FaultAction::Clock(fault) = &self.planned.fault.action else {
+        let ActionSpec::Clock(fault) = &self.planned.fault.action else {
             return None;
         };
         let (start_ns, healed_ns) = self.window_ns?;

@@ -3,7 +3,7 @@
 use rand::RngExt;
 
 use crate::fault::{
-    ClockFault, FaultAction, FaultKind, Skew,
+    ActionSpec, ClockFault, FaultKind, Skew,
     generator::{BlastRadius, Draw, Generator, StrengthStream},
 };
 
@@ -47,16 +47,16 @@ pub(crate) const STROBE: Generator = clock(|draw| {
     })
 });
 
-const fn clock(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn clock(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Clock, BlastRadius::NoNodes, draw)
 }
 
 /// Generates a clock fault with random targets and a random direction (ahead or behind).
-fn skewed(draw: &mut Draw<'_>, skew: impl FnOnce(&mut Draw<'_>, bool) -> Skew) -> FaultAction {
+fn skewed(draw: &mut Draw<'_>, skew: impl FnOnce(&mut Draw<'_>, bool) -> Skew) -> ActionSpec {
     let targets = draw.any_nodes();
     let is_ahead = draw.rng.random_bool(0.5);
     let skew = skew(draw, is_ahead);
-    FaultAction::Clock(ClockFault { targets, skew })
+    ActionSpec::Clock(ClockFault { targets, skew })
 }
 
 fn signed_ns(is_ahead: bool, ms: u64) -> i64 {

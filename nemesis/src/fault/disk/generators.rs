@@ -5,8 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::fault::{
-    Damage, DamageFault, DiskFault, DiskFaultKind, FaultAction, FaultKind, Keep, PowerLoss,
-    Targets,
+    ActionSpec, Damage, DamageFault, DiskFault, DiskFaultKind, FaultKind, Keep, PowerLoss, Targets,
     generator::{BlastRadius, Draw, DurationRule, Generator, StrengthStream},
 };
 
@@ -24,7 +23,7 @@ pub(crate) const POWER_LOSS_ALL: Generator =
 pub(crate) const BLACKOUT: Generator = any_node_power_generator(|_| {
     let targets = Targets::All;
     let keep = Keep::Nothing;
-    FaultAction::PowerLoss(PowerLoss { targets, keep })
+    ActionSpec::PowerLoss(PowerLoss { targets, keep })
 });
 
 pub(crate) const READ_ERROR: Generator = disk_generator(BlastRadius::Some, |draw| {
@@ -66,36 +65,36 @@ pub(crate) const TRUNCATE: Generator = damage_generator(|draw| damage(draw, Dama
 pub(crate) const RESTORE: Generator = damage_generator(|draw| damage(draw, Damage::Restore));
 pub(crate) const WIPE: Generator = damage_generator(|draw| damage(draw, Damage::Wipe));
 
-const fn any_node_power_generator(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn any_node_power_generator(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::PowerLoss, BlastRadius::AnyNode, draw)
 }
 
 const fn disk_generator(
     blast_radius: BlastRadius,
-    draw: fn(&mut Draw<'_>) -> FaultAction,
+    draw: fn(&mut Draw<'_>) -> ActionSpec,
 ) -> Generator {
     Generator::new(FaultKind::Disk, blast_radius, draw)
 }
 
 /// Builds a damage generator. It needs three nodes, because a smaller cluster has no minority whose
 /// disks can be lost.
-const fn damage_generator(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn damage_generator(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Damage, BlastRadius::Expendable, draw).at_least(3)
 }
 
 /// Returns a power loss on `targets` with a random choice of which unsynced writes survive.
-fn power_loss(draw: &mut Draw<'_>, targets: Targets) -> FaultAction {
+fn power_loss(draw: &mut Draw<'_>, targets: Targets) -> ActionSpec {
     let keep = [Keep::Nothing, Keep::Some, Keep::Torn][draw.rng.random_range(0..3)];
-    FaultAction::PowerLoss(PowerLoss { targets, keep })
+    ActionSpec::PowerLoss(PowerLoss { targets, keep })
 }
 
-fn disk(targets: Targets, ailment: DiskFaultKind) -> FaultAction {
-    FaultAction::Disk(DiskFault { targets, ailment })
+fn disk(targets: Targets, ailment: DiskFaultKind) -> ActionSpec {
+    ActionSpec::Disk(DiskFault { targets, ailment })
 }
 
 /// Returns a fault that damages one available node out of those whose disks may be destroyed.
-fn damage(draw: &mut Draw<'_>, damage: Damage) -> FaultAction {
+fn damage(draw: &mut Draw<'_>, damage: Damage) -> ActionSpec {
     let node = draw.one_of(&draw.view.among(&draw.view.expendable));
     let targets = Targets::one(node);
-    FaultAction::Damage(DamageFault { targets, damage })
+    ActionSpec::Damage(DamageFault { targets, damage })
 }

@@ -5,7 +5,7 @@
 
 use super::Injection;
 use crate::{
-    fault::{FaultAction, FaultSpec},
+    fault::{ActionSpec, FaultSpec},
     node::Node,
     process::UnexpectedExit,
 };
@@ -29,9 +29,9 @@ impl FaultSpec {
     /// Returns true if a correct process that hits this fault may report an error and exit.
     pub fn may_stop_nodes(&self) -> bool {
         match &self.action {
-            FaultAction::Custom(custom) => custom.may_stop,
-            FaultAction::Disk(fault) => fault.ailment.is_detectable(),
-            FaultAction::Memory(_) | FaultAction::Damage(_) => true,
+            ActionSpec::Custom(custom) => custom.may_stop,
+            ActionSpec::Disk(fault) => fault.ailment.is_detectable(),
+            ActionSpec::Memory(_) | ActionSpec::Damage(_) => true,
             _ => false,
         }
     }

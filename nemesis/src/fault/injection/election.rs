@@ -12,7 +12,7 @@ use std::{
 
 use super::Injection;
 use crate::{
-    fault::{FaultAction, FaultSpec, ScheduledFault, Shape, Targets},
+    fault::{ActionSpec, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
     trigger::Trigger,
 };
@@ -29,13 +29,13 @@ pub fn takes_out_leader(fault: &FaultSpec) -> bool {
     // A fault that waits for an event may never happen.
     let is_timely = !fault.restarts_at_once() && !matches!(fault.trigger, Some(Trigger::Event(..)));
     let is_aimed = match &fault.action {
-        FaultAction::Partition(shape) => {
+        ActionSpec::Partition(shape) => {
             matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders)
         }
-        FaultAction::Kill(_)
-        | FaultAction::Pause(_)
-        | FaultAction::Stop(_)
-        | FaultAction::PowerLoss(_) => fault.targets() == Some(&Targets::Leader),
+        ActionSpec::Kill(_)
+        | ActionSpec::Pause(_)
+        | ActionSpec::Stop(_)
+        | ActionSpec::PowerLoss(_) => fault.targets() == Some(&Targets::Leader),
         _ => false,
     };
     is_timely && is_aimed && fault.needs_leader()

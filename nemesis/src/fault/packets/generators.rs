@@ -2,7 +2,7 @@
 //! packet nemesis, to severe.
 
 use crate::fault::{
-    FaultAction, FaultKind, PacketEffect, Packets, Scope,
+    ActionSpec, FaultKind, PacketEffect, Packets, Scope,
     generator::{BlastRadius, Draw, Generator, StrengthStream},
 };
 
@@ -18,7 +18,7 @@ macro_rules! effect {
 pub(crate) use effect;
 
 /// Generates a fault with the single `effect` at a random intensity.
-pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> FaultAction {
+pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> ActionSpec {
     let point = draw.point(StrengthStream(10 + effect as u64), 3);
     let value = match effect {
         PacketEffect::Delay => {
@@ -57,7 +57,7 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
     around(draw, &shaping)
 });
 
-pub(crate) const fn packets(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+pub(crate) const fn packets(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Packet, BlastRadius::NoNodes, draw).at_least(2)
 }
 
@@ -67,8 +67,8 @@ fn percent(share: u64) -> String {
 }
 
 /// Returns a fault that applies `shaping` to the traffic of randomly chosen nodes.
-fn around(draw: &mut Draw<'_>, shaping: &str) -> FaultAction {
-    FaultAction::Packets(Packets {
+fn around(draw: &mut Draw<'_>, shaping: &str) -> ActionSpec {
+    ActionSpec::Packets(Packets {
         scope: Scope::Around(draw.any_nodes()),
         shaping: shaping.parse().expect("generated notation is valid"),
     })

@@ -6,7 +6,7 @@ use rand::RngExt;
 
 use crate::{
     fault::{
-        FaultAction, FaultKind, Shape,
+        ActionSpec, FaultKind, Shape,
         generator::{BlastRadius, Draw, DurationRule, Generator},
     },
     node::Node,
@@ -24,19 +24,19 @@ pub(crate) const MINORITY_THIRD: Generator = partition(|draw| {
 .at_least(3);
 
 pub(crate) const ISOLATE: Generator =
-    partition(|draw| FaultAction::Partition(Shape::Isolate(draw.one()))).at_least(2);
+    partition(|draw| ActionSpec::Partition(Shape::Isolate(draw.one()))).at_least(2);
 
 pub(crate) const ISOLATE_LEADER: Generator = Generator {
     duration: DurationRule::UntilNewLeader,
-    ..partition(|_| FaultAction::Partition(Shape::IsolateLeader)).at_least(2)
+    ..partition(|_| ActionSpec::Partition(Shape::IsolateLeader)).at_least(2)
 };
 
 pub(crate) const ISOLATE_LEADERS: Generator =
-    partition(|_| FaultAction::Partition(Shape::IsolateLeaders)).at_least(2);
+    partition(|_| ActionSpec::Partition(Shape::IsolateLeaders)).at_least(2);
 
 pub(crate) const RING: Generator = partition(|draw| {
     let order = Node::shuffled(draw.view.count, draw.rng);
-    FaultAction::Partition(Shape::MajoritiesRing(order))
+    ActionSpec::Partition(Shape::MajoritiesRing(order))
 })
 .at_least(4);
 
@@ -45,7 +45,7 @@ pub(crate) const ONE_WAY: Generator = partition(|draw| {
     let senders = draw.rng.random_range(1..usize::from(draw.view.count));
     let (from, to) = draw.split(senders);
     // A node that is down sends nothing, so swap the sides if no sender is available.
-    FaultAction::Partition(
+    ActionSpec::Partition(
         if draw.view.has_available(&from) || !draw.view.has_available(&to) {
             Shape::OneWay { from, to }
         } else {
@@ -63,7 +63,7 @@ pub(crate) const BRIDGE: Generator = partition(|draw| {
         .nth(draw.rng.random_range(0..rest.len()));
     let middle: BTreeSet<Node> = middle.into_iter().collect();
     let right = &rest - &middle;
-    FaultAction::Partition(Shape::Bridge {
+    ActionSpec::Partition(Shape::Bridge {
         left,
         middle,
         right,
@@ -77,16 +77,16 @@ pub(crate) const CLIENTS: Generator = Generator {
         // Leave at least one node reachable, unless the cluster has only one.
         let max = usize::from(draw.view.count.saturating_sub(1).max(1));
         let size = draw.rng.random_range(1..=max);
-        FaultAction::Partition(Shape::ClientCut(draw.split(size).0))
+        ActionSpec::Partition(Shape::ClientCut(draw.split(size).0))
     })
 };
 
-const fn partition(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+const fn partition(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Partition, BlastRadius::NoNodes, draw)
 }
 
 /// Splits the cluster randomly into two sides, the first with `size` nodes.
-fn halves(draw: &mut Draw<'_>, size: usize) -> FaultAction {
+fn halves(draw: &mut Draw<'_>, size: usize) -> ActionSpec {
     let (left, right) = draw.split(size);
-    FaultAction::Partition(Shape::Halves { left, right })
+    ActionSpec::Partition(Shape::Halves { left, right })
 }

@@ -7,7 +7,7 @@ use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError, State},
@@ -33,7 +33,7 @@ notation! {
 pub(crate) const SOME: Generator = Generator {
     duration: DurationRule::UntilServing,
     ..on_available_nodes(FaultKind::CrashLoop, |draw| {
-        FaultAction::CrashLoop(CrashLoop {
+        ActionSpec::CrashLoop(CrashLoop {
             targets: some_or_leader(draw),
             kills: to_u8(draw.strength(StrengthStream(1), &[3, 5, 10])).into(),
         })

@@ -6,7 +6,7 @@ use super::{on_any_node, on_available_nodes};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
@@ -15,12 +15,12 @@ use crate::{
 };
 
 pub(crate) const SOME: Generator =
-    on_available_nodes(FaultKind::Kill, |draw| FaultAction::Kill(draw.some()));
+    on_available_nodes(FaultKind::Kill, |draw| ActionSpec::Kill(draw.some()));
 
 pub(crate) const LEADER: Generator =
-    on_any_node(FaultKind::Kill, |_| FaultAction::Kill(Targets::Leader));
+    on_any_node(FaultKind::Kill, |_| ActionSpec::Kill(Targets::Leader));
 
-pub(crate) const ALL: Generator = on_any_node(FaultKind::Kill, |_| FaultAction::Kill(Targets::All));
+pub(crate) const ALL: Generator = on_any_node(FaultKind::Kill, |_| ActionSpec::Kill(Targets::All));
 
 impl Injection<'_> {
     pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {

@@ -12,7 +12,7 @@ use super::{notation, on_available_nodes, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError},
@@ -40,7 +40,7 @@ notation! {
 }
 
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::StartKill, |draw| {
-    FaultAction::StartKill(StartKill {
+    ActionSpec::StartKill(StartKill {
         targets: some_or_leader(draw),
         within: Duration::from_millis(draw.strength(StrengthStream(2), &[2, 10, 50])),
     })

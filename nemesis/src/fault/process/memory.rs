@@ -6,7 +6,7 @@ use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, State},
@@ -36,7 +36,7 @@ notation! {
 }
 
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Memory, |draw| {
-    FaultAction::Memory(MemoryLimit {
+    ActionSpec::Memory(MemoryLimit {
         targets: some_or_leader(draw),
         room_mb: to_u8(draw.strength(StrengthStream(4), &[0, 0, 1])).into(),
     })

@@ -6,7 +6,7 @@ use super::{on_any_node, on_available_nodes};
 use crate::{
     fault::generator::Generator,
     fault::injection::{Abort, Failures, FaultResult, Injection, each},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::{Lifecycle, ProcessError, State},
@@ -15,13 +15,13 @@ use crate::{
 };
 
 pub(crate) const SOME: Generator =
-    on_available_nodes(FaultKind::Pause, |draw| FaultAction::Pause(draw.some()));
+    on_available_nodes(FaultKind::Pause, |draw| ActionSpec::Pause(draw.some()));
 
 pub(crate) const LEADER: Generator =
-    on_any_node(FaultKind::Pause, |_| FaultAction::Pause(Targets::Leader));
+    on_any_node(FaultKind::Pause, |_| ActionSpec::Pause(Targets::Leader));
 
 pub(crate) const ALL: Generator =
-    on_any_node(FaultKind::Pause, |_| FaultAction::Pause(Targets::All));
+    on_any_node(FaultKind::Pause, |_| ActionSpec::Pause(Targets::All));
 
 impl Injection<'_> {
     pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {

@@ -7,7 +7,7 @@ use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one, each},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
@@ -30,7 +30,7 @@ notation! {
 }
 
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::SlowCpu, |draw| {
-    FaultAction::SlowCpu(SlowCpu {
+    ActionSpec::SlowCpu(SlowCpu {
         targets: some_or_leader(draw),
         percent: to_u8(draw.strength(StrengthStream(3), &[5, 20, 50])),
     })

@@ -7,7 +7,7 @@ use super::{on_any_node, on_available_nodes, some_or_leader};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each_in_parallel},
-    fault::{FaultAction, FaultKind, Targets},
+    fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
@@ -16,21 +16,21 @@ use crate::{
 };
 
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Stop, |draw| {
-    FaultAction::Stop(some_or_leader(draw))
+    ActionSpec::Stop(some_or_leader(draw))
 });
 
 pub(crate) const RESTART: Generator = on_available_nodes(FaultKind::Stop, |draw| {
-    FaultAction::Restart(some_or_leader(draw))
+    ActionSpec::Restart(some_or_leader(draw))
 });
 
 pub(crate) const RESTART_ALL: Generator =
-    on_any_node(FaultKind::Stop, |_| FaultAction::Restart(Targets::All));
+    on_any_node(FaultKind::Stop, |_| ActionSpec::Restart(Targets::All));
 
 impl Injection<'_> {
     /// Sends SIGTERM to `nodes`. A `restart` starts them again immediately, and a `stop` when it is
     /// healed.
     pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
-        let is_restart = matches!(self.planned.fault.action, FaultAction::Restart(_));
+        let is_restart = matches!(self.planned.fault.action, ActionSpec::Restart(_));
         let processes = self.processes()?;
         let action = format!("stop {}", spaced(nodes));
         self.injecting_at(nodes, &action);
