@@ -53,7 +53,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         clients: "add elements to a set",
         guarantee: "no lost or unexpected elements",
         text: "`add` inserts a unique element into a single set, and `read-set` reads all elements \
-             in the final phase. Every final read must contain every acknowledged element, and \
+             in the final phase and in `read all` steps. \
+             Every final read must contain every acknowledged element, and \
              no element that was never added. If the client declares `deletes`, `remove` takes \
              some acknowledged elements out again. One that is back in every final read is \
              reported as resurrected.",
