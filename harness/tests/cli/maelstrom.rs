@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;
 
 tests! {
-    correct_node_passes_every_other_workload: Cluster(30),
+    correct_node_passes_every_other_workload: Slow("nine clusters"),
     defects_are_reported_as_their_anomalies: Cluster(17),
     partitions_lose_messages_and_availability: Cluster(17),
     adapter_counts_delays_and_reinitializes: Cluster(6),

@@ -18,7 +18,7 @@ tests! {
     python_sdk_assertion_is_reported_with_its_location: Cluster(5),
     campaign_reports_rust_sdk_assertions: Cluster(11),
     wrong_declarations_are_rejected_with_their_key,
-    failing_commands_are_errors_and_not_verdicts: Cluster(63),
+    failing_commands_are_errors_and_not_verdicts: Slow("takes a minute"),
     one_group_fails_over_while_the_other_keeps_its_leader: Cluster(13),
 }
 
