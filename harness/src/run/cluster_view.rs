@@ -16,7 +16,7 @@ use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -40,6 +40,8 @@ pub(crate) struct ClusterView {
     responded_at: Mutex<Vec<Option<Instant>>>,
     /// The start time of the poll that produced each entry of `views`.
     polled_at: Mutex<Vec<Option<Instant>>>,
+    /// The time since which each node has claimed to lead. A silence does not end a claim.
+    claimed_at: Mutex<BTreeMap<usize, Instant>>,
     /// Each node's latest report of its wall clock.
     clock_reports: Mutex<Vec<Option<ClockReport>>>,
     /// One for each group that does not report its leader.
@@ -249,8 +251,13 @@ impl ClusterView {
 
     /// Stores the result of a poll of the node at `index`.
     pub(super) fn update(&self, index: usize, polled_at: Instant, view: Option<Status>) {
-        if view.is_some() {
+        if let Some(status) = &view {
             self.responded_at.lock()[index] = Some(polled_at);
+            if status.report.leads {
+                self.claimed_at.lock().entry(index).or_insert(polled_at);
+            } else {
+                self.claimed_at.lock().remove(&index);
+            }
         }
         self.views.lock()[index] = view;
         let previous = self.polled_at.lock()[index].replace(polled_at);
@@ -278,6 +285,7 @@ impl ClusterView {
     }
 
     /// Returns the index and term of every node that claims leadership, highest term first.
+    /// Without terms, the newest claim comes first.
     fn leaders(&self) -> Vec<(usize, u64)> {
         let views = self.views.lock();
         let leaders = views.iter().enumerate().filter_map(|(node, view)| {
@@ -286,7 +294,8 @@ impl ClusterView {
                 .map(|view| (node, view.report.term))
         });
         let mut leaders: Vec<_> = leaders.collect();
-        leaders.sort_by_key(|(node, term)| (Reverse(*term), Reverse(*node)));
+        let claimed_at = self.claimed_at.lock();
+        leaders.sort_by_key(|(node, term)| Reverse((*term, claimed_at.get(node), *node)));
         leaders
     }
 }
@@ -385,6 +394,16 @@ mod tests {
             cluster.update(index, Instant::now(), status);
         }
         cluster
+    }
+
+    #[test]
+    fn newest_claim_wins_without_terms() {
+        let cluster = cluster_of([status(false, 0), status(false, 0), status(true, 0)].map(Some));
+        let later = Instant::now() + Duration::from_secs(1);
+        cluster.update(0, later, Some(status(true, 0)));
+        cluster.update(2, later, None);
+        cluster.update(2, later, Some(status(true, 0)));
+        assert_eq!(cluster.leader(), Some((0, 0)));
     }
 
     #[test]
