@@ -39,6 +39,7 @@ impl Engine<'_> {
         voters: Option<&Template>,
     ) -> Outcome {
         let ballot = self.ballot(goal, candidate, voters)?;
+        let was_leading = ballot.standing(&self.observe_with_status()).has_won();
         let earlier_fault = self.last_fault_id;
         let result = self
             .freeze_group(&ballot)
@@ -48,7 +49,7 @@ impl Engine<'_> {
         self.note_action();
         // While the members may differ, it is unknown which nodes can win.
         let changes = self.open_ids(|open| open.fault.class() == FaultKind::Membership);
-        if goal == Goal::Won && changes.is_empty() {
+        if goal == Goal::Won && changes.is_empty() && !was_leading {
             self.round_record.elections.push(result);
         }
         let candidate = ballot.candidate;
