@@ -15,6 +15,7 @@ mod belief;
 mod choices;
 mod dice;
 mod ending;
+mod proposals;
 mod script;
 mod settings;
 mod source;

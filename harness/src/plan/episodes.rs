@@ -2,7 +2,7 @@
 
 use super::faults::{Episodes, FaultPolicy, FaultSource, Faults};
 use super::size::sizes;
-use super::themes::{self, THEMES, built_in_themes};
+use super::themes::{self, THEMES, with_built_in_themes};
 use super::variation::settings_of;
 use super::{DiskSetting, Draft, Plan, PlanError};
 use crate::config::span::Span;
@@ -117,9 +117,7 @@ impl Plan {
                 theme_names[0]
             )));
         }
-        let mut built_in = built_in_themes();
-        built_in.retain(|theme| own.iter().all(|other| other.name != theme.name));
-        let mut all = [own, &built_in].concat();
+        let mut all = with_built_in_themes(own);
         all.retain(|theme| is_default || theme_names.contains(&theme.name.as_str()));
         Ok(all)
     }
@@ -154,6 +152,11 @@ impl Plan {
                 || self.cluster.promote_after.is_some(),
             // A custom binary may detect less corruption than the target's own node.
             detects_corruption: target.distrusts_disks() && self.cluster.node_binary.is_none(),
+            may_exit_when_removed: self
+                .cluster
+                .system
+                .as_ref()
+                .is_some_and(Description::has_join),
             obstacle: &|fault, group| self.obstacle(fault, &model, group, target),
         };
         pack(themes, &subject, budget, self.seed)
@@ -399,6 +402,8 @@ mod tests {
             assert_eq!(text.contains("inject shrink"), expected, "{target}");
             assert_eq!(text.contains("\"propose\""), expected, "{target}");
             assert!(text.contains("\"remove\""), "{target}");
+            let has_join = target.contains("etcd");
+            assert_eq!(text.contains("remove-several"), !has_join, "{target}");
         }
     }
 

@@ -72,6 +72,16 @@ mod tests {
     }
 
     #[test]
+    fn search_keeps_the_order_of_the_themes() {
+        let themes = |text: &str| {
+            let campaign: Campaign = toml::from_str(text).unwrap();
+            let plan = campaign.cases(&Targets::default()).unwrap().remove(0).plan;
+            Vec::from_iter(plan.faults.episodes().iter().map(|it| it.theme.clone()))
+        };
+        assert_eq!(themes("budget = '9m'"), themes("seeds = 1"));
+    }
+
+    #[test]
     fn generator_is_left_out_with_the_reason() {
         for (text, reason) in [
             ("network = 'iptables'", "--network switch"),

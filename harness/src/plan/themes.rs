@@ -15,7 +15,6 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "blackout",
     "random-faults",
     "bare-majority",
-    "terms",
     "lagging-node",
     "interrupted-writes",
     "contested-election",
@@ -25,6 +24,8 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "skewed-clocks",
     "own-operations",
     "changing-members",
+    // In a search, it is so long that a time limit would cut off any later themes.
+    "terms",
     "damaged-log",
 ];
 
@@ -32,6 +33,16 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
 pub(crate) fn built_in_themes() -> Vec<Theme> {
     let parse = |(_, text): &(&str, &str)| toml::from_str(text).expect("built-in themes are valid");
     THEMES.iter().map(parse).collect()
+}
+
+/// Returns the user's `own` themes, and then the built-in ones. A theme that replaces a built-in
+/// one takes its place, because it may rely on the elections that earlier ones have measured.
+pub(super) fn with_built_in_themes(own: &[Theme]) -> Vec<Theme> {
+    let mut built_in = built_in_themes();
+    built_in.retain(|theme| own.iter().all(|other| other.name != theme.name));
+    let mut all = [own, &built_in].concat();
+    all.sort_by_key(|theme| THEMES.iter().position(|(name, _)| *name == theme.name));
+    all
 }
 
 /// Reads a theme file.

@@ -62,6 +62,8 @@ pub struct Subject<'a> {
     pub has_failover: bool,
     /// Whether its nodes detect damaged files.
     pub detects_corruption: bool,
+    /// Whether a node may exit when it is removed from the members.
+    pub may_exit_when_removed: bool,
     /// Returns the reason why a fault is impossible in a group, if it is.
     pub obstacle: &'a dyn Fn(&FaultSpec, &str) -> Option<String>,
 }

@@ -145,19 +145,20 @@ impl Dice {
         })
     }
 
-    /// Returns a membership with fewer nodes than `members`, which has at least two. Its border
-    /// follows that of `term`, so that the old and the new majorities can end up apart.
-    pub(super) fn fewer_members(&mut self, members: &Members, term: &Term) -> Members {
+    /// Returns some of `all` members. Their border follows that of `term`, so that the old and the
+    /// new majorities can end up apart.
+    pub(super) fn fewer_members(&mut self, all: &Members, term: &Term) -> Members {
         let leader = Members::from([term.candidate]);
+        if self.chance(SOMETIMES) {
+            return leader;
+        }
         let options = [
-            members & &leader,
-            members - &leader,
-            members & &term.group(),
-            members - &term.group(),
-            self.some_of(members, members.len() - 1),
+            all - &leader,
+            term.group(),
+            all - &term.group(),
+            all - &term.voters,
         ];
-        let is_change = |option: &&Members| !option.is_empty() && *option != members;
-        self.one_of(options.iter().filter(is_change)).clone()
+        self.one_of(&options).clone()
     }
 
     fn with_crash(&mut self, candidate: Member, voters: Members, depth: Depth) -> Term {

@@ -16,7 +16,7 @@ impl Script {
         } else if self.ends_partitioned {
             self.partition();
         }
-        if self.changes_members || self.ends_partitioned {
+        if self.ends_unsteered() {
             // These endings may depose the leader, so the workload may not read through it.
             self.belief.leader = None;
         }
@@ -28,24 +28,26 @@ impl Script {
         self.read_through_suspects();
     }
 
-    /// Gives the last majority and the other nodes time to elect leaders. They may disagree about
-    /// the members, but at most one side may serve.
+    /// Gives a faction and the other nodes time to elect leaders. They may disagree about the
+    /// members, but at most one side may serve.
     fn let_both_sides_serve(&mut self) {
-        let side = &self.belief.last_voters | &Members::from_iter(self.belief.leader);
-        let other_side = &self.belief.all - &side;
-        if side.is_empty() || other_side.is_empty() {
+        if self.factions.is_empty() {
             return;
         }
+        let side = self.dice.one_of(&self.factions).clone();
+        let other_side = &self.belief.all - &side;
         self.add(format!("gate {}", between(&side, &other_side)));
-        self.add("wait 1.2 elections");
+        self.add("wait 1.5 elections");
         self.add("write 2 at $all");
         self.add("read at $all");
     }
 
-    /// Leaves only a majority connected, which must serve whatever the terms have left behind.
+    /// Leaves only a majority without the leader connected. It must serve, whatever the terms have
+    /// left behind.
     fn partition(&mut self) {
         let all = &self.belief.all;
-        let side = self.dice.some_of(all, majority(all.len()));
+        let followers = all - &Members::from_iter(self.belief.leader);
+        let side = self.dice.some_of(&followers, majority(all.len()));
         let others = spaced(all - &side);
         let side = spaced(side);
         if self.dice.chance(HALF_THE_TIME) {

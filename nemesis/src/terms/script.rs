@@ -24,8 +24,10 @@ pub(super) struct Script {
     pub(super) changes_members: bool,
     /// Whether a majority must elect the last leader by itself.
     pub(super) ends_partitioned: bool,
-    /// The only member whose removal is proposed, in a round without [`Move::Propose`].
-    leaver: Option<Member>,
+    /// The only member whose removal is proposed, in a round without [`Move::RemoveSeveral`].
+    pub(super) leaver: Option<Member>,
+    /// The sets of nodes that may take themselves for a majority, after the last proposal.
+    pub(super) factions: Vec<Members>,
     is_disk_stalled: bool,
 }
 
@@ -33,8 +35,7 @@ impl Script {
     /// Begins a round: names the `size` nodes, and freezes the idle cluster.
     pub(super) fn new(settings: &TermSettings, size: u16) -> Self {
         let mut dice = Dice::new(settings);
-        let can_propose = dice.allows(Move::Propose) || dice.allows(Move::Remove);
-        let changes_members = can_propose && dice.chance(SOMETIMES);
+        let changes_members = dice.allows(Move::Remove) && dice.chance(SOMETIMES);
         let mut script = Self {
             steps: VecDeque::new(),
             belief: Belief::new(size),
@@ -44,6 +45,7 @@ impl Script {
                 && dice.chance(SOMETIMES),
             dice,
             leaver: None,
+            factions: Vec::new(),
             is_disk_stalled: false,
         };
         script.add("hold the workload");
@@ -54,6 +56,11 @@ impl Script {
         }
         script.add("gate all");
         script
+    }
+
+    /// Returns true if the round's last election is left to the cluster.
+    pub(super) fn ends_unsteered(&self) -> bool {
+        self.changes_members || self.ends_partitioned
     }
 
     pub(super) fn add(&mut self, line: impl AsRef<str>) {
@@ -86,7 +93,9 @@ impl Script {
             "gate {} -> {leader}",
             spaced(self.belief.others(leader))
         ));
-        self.add(format!("admin transfer {}", term.candidate));
+        // The leader cannot confirm a transfer whose result it does not hear.
+        self.add(format!("inject transfer {} for 1 election", term.candidate));
+        self.add(format!("wait leader is {} or 1 election", term.candidate));
         self.belief.contenders.insert(term.candidate);
         self.belief.note_victory(term.candidate, &term.voters);
     }
@@ -134,7 +143,7 @@ impl Script {
         }
     }
 
-    /// Lets the majority of `term` serve clients, who also visit the other nodes.
+    /// Lets the majority of `term` serve requests. The other nodes get some too.
     fn serve(&mut self, term: &Term) {
         let leader = term.candidate;
         let outsiders = &self.belief.all - &term.group();
@@ -150,12 +159,12 @@ impl Script {
         if !self.belief.deposed.is_empty() {
             self.add(format!("write 1 at {}", spaced(&self.belief.deposed)));
         }
-        let reader = self.dice.one_of(term.group());
         // Reads may add entries, and a rival's backlog should sometimes remain the longer log.
         if term.is_last {
+            let reader = self.dice.one_of(term.group());
             self.add(format!("read all at {reader}"));
         } else if term.crash.is_some() {
-            self.add(format!("read at {reader}"));
+            self.add(format!("read at {}", spaced(term.group())));
         }
         self.add("gate all");
     }
@@ -169,41 +178,6 @@ impl Script {
         let outsider = self.dice.one_of(&self.belief.all - &term.group());
         self.add(format!("release {outsider} -> {insider}"));
         self.add(format!("release {insider} -> {outsider}"));
-    }
-
-    /// May propose one or two changes to the leader of `term`, each of which leaves fewer members.
-    fn maybe_propose(&mut self, term: &Term) {
-        let is_first_term = self.belief.last_voters.is_empty();
-        if !self.changes_members || !(is_first_term || self.dice.chance(HALF_THE_TIME)) {
-            return;
-        }
-        if !self.dice.allows(Move::Propose) {
-            // A removed member may exit before the others learn that its removal is committed. They
-            // are a majority without one node, but could wait forever for a second one.
-            let any = self.dice.one_of(self.belief.all.iter().copied());
-            let leaver = *self.leaver.get_or_insert(any);
-            self.propose(term.candidate, &format!("remove {leaver}"));
-            return;
-        }
-        let mut members = self.belief.all.clone();
-        for _ in 0..self.dice.one_of([1, 1, 2]) {
-            if members.len() == 1 {
-                break;
-            }
-            let remaining = self.dice.fewer_members(&members, term);
-            let command = match Vec::from_iter(&members - &remaining)[..] {
-                [removed] => format!("remove {removed}"),
-                _ => format!("change {}", spaced(&remaining)),
-            };
-            self.propose(term.candidate, &command);
-            members = remaining;
-        }
-    }
-
-    fn propose(&mut self, leader: Member, command: &str) {
-        self.add(format!("inject propose {leader}: {command}"));
-        self.belief.note_append(leader);
-        self.belief.suspects.insert(leader);
     }
 
     fn stall_disks(&mut self, term: &Term) {

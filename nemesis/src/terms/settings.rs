@@ -26,15 +26,17 @@ pub(crate) enum Move {
     PowerLoss,
     SlowFsync,
     Partition,
-    /// Proposals of any smaller membership.
+    /// Proposals that remove several members at once.
     Propose,
     /// Proposals to remove one member.
     Remove,
+    /// The removal of more than one member in a round.
+    RemoveSeveral,
     Transfer,
 }
 
 impl Move {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Kill,
         Self::Stop,
         Self::PowerLoss,
@@ -42,6 +44,7 @@ impl Move {
         Self::Partition,
         Self::Propose,
         Self::Remove,
+        Self::RemoveSeveral,
         Self::Transfer,
     ];
 
@@ -54,7 +57,7 @@ impl Move {
             Self::SlowFsync => "inject disk $one: slow-fsync 400ms",
             Self::Partition => "inject isolate $one",
             Self::Propose => "inject propose $leader: change $majority",
-            Self::Remove => "inject propose $leader: remove $follower",
+            Self::Remove | Self::RemoveSeveral => "inject propose $leader: remove $follower",
             Self::Transfer => "inject transfer $follower",
         }
     }

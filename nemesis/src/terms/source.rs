@@ -40,8 +40,14 @@ impl TermSource {
     /// Creates a round for `size` nodes, at least three. Its steps count from `first_number`.
     pub fn new(settings: &TermSettings, size: u16, first_number: usize) -> Self {
         let mut script = Script::new(settings, size);
+        // Each further term is likely to settle a change of the members before the ending tests it.
+        let steered_terms = if script.changes_members {
+            [1, 1, 1, 2, 3]
+        } else {
+            [2, 3, 3, 4, 4]
+        };
         Self {
-            terms_left: script.dice.one_of([2, 3, 3, 4, 4]),
+            terms_left: script.dice.one_of(steered_terms),
             script,
             part: Part::Opening,
             previous: None,
@@ -83,8 +89,9 @@ impl TermSource {
             (Part::Election(term), _) => {
                 script.belief.note_defeat(term.candidate, &term.voters);
                 match self.replacements_left.checked_sub(1) {
-                    Some(left) => self.replacements_left = left,
-                    None => self.terms_left = 0,
+                    // After a proposal, it is unknown which other node could win.
+                    Some(left) if !script.changes_members => self.replacements_left = left,
+                    _ => self.terms_left = 0,
                 }
             }
             _ if self.terms_left == 0 => {
@@ -92,7 +99,7 @@ impl TermSource {
                 self.part = Part::Ending;
             }
             _ => {
-                let is_last = self.terms_left == 1 && !script.ends_partitioned;
+                let is_last = self.terms_left == 1 && !script.ends_unsteered();
                 let term = script
                     .dice
                     .rival_term(&script.belief, self.previous.as_ref(), is_last);

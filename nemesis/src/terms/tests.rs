@@ -8,6 +8,9 @@ use crate::{
     topology::Topology,
 };
 
+/// Moves with which no round leaves its last election to the cluster.
+const STEERED: [Move; 4] = [Move::Kill, Move::PowerLoss, Move::SlowFsync, Move::Transfer];
+
 /// Returns the lines of a round whose first `defeats` elections are lost.
 fn round(seed: u32, size: u16, moves: &[Move], mut defeats: usize) -> Vec<String> {
     let moves = moves.to_vec();
@@ -57,10 +60,8 @@ fn unsupported_moves_never_occur() {
 
 #[test]
 fn lost_election_is_followed_by_another_and_the_round_still_serves() {
-    // A round that ends under a partition leaves its last election to the cluster.
-    let moves = Vec::from_iter(Move::ALL.into_iter().filter(|it| *it != Move::Partition));
     for seed in 0..50 {
-        let lines = round(seed, 3, &moves, 1);
+        let lines = round(seed, 3, &STEERED, 1);
         let lost = lines
             .iter()
             .position(|line| line.starts_with("elect"))
@@ -83,7 +84,7 @@ fn lost_election_is_followed_by_another_and_the_round_still_serves() {
 #[test]
 fn lost_election_is_not_simply_repeated() {
     for seed in 0..200 {
-        let lines = round(seed, 3, &Move::ALL, 1);
+        let lines = round(seed, 3, &STEERED, 1);
         let lost = lines
             .iter()
             .position(|line| line.starts_with("elect"))
@@ -122,6 +123,24 @@ fn round_with_only_removals_removes_at_most_one_member() {
 }
 
 #[test]
+fn overlapping_removals_are_followed_by_a_split_along_their_border() {
+    let moves = [Move::Remove, Move::RemoveSeveral];
+    let rounds = (0..100).map(|seed| round(seed, 3, &moves, 0).join("; "));
+    let leaves_leader_alone = |steps: &String| {
+        steps.matches("propose").count() == 2
+            && steps.contains("propose $a: remove $b; inject propose $a: remove $c")
+    };
+    let rounds = Vec::from_iter(rounds.filter(leaves_leader_alone));
+    assert!(!rounds.is_empty());
+    for steps in rounds {
+        assert!(
+            steps.contains("gate $a -> $b $c, $b $c -> $a; wait"),
+            "{steps}"
+        );
+    }
+}
+
+#[test]
 fn leader_is_read_if_the_ending_may_depose_it() {
     for (changes_members, ends_partitioned) in [(false, false), (true, false), (false, true)] {
         let moves = Vec::new();
@@ -143,8 +162,8 @@ fn leader_that_hands_over_is_cut_off_and_read() {
     assert!(!handovers.is_empty());
     for lines in handovers {
         let rest = &lines[lines.iter().position(is_deaf).unwrap() + 1..];
-        assert!(rest[0].starts_with("admin transfer"), "{rest:?}");
-        assert_eq!(rest[1], "gate $b $c -> $a, $a -> $b $c");
+        assert!(rest[0].starts_with("inject transfer"), "{rest:?}");
+        assert_eq!(rest[2], "gate $b $c -> $a, $a -> $b $c");
         assert!(rest.contains(&"read at $a".to_owned()), "{rest:?}");
     }
 }

@@ -447,6 +447,11 @@ impl Description {
         self.roles().iter().any(Role::reports_leader)
     }
 
+    /// Returns true if some role has a `join` command.
+    pub(crate) fn has_join(&self) -> bool {
+        self.roles().iter().any(|role| role.join.is_some())
+    }
+
     /// Returns true if the description has keys that the public `Target` trait cannot express.
     pub(super) fn needs_plan(&self) -> bool {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];

@@ -16,6 +16,11 @@ impl Writer<'_> {
         self.write_line(TermSettings::ESSENTIAL)?;
         let mut moves = Move::ALL.to_vec();
         moves.retain(|optional| self.write_line(optional.example()).is_ok());
+        // A removed member may exit before the others learn that its removal is committed. They are
+        // a majority without one node, but could wait forever for a second one.
+        if self.subject.may_exit_when_removed {
+            moves.retain(|optional| *optional != Move::RemoveSeveral);
+        }
         let round = |_| Round {
             steps: Vec::new(),
             terms: Some(TermSettings {
