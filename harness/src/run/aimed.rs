@@ -115,6 +115,11 @@ impl AimedOrders {
         Some(order)
     }
 
+    /// Returns true if the step that placed `order` still waits for it.
+    pub(super) fn is_current(&self, order: &Order) -> bool {
+        order.batch == self.state.lock().batch
+    }
+
     pub(super) fn complete(&self, order: &Order, is_ok: bool) {
         let mut state = self.state.lock();
         if order.batch == state.batch {

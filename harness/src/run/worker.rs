@@ -10,8 +10,10 @@
 //! entire data set grow with the history, so they have a separate timeout.
 
 mod pace;
+mod stream;
 
 pub(crate) use pace::WorkerPace;
+pub(super) use stream::{FinishedWorker, work};
 
 use super::aimed::AimedOrders;
 use super::doorbell::Doorbell;
@@ -25,10 +27,9 @@ use crate::time::clock::RunClock;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
 use ordeal_nemesis::Node;
 use ordeal_workloads::internal::{DECLINED, is_on_lists};
-use ordeal_workloads::workload::{Generator, Workload};
-use ordeal_workloads::{Key, Kind, Request};
+use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Kind, Request};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -328,81 +329,6 @@ impl RunPhase {
             RunPhase::Final => "final",
         };
         Some(label.to_owned())
-    }
-}
-
-/// The results of a worker that the final phase needs.
-pub(super) struct FinishedWorker {
-    pub(super) used_keys: BTreeSet<Key>,
-    /// The requests to send, in order, after the cluster has recovered, such as lock releases.
-    pub(super) cleanup: Vec<Request>,
-}
-
-/// Skips the reads before the next write of `requests`. A workload may have no writes, so after
-/// many reads any request will do.
-fn next_write(requests: &mut dyn Generator, kinds: &OperationKinds) -> Request {
-    const SKIPPED_MAX: usize = 20;
-    let mut next = std::iter::repeat_with(|| requests.next_request()).take(SKIPPED_MAX);
-    let write = next.find(|request| kinds.kind(request.f, &request.value) == Kind::Write);
-    write.unwrap_or_else(|| requests.next_request())
-}
-
-/// Performs operations until `control.stop` is cancelled.
-///
-/// # Errors
-/// If a client cannot be created.
-pub(super) async fn work(
-    mut session: ClientSession,
-    mut requests: Box<dyn Generator>,
-    mut pace: WorkerPace,
-    control: WorkerControl,
-) -> Result<FinishedWorker, ClientError> {
-    let mut used_keys = BTreeSet::new();
-    let traffic = &control.traffic;
-    let has_writes = session.context.has_writes;
-    let can_write = !pace.is_reader();
-    loop {
-        let order = tokio::select! {
-            biased;
-            () = control.stop.cancelled() => {
-                let cleanup = requests.final_requests();
-                return Ok(FinishedWorker { used_keys, cleanup });
-            }
-            order = control.aimed.take(session.node(), can_write) => Some(order),
-            () = async { pace.turn(traffic).await; control.gate.pass().await } => None,
-        };
-        let phase = if control.main_begun.is_cancelled() {
-            RunPhase::Main
-        } else {
-            RunPhase::WarmUp
-        };
-        requests.focus(&traffic.workloads());
-        let aimed_read = order.as_ref().and_then(|order| order.read.as_ref());
-        let request = match aimed_read {
-            Some(read) => read.clone(),
-            None if order.is_some() => next_write(&mut *requests, &session.context.kinds),
-            None => requests.next_request(),
-        };
-        let sent = session.context.clock.now();
-        used_keys.extend(request.keys());
-        let outcome = session.invoke(&request, phase).await?;
-        let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
-        if outcome.ok().is_some() && (is_write || !has_writes) {
-            traffic.count(session.node(), sent);
-        }
-        if is_write {
-            control.aimed.note_write(&request, outcome.ok().is_some());
-        }
-        if let Some(order) = &order {
-            control.aimed.complete(order, outcome.ok().is_some());
-        }
-        if aimed_read.is_some() {
-            continue;
-        }
-        requests.learn(&request, &outcome);
-        for _ in 0..pace.missed() {
-            requests.next_request();
-        }
     }
 }
 

@@ -9,6 +9,7 @@ tests! {
     every_example_runs_in_a_scenario,
     every_example_runs_in_a_theme,
     controls_run_in_a_scenario: Cluster(10),
+    aimed_write_reaches_a_restarted_node: Cluster(5),
     controls_run_in_a_theme: Cluster(10),
     generated_round_is_stored_as_the_steps_that_it_took: Cluster(15),
     failed_expectation_in_a_theme_violates_progress,
@@ -111,6 +112,25 @@ fn controls_run_in_a_scenario() {
         .rfind(|event| event["text"] == "write 2 at $old");
     let outcome = write.unwrap()["message"].as_str().unwrap();
     assert!(outcome.starts_with("0 ok"), "{outcome}");
+}
+
+fn aimed_write_reaches_a_restarted_node() {
+    let results = run_on_bundled_node(&scenario(&[
+        "wait serves $all",
+        "hold the workload",
+        "inject power-loss n1",
+        "heal all",
+        "wait caught-up n1",
+        "wait 1s",
+        "write 1 at n1",
+        "resume the workload",
+    ]));
+    let events = results.json_lines("faults.jsonl");
+    let write = events
+        .iter()
+        .rfind(|event| event["text"] == "write 1 at n1");
+    let outcome = write.unwrap()["message"].as_str().unwrap();
+    assert!(outcome.contains(" 0 failed"), "{outcome}");
 }
 
 fn controls_run_in_a_theme() {
