@@ -108,12 +108,7 @@ impl Script {
         if term.depth == Depth::All {
             self.serve(term);
         } else {
-            let count = self.dice.one_of([0, 1, 2, 8, 8]);
-            if count > 0 {
-                self.add(format!("write {count} at {leader}"));
-                self.belief.note_append(leader);
-                self.belief.suspects.insert(leader);
-            }
+            self.leave_backlog(leader);
             self.exchange(term);
             self.maybe_deliver_late(term);
             self.add(format!("read at {}", spaced(term.group())));
@@ -123,6 +118,20 @@ impl Script {
         }
         if term.depth >= Depth::Acknowledgments {
             self.belief.suspects.extend(term.group());
+            // Some leaders accept writes only after their followers have answered.
+            if !term.is_last && self.dice.chance(HALF_THE_TIME) {
+                self.leave_backlog(leader);
+            }
+        }
+    }
+
+    /// Usually gives the frozen `leader` writes, which stay pending.
+    fn leave_backlog(&mut self, leader: Member) {
+        let count = self.dice.one_of([0, 1, 2, 8, 8]);
+        if count > 0 {
+            self.add(format!("write {count} at {leader}"));
+            self.belief.note_append(leader);
+            self.belief.suspects.insert(leader);
         }
     }
 
