@@ -1,7 +1,7 @@
 //! The generator of rounds that consist of *terms*.
 //!
 //! ```text
-//!   close all links ─▶ term ─▶ term ─▶ … ─▶ serving term ─▶ heal ─▶ read through each suspect
+//!   close all links ─▶ term ─▶ term ─▶ … ─▶ last term ─▶ heal ─▶ read through each suspect
 //!
 //!   term:  election ─▶ writes ─▶ some exchanges ─▶ frozen ─▶ crash
 //! ```

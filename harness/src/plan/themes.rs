@@ -7,7 +7,7 @@ use crate::config::names;
 use ordeal_nemesis::internal::{ClusterModel, Theme};
 use std::path::Path;
 
-/// The name and source of each built-in theme, most valuable first.
+/// The name and source of each built-in theme. Those that find most in a short time come first.
 pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "themes":
     "leader-churn",
@@ -29,7 +29,7 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "damaged-log",
 ];
 
-/// Returns the built-in themes, most valuable first.
+/// Returns the built-in themes, in the order of [`THEMES`].
 pub(crate) fn built_in_themes() -> Vec<Theme> {
     let parse = |(_, text): &(&str, &str)| toml::from_str(text).expect("built-in themes are valid");
     THEMES.iter().map(parse).collect()

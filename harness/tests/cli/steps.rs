@@ -130,6 +130,7 @@ fn aimed_write_reaches_a_restarted_node() {
         .iter()
         .rfind(|event| event["text"] == "write 1 at n1");
     let outcome = write.unwrap()["message"].as_str().unwrap();
+    // A busy machine may leave it pending, whereas a broken connection fails at once.
     assert!(outcome.contains(" 0 failed"), "{outcome}");
 }
 

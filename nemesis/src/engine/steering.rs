@@ -39,7 +39,7 @@ impl Engine<'_> {
         voters: Option<&Template>,
     ) -> Outcome {
         let ballot = self.ballot(goal, candidate, voters)?;
-        let was_leading = ballot.standing(&self.observe_with_status()).has_won();
+        let was_leading = self.is_leading(&ballot)?;
         let earlier_fault = self.last_fault_id;
         let result = self
             .freeze_group(&ballot)
@@ -170,6 +170,12 @@ impl Engine<'_> {
             engine.cluster.is_status_fresh()
         })?;
         Ok(ballot.standing(&self.observe_with_status()))
+    }
+
+    /// Returns true if the candidate leads already. Its last claim may precede a crash.
+    fn is_leading(&mut self, ballot: &Ballot) -> Flow<bool> {
+        let has_claimed = ballot.standing(&self.observe_with_status()).has_won();
+        Ok(has_claimed && self.standing(ballot)?.has_won())
     }
 
     /// Returns true if a voter reports a longer log than the candidate.

@@ -3,6 +3,7 @@
 use super::{ClientSession, RunPhase, WorkerControl, WorkerPace};
 use crate::custom::OperationKinds;
 use crate::target::ClientError;
+use ordeal_checker::history::Outcome;
 use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Kind, Request};
 use std::collections::BTreeSet;
@@ -68,12 +69,14 @@ pub(in crate::run) async fn work(
         let was_connected = session.client.is_some();
         let start = Instant::now();
         let outcome = session.invoke(&request, phase).await?;
+        let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
+        let is_refused = is_write && matches!(outcome, Outcome::Fail(_));
         // An idle client notices only now that its node has restarted, and fails long before its
-        // timeout. The node has then seen nothing of the order.
+        // timeout. Clients name such errors in their own ways.
         let may_have_been_stale = was_connected
+            && !is_refused
             && session.client.is_none()
             && start.elapsed() < session.context.deadline(&request) / 2;
-        let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
         if outcome.ok().is_some() && (is_write || !has_writes) {
             traffic.count(session.node(), sent);
         }
