@@ -59,7 +59,7 @@ impl Dice {
             Depth::Acknowledgments,
             Depth::All,
         ]);
-        self.with_crash(leader, voters, depth)
+        self.with_crash(leader, voters, depth, SOMETIMES)
     }
 
     /// Returns a term that `leader` hands to a successor, and of which it hears nothing.
@@ -67,7 +67,7 @@ impl Dice {
         let mut voters = self.some_of(&belief.others(leader), majority(belief.all.len()));
         let successor = self.one_of(voters.iter().copied());
         voters.remove(&successor);
-        self.with_crash(successor, voters, Depth::All)
+        self.with_crash(successor, voters, Depth::All, SOMETIMES)
     }
 
     /// Returns the term of a rival of the `previous` one. The last one is not frozen.
@@ -110,7 +110,9 @@ impl Dice {
                 All,
             ])
         };
-        self.with_crash(candidate, voters, depth)
+        // Until entries arrive, the voters alone have made a new promise.
+        let voters_share = if depth < Entries { USUALLY } else { SOMETIMES };
+        self.with_crash(candidate, voters, depth, voters_share)
     }
 
     /// Returns a bare majority. It usually shares as few nodes as possible with the `previous` one,
@@ -161,7 +163,14 @@ impl Dice {
         self.one_of(&options).clone()
     }
 
-    fn with_crash(&mut self, candidate: Member, voters: Members, depth: Depth) -> Term {
+    /// Returns a term that may end with a crash. `voters_share` of those crashes hit its voters.
+    fn with_crash(
+        &mut self,
+        candidate: Member,
+        voters: Members,
+        depth: Depth,
+        voters_share: f64,
+    ) -> Term {
         let mut term = Term {
             candidate,
             voters,
@@ -175,21 +184,15 @@ impl Dice {
             USUALLY
         };
         if self.chance(likelihood) {
-            term.crash = self.crash_after(&term);
+            term.crash = self.crash_after(&term, voters_share);
         }
         term
     }
 
     /// Returns a crash that ends `term`, if the target supports any.
-    fn crash_after(&mut self, term: &Term) -> Option<Crash> {
+    fn crash_after(&mut self, term: &Term, voters_share: f64) -> Option<Crash> {
         let mut faults = vec![(Move::Kill, "kill"), (Move::PowerLoss, "power-loss")];
-        // Until entries arrive, the voters alone have promised anything.
-        let hits_voters = self.chance(if term.depth < Depth::Entries {
-            USUALLY
-        } else {
-            SOMETIMES
-        });
-        let victims = if hits_voters {
+        let victims = if self.chance(voters_share) {
             term.voters.clone()
         } else {
             // An orderly stop can take many seconds, and matters to a node with pending requests.
