@@ -10,7 +10,7 @@ use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 
 /// Reports the faults under which the cluster should have served and did not. That is a violation
-/// only if the target promises service. The wait already allowed for a busy machine.
+/// only if the target promises service. An outage on a starved machine proves nothing.
 pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let record = &evidence.record;
     let outages = record.episodes.iter().filter_map(|episode| {
@@ -24,21 +24,30 @@ pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
             time: Time(outage.start_ns),
             duration_ms: outage.end_ns.saturating_sub(outage.start_ns) / 1_000_000,
             faults: faults.map(FaultRef::from).collect(),
+            overload: record
+                .machine_load
+                .starvation(Time(outage.start_ns), Time(outage.end_ns)),
         })
     });
-    let outages = Vec::from_iter(outages);
+    let mut outages = Vec::from_iter(outages);
+    let is_conclusive = |outage: &EpisodeOutage| outage.overload.is_none();
+    if outages.iter().any(is_conclusive) {
+        outages.retain(is_conclusive);
+    }
     let facts = Outages {
         count: outages.len(),
         first: outages.first()?.clone(),
         is_promised: evidence.plan.faults.availability().is_some(),
     };
-    let validity = if facts.is_promised {
+    let validity = if !facts.is_promised {
+        Validity::Valid
+    } else if is_conclusive(&facts.first) {
         Validity::Invalid
     } else {
-        Validity::Valid
+        Validity::Unknown
     };
     let mut finding = Check::Outages.finding(validity, &facts);
-    if facts.is_promised {
+    if validity == Validity::Invalid {
         for outage in &outages {
             let mut anomaly = Anomaly::new("outage", outage);
             anomaly.faults = outage.faults.iter().map(|fault| fault.id.into()).collect();

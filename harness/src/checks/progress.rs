@@ -31,15 +31,17 @@ fn overload(evidence: &Evidence) -> Option<Overload> {
 
 /// Returns the overload that can explain a missed recovery `bound`.
 ///
-/// A run extends its wait for recovery when the machine is busy, and then needs no excuse. This
-/// function serves the stored runs of earlier releases, which did not record such a wait.
+/// A run extends its wait for recovery when the machine is busy, and then has an excuse only if
+/// that was not enough. The stored runs of earlier releases did not record such a wait.
 fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
     let last_halt = record.episodes.last().and_then(|episode| episode.halt);
-    if record.real_bound_ms.is_some() || last_halt == Some(Halt::Unrecovered) {
-        return None;
-    }
     let load = &record.machine_load;
     let phases = &record.phases;
+    if record.real_bound_ms.is_some() || last_halt == Some(Halt::Unrecovered) {
+        let real_bound = record.real_bound_ms.map_or(bound, Duration::from_millis);
+        let bound_end = Time(phases.last_heal.0.saturating_add(nanos(real_bound)));
+        return load.starvation(phases.last_heal, bound_end);
+    }
     let Some(start) = record.extended_probe_start else {
         return load.overload(phases.last_heal, phases.recovered);
     };
@@ -117,6 +119,24 @@ pub(super) fn crash_cause(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findi
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::evidence::CpuTime;
+
+    #[test]
+    fn stretched_bound_is_excused_only_by_starvation() {
+        for (waits_per_run, is_excused) in [(0, false), (12, false), (99, true)] {
+            let mut record = RunRecord {
+                real_bound_ms: Some(150_000),
+                ..RunRecord::default()
+            };
+            let ran = Duration::from_secs(1);
+            let waited = ran * waits_per_run;
+            record
+                .machine_load
+                .record_cpu_time(Time(1), CpuTime { ran, waited });
+            let overload = excusing_overload(&record, Duration::from_secs(15));
+            assert_eq!(overload.is_some(), is_excused, "{waits_per_run}");
+        }
+    }
 
     #[test]
     fn overload_excuses_an_outage_until_the_extended_probe_outlasts_it() {

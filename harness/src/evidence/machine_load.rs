@@ -19,6 +19,8 @@ const LATE_SHARE_MAX: f64 = 0.2;
 /// The machine counts as overloaded if threads waited for a CPU more than this many times as long
 /// as they ran.
 const WAITS_PER_RUN_MAX: u32 = 3;
+/// The slowest rate of the clock for deadlines, so that every deadline is reached eventually.
+const SHARE_MIN: f64 = 0.1;
 
 /// The time that threads spent running and waiting in the run queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,13 +84,12 @@ impl TimerDelay {
 }
 
 impl CpuTime {
-    /// Returns the fraction of their runnable time in which the threads ran, but at least a tenth,
-    /// so that every deadline is reached eventually.
+    /// Returns the fraction of their runnable time in which the threads ran.
     fn share(self) -> f64 {
         if self.waited.is_zero() {
             1.0
         } else {
-            self.ran.div_duration_f64(self.ran + self.waited).max(0.1)
+            self.ran.div_duration_f64(self.ran + self.waited)
         }
     }
 }
@@ -137,13 +138,24 @@ impl MachineLoad {
         })
     }
 
+    /// Returns the evidence that the machine was too busy for the clock for deadlines to follow,
+    /// so that the cluster had less than half of the time that this clock counted.
+    pub(crate) fn starvation(&self, from: Time, to: Time) -> Option<Overload> {
+        let is_starved = 2 * self.discounted(from, to, 0.0) < self.worked(from, to);
+        self.overload(from, to).filter(|_| is_starved)
+    }
+
     /// Returns the time from `from` to `to` on the clock for deadlines.
     pub(crate) fn worked(&self, from: Time, to: Time) -> Duration {
+        self.discounted(from, to, SHARE_MIN)
+    }
+
+    fn discounted(&self, from: Time, to: Time, share_min: f64) -> Duration {
         let mut worked = Duration::ZERO;
         let mut counted_until = from;
         let mut share = 1.0;
         for sample in &self.accounts {
-            share = sample.cpu_time.share();
+            share = sample.cpu_time.share().max(share_min);
             let end = sample.time.min(to);
             if end > counted_until {
                 worked += self.without_delays(counted_until, end).mul_f64(share);

@@ -65,7 +65,7 @@ impl From<&FaultReport> for FaultRef {
 }
 
 /// Evidence that the machine was too busy for a missed deadline to count against the target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum Overload {
     /// The harness's timers fired late by a total of `late_ms` during a period of `period_ms`.

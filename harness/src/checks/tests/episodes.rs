@@ -148,6 +148,16 @@ fn outage_is_a_violation_only_with_declared_availability() {
     let violated = play("3 progress.outages! coverage.episodes", declared, stall);
     assert_eq!(violated.progress.findings[1].anomalies[0].faults, [2]);
     assert_eq!(violated.episode.unwrap().theme, "b");
+    play("2 progress.outages? coverage.episodes", declared, |run| {
+        stall(run);
+        let cpu_time = crate::evidence::CpuTime {
+            ran: Duration::from_secs(1),
+            waited: Duration::from_secs(99),
+        };
+        run.record()
+            .machine_load
+            .record_cpu_time(Time(5000 * MS), cpu_time);
+    });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The facts of the checks on episodes.
 
-use super::FaultRef;
+use super::{FaultRef, Overload};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::{ElectionResult, EpisodeRecord};
 use serde::{Deserialize, Serialize};
@@ -96,4 +96,7 @@ pub(crate) struct EpisodeOutage {
     pub(crate) time: Time,
     pub(crate) duration_ms: u64,
     pub(crate) faults: Vec<FaultRef>,
+    /// The overload that makes it inconclusive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) overload: Option<Overload>,
 }

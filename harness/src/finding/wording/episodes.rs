@@ -59,6 +59,9 @@ impl Display for EpisodeCoverage {
 impl Display for Outages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", counted(self.count, "outage"), self.first)?;
+        if let Some(overload) = self.first.overload {
+            write!(f, ", but {overload}")?;
+        }
         if !self.is_promised {
             f.write_str(" (not a violation, because not every role sets `available`)")?;
         }

@@ -170,6 +170,7 @@ fn episode_findings() {
             time: TIME,
             duration_ms: 15_000,
             faults: faults(count),
+            overload: None,
         };
         cases.add(&Outages {
             count: 2,
