@@ -2,13 +2,15 @@
 //! episodes that follow do not guarantee that.
 
 use super::Runner;
+use crate::custom::OperationKinds;
 use crate::finding::details;
 use crate::store::HistoryFile;
 use ordeal_checker::finding::Validity;
-use ordeal_checker::history::Event;
+use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::check::{Axis, DEFAULT_BUDGET};
 use ordeal_workloads::workload::Workload;
-use ordeal_workloads::{Mix, WorkloadName};
+use ordeal_workloads::{Kind, Mix, WorkloadName};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The answered writes per workload in one round, after which the history is checked.
 const WRITES_PER_WORKLOAD: usize = 15;
@@ -16,14 +18,15 @@ const WRITES_PER_WORKLOAD: usize = 15;
 const ROUNDS_MAX: usize = 5;
 
 impl Runner<'_> {
-    /// Runs the workloads of a mix until their consistency checks are conclusive.
+    /// Runs the workloads of a mix until each has a write and a conclusive consistency check.
     pub(super) async fn use_each_workload(&self) {
         let plan = &self.plan;
         let traffic = &self.control.traffic;
         if !plan.is_paced_by_faults() {
             return;
         }
-        let mut pending_workloads = plan.clients.mix.iter().flat_map(Mix::parts).count();
+        let parts = Vec::from_iter(plan.clients.mix.iter().flat_map(Mix::parts));
+        let mut pending_workloads = parts.len();
         let mut answers_wanted = 0;
         let run_until_conclusive = async {
             for _ in 0..ROUNDS_MAX {
@@ -32,7 +35,13 @@ impl Runner<'_> {
                 }
                 answers_wanted += (pending_workloads * WRITES_PER_WORKLOAD) as u64;
                 traffic.await_answers(answers_wanted).await;
-                let lacking = inconclusive(&*self.setting.workload, &self.history_so_far());
+                let history = self.history_so_far();
+                let inconclusive = inconclusive(&*self.setting.workload, &history);
+                let written = written(&*self.setting.workload, &history);
+                // A mix with phases assigns no operation to a component.
+                let is_unwritten = |name: &str| !written.is_empty() && !written.contains(name);
+                let mut lacking = parts.clone();
+                lacking.retain(|part| inconclusive.contains(part) || is_unwritten(part.as_str()));
                 pending_workloads = lacking.len();
                 traffic.focus(lacking, false);
             }
@@ -59,4 +68,50 @@ fn inconclusive(mix: &dyn Workload, history: &[Event]) -> Vec<WorkloadName> {
         finding.validity == Validity::Unknown || details::has_too_few_requests(finding)
     });
     Vec::from_iter(lacking.filter_map(|finding| finding.workload?.parse().ok()))
+}
+
+/// Returns the components of `mix` that have an acknowledged write. Reads alone can be consistent,
+/// but say nothing about durability.
+fn written(mix: &dyn Workload, history: &[Event]) -> BTreeSet<&'static str> {
+    let kinds = OperationKinds::default();
+    let mut pending = BTreeMap::new();
+    let mut written = BTreeSet::new();
+    for event in history {
+        let part = pending.remove(&event.process.0).flatten();
+        match event.kind {
+            EventKind::Invoke if kinds.kind(&event.f, &event.value) != Kind::Read => {
+                pending.insert(event.process.0, mix.part_of(event));
+            }
+            EventKind::Ok => written.extend(part),
+            _ => {}
+        }
+    }
+    written
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::plan;
+    use serde_json::json;
+
+    #[test]
+    fn only_an_acknowledged_write_counts() {
+        let plan = plan("workload = 'mixed'; mix.shares = { register = 1, set = 1 }").unwrap();
+        for (f, result, expected) in [
+            ("read", "ok", None),
+            ("write", "info", None),
+            ("write", "ok", Some("register")),
+        ] {
+            let history = ["invoke", result].map(|kind| {
+                let event = json!({
+                    "index": 0, "process": 0, "type": kind, "f": f, "key": 1, "value": 1,
+                    "time": 0, "phase": "warm-up",
+                });
+                serde_json::from_value(event).unwrap()
+            });
+            let written = written(&*plan.load(), &history);
+            assert_eq!(written, BTreeSet::from_iter(expected), "{f} {result}");
+        }
+    }
 }
