@@ -46,12 +46,12 @@ pub(crate) fn promising_plans(
         let label = format!("round {} of {}, repeated", round + 1, record.theme);
         plans.extend(repeated(plan, record, round, suspect).map(|plan| (label, plan)));
     }
-    if played.len() > 1
-        && let Some((_, record, _)) = located.first()
-    {
+    if let Some((_, record, _)) = located.first() {
         let label = format!("the episode {}", record.theme);
         let alone = plan.with_only_episode(record.number);
-        plans.extend(alone.map(|plan| (label, plan)));
+        let shorter = alone.as_ref().and_then(without_unplayed_rounds);
+        let candidate = shorter.or(alone.filter(|_| played.len() > 1));
+        plans.extend(candidate.map(|plan| (label, plan)));
     }
     let mut distinct: Vec<(String, Plan)> = Vec::new();
     for (label, candidate) in plans {
@@ -61,6 +61,15 @@ pub(crate) fn promising_plans(
     }
     distinct.push(("the original plan".to_owned(), plan.clone()));
     distinct
+}
+
+/// Removes the generated rounds that the run did not reach from a plan of one episode, if it has
+/// any. Unlike the later rounds of other themes, they would not repeat the situation.
+fn without_unplayed_rounds(alone: &Plan) -> Option<Plan> {
+    let mut episode = alone.faults.episodes().first()?.clone();
+    let first_unplayed = episode.rounds.iter().position(|it| it.terms.is_some())?;
+    episode.rounds.truncate(first_unplayed);
+    alone.with_episodes(vec![episode])
 }
 
 /// Returns the episode and the index of the round that has the cause of `suspect`, or else the last
@@ -115,6 +124,17 @@ mod tests {
     use super::*;
     use crate::tests::{SECOND, plan};
     use ordeal_nemesis::internal::RoundRecord;
+
+    #[test]
+    fn generated_rounds_after_the_end_of_the_run_are_removed() {
+        let rounds = "{ steps = ['inject kill n1', 'heal all'] }, { terms = { seed = 1 } }";
+        let text = format!("nodes = 3; episode = [{{ theme = 'terms', round = [{rounds}] }}]");
+        let original = plan(&text).unwrap();
+        let shorter = without_unplayed_rounds(&original).unwrap();
+        let played = &original.faults.episodes()[0].rounds[..1];
+        assert_eq!(shorter.faults.episodes()[0].rounds, played);
+        assert_eq!(without_unplayed_rounds(&shorter), None);
+    }
 
     #[test]
     fn suspect_round_is_repeated_on_its_workload() {
