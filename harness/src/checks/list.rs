@@ -38,6 +38,7 @@ pub(super) const CHECKS: &[Row] = &[
     (Durability,  "*",                has_history,       Workload(WorkloadAxis::Durability)),
     (Durability,  "loss_window",      has_loss_window,   Maybe(permitted_losses)),
     (Durability,  "final_reads",      reads_under_fault, Maybe(final_reads)),
+    (Durability,  "starvation",       has_history,       Maybe(doubt::starved_convergence)),
     (Durability,  "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Durability)),
     (Durability,  "no_history",       lacks_history,     One(test_commands::no_history)),
 

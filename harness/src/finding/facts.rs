@@ -83,6 +83,12 @@ pub(crate) struct Convergence {
     pub(crate) differing_reads: usize,
 }
 
+/// The result of the `starvation` check, which exists only if the nodes did not converge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct StarvedConvergence {
+    pub(crate) overload: Overload,
+}
+
 /// The violations that a loss window permits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct PermittedLosses {

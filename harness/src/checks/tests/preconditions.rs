@@ -279,6 +279,27 @@ fn denied_call_leaves_any_run_undecided() {
 }
 
 #[test]
+fn violations_are_undecided_only_if_starved_nodes_did_not_converge() {
+    let violated = "1 consistency.*! durability.*!";
+    let undecided = "2 consistency.*? durability.*? durability.starvation?";
+    for (differing_reads, waits_per_run, expected) in
+        [(1, 99, undecided), (0, 99, violated), (1, 5, violated)]
+    {
+        expect(expected, |run| {
+            run.own = Some([(); 2].map(|()| Finding::new("*", Validity::Invalid, &"")));
+            let record = run.record();
+            record.convergence =
+                parse(json!({ "elapsed_ms": 150_000, "differing_reads": differing_reads }));
+            let ran = std::time::Duration::from_secs(1);
+            let waited = ran * waits_per_run;
+            let cpu_time = crate::evidence::CpuTime { ran, waited };
+            let during_wait = Time(record.phases.healed.0 + 100_000_000_000);
+            record.machine_load.record_cpu_time(during_wait, cpu_time);
+        });
+    }
+}
+
+#[test]
 fn only_evaluated_expectations_are_counted() {
     for (status, count) in [("met", 1), ("failed", 1), ("begun", 0), ("missed", 0)] {
         let mut run = Run::clean();
