@@ -86,7 +86,7 @@ mod tests {
         for (text, reason) in [
             ("network = 'iptables'", "--network switch"),
             ("sandbox = 'unprivileged'", "needs namespaces"),
-            ("nodes = 2", "without its leader"),
+            ("nodes = 2", "fewer than three nodes"),
         ] {
             let omitted = plan(text).unwrap().faults.omitted_themes();
             assert!(omitted[THEME].contains(reason), "{omitted:?}");

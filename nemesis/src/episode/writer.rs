@@ -181,7 +181,11 @@ impl<'a> Writer<'a> {
         let (is_met, reason) = match requirement {
             Requirement::Failover => (
                 subject.has_failover && topology.tolerates_a_failure(self.group),
-                "the cluster cannot serve without its leader",
+                if subject.has_failover && topology.size(self.group) < 3 {
+                    "with fewer than three nodes, the cluster cannot serve without its leader"
+                } else {
+                    "the cluster cannot serve without its leader"
+                },
             ),
             Requirement::DetectsCorruption => (
                 subject.detects_corruption,
