@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The worker takes both timestamps itself, immediately before the request and after the response.
-//! It enforces the timeout regardless of what the target does, and it never retries. Reads of the
-//! entire data set grow with the history, so they have a separate timeout.
+//! It enforces the timeout regardless of what the target does, and sends each operation only once.
+//! Reads of the entire data set grow with the history, so they have a separate timeout.
 
 mod pace;
 mod stream;

@@ -130,8 +130,15 @@ fn aimed_write_reaches_a_restarted_node() {
         .iter()
         .rfind(|event| event["text"] == "write 1 at n1");
     let outcome = write.unwrap()["message"].as_str().unwrap();
-    // A busy machine may leave it pending, whereas a broken connection fails at once.
-    assert!(outcome.contains(" 0 failed"), "{outcome}");
+    // A busy machine may leave it pending, or cause an election during which the node refuses it.
+    // A broken connection ends it at once, with an unknown result.
+    let history = results.json_lines("history.jsonl");
+    let step_end = write.unwrap()["time_ns"].as_u64().unwrap();
+    let last = history
+        .iter()
+        .rfind(|event| event["time"].as_u64().unwrap() <= step_end);
+    let is_refused = last.unwrap()["type"] == "fail";
+    assert!(outcome.contains(" 0 failed") || is_refused, "{outcome}");
 }
 
 fn controls_run_in_a_theme() {

@@ -71,7 +71,7 @@ fn inconclusive(mix: &dyn Workload, history: &[Event]) -> Vec<WorkloadName> {
 }
 
 /// Returns the components of `mix` that have an acknowledged write. Reads alone can be consistent,
-/// but say nothing about durability.
+/// but do not test durability.
 fn written(mix: &dyn Workload, history: &[Event]) -> BTreeSet<&'static str> {
     let kinds = OperationKinds::default();
     let mut pending = BTreeMap::new();

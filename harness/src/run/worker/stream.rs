@@ -2,10 +2,12 @@
 
 use super::{ClientSession, RunPhase, WorkerControl, WorkerPace};
 use crate::custom::OperationKinds;
+use crate::run::aimed::Order;
 use crate::target::ClientError;
 use ordeal_checker::history::Outcome;
 use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Kind, Request};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
@@ -30,72 +32,121 @@ fn next_write(requests: &mut dyn Generator, kinds: &OperationKinds) -> Request {
 /// # Errors
 /// If a client cannot be created.
 pub(in crate::run) async fn work(
-    mut session: ClientSession,
-    mut requests: Box<dyn Generator>,
-    mut pace: WorkerPace,
+    session: ClientSession,
+    requests: Box<dyn Generator>,
+    pace: WorkerPace,
     control: WorkerControl,
 ) -> Result<FinishedWorker, ClientError> {
-    let mut used_keys = BTreeSet::new();
-    let traffic = &control.traffic;
-    let has_writes = session.context.has_writes;
+    let node = session.node();
     let can_write = !pace.is_reader();
-    let mut unfulfilled = None;
+    let mut stream = Stream {
+        session,
+        requests,
+        pace,
+        control: &control,
+        used_keys: BTreeSet::new(),
+    };
     loop {
-        let order = tokio::select! {
-            biased;
-            () = control.stop.cancelled() => {
-                let cleanup = requests.final_requests();
-                return Ok(FinishedWorker { used_keys, cleanup });
-            }
-            () = async {}, if unfulfilled.is_some() => unfulfilled.take(),
-            order = control.aimed.take(session.node(), can_write) => Some(order),
-            () = async { pace.turn(traffic).await; control.gate.pass().await } => None,
+        let own_turn = async {
+            stream.pace.turn(&control.traffic).await;
+            control.gate.pass().await;
         };
-        let phase = if control.main_begun.is_cancelled() {
+        tokio::select! {
+            biased;
+            () = control.stop.cancelled() => break,
+            order = control.aimed.take(node, can_write) => stream.fulfill(&order).await?,
+            () = own_turn => {
+                stream.perform(None).await?;
+            }
+        }
+    }
+    Ok(FinishedWorker {
+        used_keys: stream.used_keys,
+        cleanup: stream.requests.final_requests(),
+    })
+}
+
+/// The state of a worker between its operations.
+struct Stream<'a> {
+    session: ClientSession,
+    requests: Box<dyn Generator>,
+    pace: WorkerPace,
+    control: &'a WorkerControl,
+    used_keys: BTreeSet<Key>,
+}
+
+/// The result of an operation, for the step that aimed it.
+#[derive(PartialEq, Eq)]
+enum Attempt {
+    Succeeded,
+    Failed,
+    /// It failed early on an old connection, so it may never have reached the node.
+    ///
+    /// The node's restarts do not reveal this: a client may pool its connections, or follow a
+    /// redirect to another node. Neither does the error, which each client names in its own way.
+    MetBrokenConnection,
+}
+
+impl Stream<'_> {
+    /// Performs the operation of `order`, and a second one if the first may not have arrived.
+    async fn fulfill(&mut self, order: &Order) -> Result<(), ClientError> {
+        let WorkerControl { aimed, stop, .. } = self.control;
+        let mut attempt = self.perform(Some(order)).await?;
+        let is_awaited = aimed.is_current(order) && !stop.is_cancelled();
+        if attempt == Attempt::MetBrokenConnection && is_awaited {
+            attempt = self.perform(Some(order)).await?;
+        }
+        aimed.complete(order, attempt == Attempt::Succeeded);
+        Ok(())
+    }
+
+    /// Performs the operation of `order`, or else the worker's next own one.
+    async fn perform(&mut self, order: Option<&Order>) -> Result<Attempt, ClientError> {
+        self.requests.focus(&self.control.traffic.workloads());
+        let request = match order.map(|order| &order.read) {
+            Some(Some(read)) => return Ok(self.send(read).await?.0),
+            Some(None) => next_write(&mut *self.requests, &self.session.context.kinds),
+            None => self.requests.next_request(),
+        };
+        let (attempt, outcome) = self.send(&request).await?;
+        self.requests.learn(&request, &outcome);
+        for _ in 0..self.pace.missed() {
+            self.requests.next_request();
+        }
+        Ok(attempt)
+    }
+
+    /// Sends `request`, and counts its outcome for the steps that wait for traffic.
+    async fn send(&mut self, request: &Request) -> Result<(Attempt, Outcome<Value>), ClientError> {
+        let session = &mut self.session;
+        let phase = if self.control.main_begun.is_cancelled() {
             RunPhase::Main
         } else {
             RunPhase::WarmUp
         };
-        requests.focus(&traffic.workloads());
-        let aimed_read = order.as_ref().and_then(|order| order.read.as_ref());
-        let request = match aimed_read {
-            Some(read) => read.clone(),
-            None if order.is_some() => next_write(&mut *requests, &session.context.kinds),
-            None => requests.next_request(),
-        };
-        let sent = session.context.clock.now();
-        used_keys.extend(request.keys());
-        let is_aimed_read = aimed_read.is_some();
+        self.used_keys.extend(request.keys());
         let was_connected = session.client.is_some();
+        let sent = session.context.clock.now();
         let start = Instant::now();
-        let outcome = session.invoke(&request, phase).await?;
+        let outcome = session.invoke(request, phase).await?;
+
+        let is_ok = outcome.ok().is_some();
         let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
-        let is_refused = is_write && matches!(outcome, Outcome::Fail(_));
-        // An idle client notices only now that its node has restarted, and fails long before its
-        // timeout. Clients name such errors in their own ways.
-        let may_have_been_stale = was_connected
-            && !is_refused
-            && session.client.is_none()
-            && start.elapsed() < session.context.deadline(&request) / 2;
-        if outcome.ok().is_some() && (is_write || !has_writes) {
-            traffic.count(session.node(), sent);
+        if is_ok && (is_write || !session.context.has_writes) {
+            self.control.traffic.count(session.node(), sent);
         }
         if is_write {
-            control.aimed.note_write(&request, outcome.ok().is_some());
+            self.control.aimed.note_write(request, is_ok);
         }
-        if let Some(order) = order {
-            if may_have_been_stale && control.aimed.is_current(&order) {
-                unfulfilled = Some(order);
-            } else {
-                control.aimed.complete(&order, outcome.ok().is_some());
-            }
-        }
-        if is_aimed_read {
-            continue;
-        }
-        requests.learn(&request, &outcome);
-        for _ in 0..pace.missed() {
-            requests.next_request();
-        }
+
+        let has_disconnected = was_connected && session.client.is_none();
+        let is_early = start.elapsed() < session.context.deadline(request) / 2;
+        let attempt = match outcome {
+            Outcome::Ok(_) => Attempt::Succeeded,
+            Outcome::Fail(_) if is_write => Attempt::Failed,
+            _ if has_disconnected && is_early => Attempt::MetBrokenConnection,
+            _ => Attempt::Failed,
+        };
+        Ok((attempt, outcome))
     }
 }
