@@ -10,7 +10,7 @@ use super::{
 use crate::text::spaced;
 
 impl Script {
-    /// May ask the leader of `term` to remove members, at once or in overlapping changes.
+    /// Sometimes proposes removals to the leader of `term`, at once or in overlapping changes.
     pub(super) fn maybe_propose(&mut self, term: &Term) {
         let is_first_term = self.belief.last_voters.is_empty();
         if !self.changes_members || !(is_first_term || self.dice.chance(HALF_THE_TIME)) {

@@ -167,3 +167,11 @@ fn leader_that_hands_over_is_cut_off_and_read() {
         assert!(rest.contains(&"read at $a".to_owned()), "{rest:?}");
     }
 }
+
+#[test]
+fn leader_may_get_a_backlog_after_its_acknowledgments() {
+    let has_late_backlog = |lines: &[String]| {
+        lines[0] == "release $b -> $a" && lines[1] == "read at $a $b" && lines[2] == "write 8 at $a"
+    };
+    assert!((0..500).any(|seed| round(seed, 3, &[], 0).windows(3).any(has_late_backlog)));
+}
