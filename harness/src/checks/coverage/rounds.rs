@@ -35,9 +35,10 @@ impl<'a> ServiceCoverage<'a> {
 
     /// Returns a series for each episode.
     ///
-    /// An episode is not required if a time limit cut it off. Nor is it if an outage ended it,
-    /// because it held its faults for as long as any run would. Outages must excuse fewer than half
-    /// of the required episodes, or else they excuse none.
+    /// An episode is not required if a time limit cut it off, or if an optional repetition of its
+    /// theme counts instead. Nor is it if an outage ended it, because it held its faults for as
+    /// long as any run would. Outages must excuse fewer than half of the required episodes, or else
+    /// they excuse none.
     fn episodes(&self) -> Vec<Series<'a, &'a str>> {
         let planned = &self.evidence.plan.faults;
         let record = &self.evidence.record;
@@ -71,6 +72,7 @@ impl<'a> ServiceCoverage<'a> {
             }
         });
         let mut all = Vec::from_iter(all);
+        accept_repetitions(&mut all);
         let has_outage = |number| {
             let mut runs = record.episodes.iter();
             runs.any(|run| run.number == number && unexcused_outage(run).is_some())
@@ -164,6 +166,18 @@ impl<'a> ServiceCoverage<'a> {
             _ => Validity::Unknown,
         };
         Check::Episodes.finding(validity, &facts)
+    }
+}
+
+/// Lets the optional episodes that count stand in for the required ones of their theme that do not.
+fn accept_repetitions(episodes: &mut [Series<'_, &str>]) {
+    let counts = |series: &Series<'_, &str>| series.rounds.iter().any(Round::counts);
+    let repetitions = episodes.iter().filter(|it| !it.is_required && counts(it));
+    let tested = BTreeSet::from_iter(repetitions.map(|series| series.subject));
+    for series in episodes {
+        if !counts(series) && tested.contains(series.subject) {
+            series.is_required = false;
+        }
     }
 }
 

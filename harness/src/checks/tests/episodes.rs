@@ -52,6 +52,23 @@ fn round_needs_a_confirmed_fault() {
 }
 
 #[test]
+fn optional_repetition_stands_in_for_a_required_episode() {
+    for (outcome, second) in [
+        (COVERED, "theme = 'a'"),
+        (UNCOVERED, "theme = 'b'"),
+        (UNCOVERED, "theme = 'a', required = true"),
+    ] {
+        play(outcome, ["", ""], |run| {
+            let round = "round = [{ steps = ['inject kill n2', 'heal all'] }]";
+            let first = "theme = 'a', required = true";
+            let plan = format!("episode = [{{ {first}, {round} }}, {{ {second}, {round} }}]");
+            run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
+            run.record().faults[0] = unconfirmed(1, "pause n2");
+        });
+    }
+}
+
+#[test]
 fn unanswered_rounds_are_reported_once() {
     play(UNCOVERED, ["", ""], |run| {
         for episode in &mut run.record().episodes {

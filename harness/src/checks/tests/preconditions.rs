@@ -290,7 +290,7 @@ fn violations_are_undecided_only_if_starved_nodes_did_not_converge() {
             let record = run.record();
             record.convergence =
                 parse(json!({ "elapsed_ms": 150_000, "differing_reads": differing_reads }));
-            let ran = std::time::Duration::from_secs(1);
+            let ran = Duration::from_secs(1);
             let waited = ran * waits_per_run;
             let cpu_time = crate::evidence::CpuTime { ran, waited };
             let during_wait = Time(record.phases.healed.0 + 100_000_000_000);
