@@ -22,7 +22,8 @@ impl Runner<'_> {
     pub(super) async fn use_each_workload(&self) {
         let plan = &self.plan;
         let traffic = &self.control.traffic;
-        if !plan.is_paced_by_faults() {
+        // Each episode focuses the clients on a few workloads, whatever the rate.
+        if !plan.faults.policy().sets_pace {
             return;
         }
         let parts = Vec::from_iter(plan.clients.mix.iter().flat_map(Mix::parts));
