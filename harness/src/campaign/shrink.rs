@@ -29,6 +29,9 @@ const BETWEEN_MS: u64 = 1_000;
 /// The time for which a shortened plan continues after its last fault.
 const AFTER_MS: u64 = 3_000;
 
+/// The most steps that are removed at once: about one term of a generated round.
+const STEPS_AT_ONCE: usize = 8;
+
 /// The number of remaining candidates from which an estimate stops counting.
 const REMAINING_MAX: usize = 50;
 
@@ -41,8 +44,8 @@ pub(crate) enum Reduction {
     Only(Vec<u32>),
     /// Remove the change of leaders and the restart before the final reads.
     NoClosing,
-    /// Remove the step with this index among those of the distinct rounds.
-    WithoutStep(usize),
+    /// Remove a range of the steps of the distinct rounds, given as (count, first index).
+    WithoutSteps(usize, usize),
     /// Remove a range of faults or rounds, given as (count, first index).
     Without(usize, usize),
     /// Shorten the gaps between faults, and end the run soon after the last one.
@@ -63,7 +66,10 @@ impl fmt::Display for Reduction {
             Reduction::Stop => f.write_str("stop at the first violation"),
             Reduction::Only(ids) => write!(f, "keep only {}", counted(ids.len(), "fault")),
             Reduction::NoClosing => f.write_str("remove the closing steps"),
-            Reduction::WithoutStep(index) => write!(f, "remove step {}", index + 1),
+            Reduction::WithoutSteps(1, at) => write!(f, "remove step {}", at + 1),
+            Reduction::WithoutSteps(count, at) => {
+                write!(f, "remove steps {} to {}", at + 1, at + count)
+            }
             Reduction::Without(1, _) => f.write_str("remove 1 fault or round"),
             Reduction::Without(count, _) => write!(f, "remove {count} faults or rounds"),
             Reduction::Earlier => f.write_str("shorten the gaps between faults"),
@@ -96,7 +102,7 @@ impl Shrink {
             Reduction::Only(last(2)),
             Reduction::NoClosing,
             Reduction::Without(count.div_ceil(2), 0),
-            Reduction::WithoutStep(0),
+            Reduction::WithoutSteps(STEPS_AT_ONCE, 0),
             Reduction::Earlier,
             Reduction::Shorter,
             Reduction::NoExtraWorkers,
@@ -201,7 +207,6 @@ impl Shrink {
     /// Enqueues the reduction to try after `previous`, given whether its plan has reproduced the
     /// violation.
     fn enqueue_next(&mut self, previous: &Reduction, has_reproduced: bool) {
-        let count = removable_count(self.best());
         let next = match (previous, has_reproduced) {
             (Reduction::Only(_), true) => {
                 self.untried
@@ -209,28 +214,32 @@ impl Shrink {
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
-            (Reduction::WithoutStep(index), _) => {
-                // If the step was removed, the next one has moved into its position.
-                let next = if has_reproduced { *index } else { index + 1 };
-                (next < steps::count(self.best())).then_some(Reduction::WithoutStep(next))
+            (Reduction::WithoutSteps(size, at), _) => {
+                next_range(*size, *at, has_reproduced, steps::count(self.best()))
+                    .map(|(size, at)| Reduction::WithoutSteps(size, at))
             }
             (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(previous.clone()),
             (Reduction::Nodes(_), true) => Some(Reduction::HalfOfWorkers),
             (Reduction::Without(size, at), _) => {
-                // If the range was removed, the next faults have moved into its position.
-                let at = if has_reproduced { *at } else { at + size };
-                // After a pass over the whole plan, start again with ranges of half the size.
-                match (at < count, *size > 1) {
-                    (true, _) => Some(Reduction::Without(*size, at)),
-                    (false, true) => Some(Reduction::Without(size.div_ceil(2), 0)),
-                    (false, false) => None,
-                }
+                next_range(*size, *at, has_reproduced, removable_count(self.best()))
+                    .map(|(size, at)| Reduction::Without(size, at))
             }
             _ => None,
         };
         next.into_iter()
             .for_each(|next| self.untried.push_front(next));
     }
+}
+
+/// Returns the range of `count` items to try after that of `size` items from the index `at`.
+fn next_range(size: usize, at: usize, is_removed: bool, count: usize) -> Option<(usize, usize)> {
+    // If the range was removed, the next items have moved into its position.
+    let at = if is_removed { at } else { at + size };
+    if at < count {
+        return Some((size, at));
+    }
+    // After a pass over the whole plan, start again with ranges of half the size.
+    (size > 1).then_some((size.div_ceil(2), 0))
 }
 
 /// Returns the number of faults or rounds that can be removed from `plan`.
@@ -252,7 +261,11 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
             plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
                 .ok()?;
         }
-        Reduction::WithoutStep(index) => return steps::without(&plan, *index),
+        Reduction::WithoutSteps(size, at) => {
+            // A step can depend only on earlier ones.
+            let mut last_first = (*at..at + size).rev();
+            return last_first.try_fold(plan, |plan, index| steps::without(&plan, index));
+        }
         Reduction::NoClosing => plan.phases.closing = ClosingSteps::default(),
         Reduction::Stop => plan.phases.stop_on_violation = true,
         Reduction::Only(ids) => {
@@ -410,6 +423,19 @@ mod tests {
             let steps = Vec::from_iter(round.steps.iter().map(ToString::to_string));
             assert_eq!(steps, ["let $a = n1", "inject kill $a", "heal all"]);
         }
+    }
+
+    #[test]
+    fn long_round_loses_several_steps_at_once() {
+        let writes = "'write 1 at n1', ".repeat(40);
+        let round = format!("{{ steps = ['gate all', {writes}'elect n2', 'heal all'] }}");
+        let text = format!("nodes = 3\n[[episode]]\ntheme = 'terms'\nround = [{round}]");
+        let needed = ["gate all", "elect n2", "heal all"];
+        let (small, tried) = shrunk(crate::tests::plan(&text).unwrap(), &[], |plan| {
+            needed.iter().all(|step| plan.to_toml().contains(step))
+        });
+        assert_eq!(small.faults.episodes()[0].rounds[0].steps.len(), 3);
+        assert!(tried < 30, "{tried}");
     }
 
     #[test]
