@@ -126,8 +126,17 @@ impl<'a> BoundNames<'a> {
         for template in control.templates() {
             self.check_names_and_nodes(template)?;
         }
-        if let Control::Election { candidate, .. } = control {
+        if let Control::Election {
+            candidate, voters, ..
+        } = control
+        {
             self.check_candidate(candidate)?;
+            // Each use of a name such as `$one` may select another node.
+            if voters.as_ref() == Some(candidate) && candidate.names().count() == 0 {
+                return Err(format!(
+                    "{candidate} is its own only voter; name other nodes after `with`"
+                ));
+            }
         }
         let faults = control.faults().into_iter();
         faults
@@ -147,7 +156,7 @@ impl<'a> BoundNames<'a> {
         }
         // The number of nodes that remain after `except` is known only at run time.
         let is_list = !candidate.to_string().contains(" except ");
-        let is_group = |name| matches!(name, "all" | "majority");
+        let is_group = |name| matches!(name, "all" | "majority" | "followers");
         let words = candidate.names().count() + candidate.literals().count();
         if is_list && (words > 1 || candidate.names().any(is_group)) {
             return Err(format!(
@@ -272,6 +281,23 @@ fn unbound_message(unbound: Unbound) -> String {
 mod tests {
     use super::*;
     use crate::topology::Topology;
+
+    #[test]
+    fn election_needs_one_candidate_and_another_voter() {
+        let model = ClusterModel::new(Topology::uniform(3));
+        let check = |line: &str| BoundNames::new(&model).control(&line.parse().unwrap());
+        assert!(check("elect n1 with n2").is_ok());
+        assert!(
+            check("elect n1 with n1")
+                .unwrap_err()
+                .contains("only voter")
+        );
+        assert!(
+            check("elect $followers")
+                .unwrap_err()
+                .contains("one candidate")
+        );
+    }
 
     #[test]
     fn edge_between_two_names_is_accepted_if_they_can_differ() {
