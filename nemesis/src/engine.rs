@@ -232,16 +232,21 @@ impl<'a> Engine<'a> {
     }
 
     fn report(&mut self, numbered: &NumberedStep, status: StepStatus, message: &str) {
-        // Only a step that verifies something has a result that is worth recording.
+        let time_ns = self.now_ns();
+        let event = || StepEvent {
+            time_ns,
+            step: numbered.number,
+            what: status,
+            text: numbered.step.to_string(),
+            message: message.to_owned(),
+        };
+        let is_ended_control =
+            matches!(numbered.step, Step::Control(_)) && status != StepStatus::Begun;
+        // Only a step that verifies something affects the verdict. Some others explain their round.
         if self.tempo == Tempo::Verified || matches!(numbered.step, Step::Expect { .. }) {
-            let event = StepEvent {
-                time_ns: self.now_ns(),
-                step: numbered.number,
-                what: status,
-                text: numbered.step.to_string(),
-                message: message.to_owned(),
-            };
-            self.cluster.report(event);
+            self.cluster.report(event());
+        } else if is_ended_control || status == StepStatus::Missed {
+            self.round_record.steps.push(event());
         }
     }
 }

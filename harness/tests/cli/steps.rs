@@ -11,9 +11,11 @@ tests! {
     controls_run_in_a_scenario: Cluster(10),
     aimed_write_reaches_a_restarted_node: Cluster(5),
     controls_run_in_a_theme: Cluster(10),
+    controls_that_fall_short_are_recorded_in_their_round: Cluster(5),
     generated_round_is_stored_as_the_steps_that_it_took: Cluster(15),
     failed_expectation_in_a_theme_violates_progress,
     round_with_a_missed_wait_does_not_count,
+    warm_up_uses_the_workloads_that_no_episode_does,
     durations_have_one_syntax_in_steps_and_faults,
 }
 
@@ -159,6 +161,27 @@ fn controls_run_in_a_theme() {
     assert!(details["steered_elections"].is_object(), "{details}");
 }
 
+fn controls_that_fall_short_are_recorded_in_their_round() {
+    let steps = array(&[
+        "gate n1 -> n2",
+        "release 9999 n1 -> n2",
+        "gate none",
+        "drop n1 -> n2",
+    ]);
+    let results = Results::new();
+    let plan = results.plan(&format!(
+        "{SETTINGS}\nrecovery_bound = '60s'\n\
+         [[episode]]\ntheme = 'mine'\nround = [{{ steps = {steps} }}]"
+    ));
+    results.assert_no_violation(&results.run(&[&plan]));
+    let course = results.json("course.json");
+    let steps = course["episodes"][0]["rounds"][0]["steps"]
+        .as_array()
+        .unwrap();
+    let outcomes = Vec::from_iter(steps.iter().map(|step| &step["what"]));
+    assert_eq!(outcomes, ["met", "failed", "met", "missed"], "{steps:?}");
+}
+
 fn generated_round_is_stored_as_the_steps_that_it_took() {
     let round = "{ terms = { seed = 1, moves = ['kill'] } }";
     let results = run_on_bundled_node(&format!(
@@ -194,6 +217,19 @@ fn round_with_a_missed_wait_does_not_count() {
     let (results, _) = simulated(Behavior::default(), &episode_of_theme(&lines), 2);
     let episode = &results.finding("episodes")["details"]["episodes"][0];
     assert_eq!([&episode["rounds"], &episode["counted"]], [2, 0]);
+}
+
+fn warm_up_uses_the_workloads_that_no_episode_does() {
+    let steps = array(&["inject kill $follower", "wait ok 20", "heal all"]);
+    let plan = format!(
+        "nodes = 3\nworkload = 'mixed'\nmix.shares = {{ register = 20, set = 1 }}\nrate = 30\n\
+         warm_up = '10ms'\n\
+         [[episode]]\ntheme = 'mine'\nworkloads = ['register']\nround = [{{ steps = {steps} }}]"
+    );
+    let (results, _) = simulated(Behavior::default(), &plan, 0);
+    let history = results.json_lines("history.jsonl");
+    let mut warm_up = history.iter().filter(|event| event["phase"] == "warm-up");
+    assert!(warm_up.any(|event| event["f"] == "add" && event["type"] == "ok"));
 }
 
 fn durations_have_one_syntax_in_steps_and_faults() {

@@ -77,8 +77,10 @@ pub trait Cluster: DeadlineClock {
         false
     }
 
-    /// Sends that command once. Its effect shows in the node's status and messages.
-    fn order_campaign(&mut self, _node: Node) {}
+    /// Sends that command once. Returns true if the node accepted it.
+    fn order_campaign(&mut self, _node: Node) -> bool {
+        false
+    }
 
     /// Returns the highest log index that `node` reports, if it responds.
     fn log_index(&self, _node: Node) -> Option<u64> {

@@ -60,7 +60,13 @@ impl Engine<'_> {
         }
         let released = self.deliver(&edges, count.unwrap_or(usize::MAX))?;
         self.note_action();
-        Ok(format!("{} delivered", counted(released, "message")))
+        let outcome = format!("{} delivered", counted(released, "message"));
+        match count.map(|count| count * edges.len()) {
+            Some(wanted) if released < wanted => Err(self.setback(format!(
+                "{outcome} instead of {wanted}; wait for more first, or omit the count"
+            ))),
+            _ => Ok(outcome),
+        }
     }
 
     /// Executes `drop`.

@@ -67,6 +67,9 @@ pub struct RoundRecord {
     /// The results of its `elect` steps, except for those during a membership change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<ElectionResult>,
+    /// The outcomes of its exact controls, and of any step that it missed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<StepEvent>,
     /// Its steps, if they were generated during the run. The run's plan stores them.
     #[serde(skip)]
     pub generated: Vec<Step>,

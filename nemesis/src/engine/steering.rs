@@ -55,8 +55,11 @@ impl Engine<'_> {
         let candidate = ballot.candidate;
         match (result, goal) {
             (ElectionResult::Won, Goal::Won) => Ok(format!("{candidate} leads")),
+            (_, Goal::Requested) if was_leading => {
+                Err(self.setback(format!("{candidate} leads already; choose a follower")))
+            }
             (ElectionResult::Won, Goal::Requested) => Ok(format!("{candidate} requested votes")),
-            (_, Goal::Requested) => Ok(format!("the voters ignored {candidate}")),
+            (_, Goal::Requested) => Err(self.setback(format!("the voters ignored {candidate}"))),
             (ElectionResult::Refused, _) => Err(self.setback(format!(
                 "the voters refused {candidate}; to give it a complete log, hold the workload first"
             ))),
@@ -151,7 +154,8 @@ impl Engine<'_> {
     /// Returns the result of an election that began at `start_ns`, if it has had its time.
     fn failure_after(&self, ballot: &Ballot, start_ns: u64) -> Option<ElectionResult> {
         let mut attempt = self.election_time();
-        if self.tempo == Tempo::Adaptive && self.cluster.can_order_campaign(ballot.candidate) {
+        let has_command = self.cluster.can_order_campaign(ballot.candidate);
+        if self.tempo == Tempo::Adaptive && has_command && self.steering.is_command_proven {
             attempt /= COMMAND_SPEEDUP;
         }
         let has_lasted = |attempts| self.cluster.elapsed_since(start_ns) > attempt * attempts;

@@ -270,11 +270,9 @@ impl Cluster for LiveCluster<'_, '_> {
             && !excluded.contains_key(&FaultClass::Admin)
     }
 
-    fn order_campaign(&mut self, node: Node) {
-        if let Some(admin) = &self.context.backends.admin {
-            // A node that refuses sends no request, and the engine then tries again.
-            drop(admin.order(node, &AdminCommand::Campaign));
-        }
+    fn order_campaign(&mut self, node: Node) -> bool {
+        let admin = self.context.backends.admin.as_deref();
+        admin.is_some_and(|admin| admin.order(node, &AdminCommand::Campaign).is_ok())
     }
 
     fn log_index(&self, node: Node) -> Option<u64> {

@@ -35,15 +35,18 @@ pub(in crate::engine) struct Experience {
     /// The pauses after which the voters campaigned at once, minus the others. Timers that follow a
     /// clock expire during a pause, and those that count ticks do not.
     expired_timers: i64,
+    /// Whether the target's command has ever succeeded.
+    pub(super) is_command_proven: bool,
 }
 
 impl Experience {
     /// Returns the method of the next attempt. Each of those from outside prepares for the other,
-    /// so they alternate, beginning with the one that has worked better.
+    /// so they alternate, beginning with the one that has worked better. A command that has never
+    /// succeeded gets only the first attempt of each election.
     pub(super) fn choose(&self, has_command: bool, last: Option<Method>) -> Method {
         let score = |method| self.scores.get(&method).copied().unwrap_or(0);
         match last {
-            _ if has_command => Method::Command,
+            _ if has_command && (self.is_command_proven || last.is_none()) => Method::Command,
             Some(Method::Wait) => Method::PauseVoters,
             None if score(Method::PauseVoters) > score(Method::Wait) => Method::PauseVoters,
             _ => Method::Wait,
@@ -102,7 +105,7 @@ impl Engine<'_> {
         let behind = before.voter_term.saturating_sub(before.term);
         let start_ns = self.now_ns();
         for _ in 0..behind.max(1) {
-            self.cluster.order_campaign(ballot.candidate);
+            self.steering.is_command_proven |= self.cluster.order_campaign(ballot.candidate);
             if before.term == 0 || self.is_overdue(start_ns, self.election_time()) {
                 break;
             }
@@ -192,5 +195,31 @@ impl Engine<'_> {
         let id = self.start_fault(&fault, None, None)?;
         self.until_deadline(self.limits.bound, |engine| engine.is_settled(id))?;
         Ok(Some(id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn command_that_never_succeeded_yields_to_steering_from_outside() {
+        let attempts = |is_command_proven| {
+            let experience = Experience {
+                is_command_proven,
+                ..Experience::default()
+            };
+            let mut last = None;
+            [(); 3].map(|()| {
+                let method = experience.choose(true, last);
+                last = Some(method);
+                method
+            })
+        };
+        assert_eq!(attempts(true), [Method::Command; 3]);
+        assert_eq!(
+            attempts(false),
+            [Method::Command, Method::Wait, Method::PauseVoters]
+        );
     }
 }
