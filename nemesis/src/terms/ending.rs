@@ -17,7 +17,7 @@ impl Script {
             self.partition();
         }
         if self.ends_unsteered() {
-            // These endings may depose the leader, so the workload may not read through it.
+            // These endings may depose the leader, so it must be elected again for its read.
             self.belief.leader = None;
         }
         self.add("gate none");
@@ -59,10 +59,13 @@ impl Script {
 
     fn read_through_suspects(&mut self) {
         let suspects = &self.belief.suspects - &Members::from_iter(self.belief.leader);
-        if suspects.is_empty() {
+        if self.belief.suspects.is_empty() {
             return;
         }
         self.add("hold the workload");
+        if let Some(leader) = self.belief.leader {
+            self.add(format!("read all at {leader}"));
+        }
         for suspect in suspects {
             if self.dice.allows(Move::Transfer) {
                 self.add(format!("admin transfer {suspect}"));

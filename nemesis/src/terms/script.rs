@@ -199,6 +199,12 @@ impl Script {
         }
     }
 
+    pub(super) fn end_disk_stall(&mut self) {
+        if std::mem::take(&mut self.is_disk_stalled) {
+            self.add("heal stall");
+        }
+    }
+
     /// Ends the frozen `term`.
     pub(super) fn aftermath(&mut self, term: &Term) {
         if let Some(crash) = &term.crash {
@@ -209,9 +215,7 @@ impl Script {
             ));
             self.belief.note_crash(&crash.victims);
         }
-        if std::mem::take(&mut self.is_disk_stalled) {
-            self.add("heal stall");
-        }
+        self.end_disk_stall();
         self.belief.last_voters.clone_from(&term.voters);
         if term.depth == Depth::VoteRequests && self.dice.chance(HALF_THE_TIME) {
             self.deliver_late_votes(term);

@@ -80,13 +80,16 @@ impl TermSource {
             {
                 self.open_with(leader);
             }
-            (Part::Election(term), _) if term.depth == Depth::VoteRequests => self.end_term(term),
+            (Part::Election(term), _) if is_met && term.depth == Depth::VoteRequests => {
+                self.end_term(term);
+            }
             (Part::Election(term), _) if is_met => {
                 script.belief.note_victory(term.candidate, &term.voters);
                 script.reign(&term);
                 self.end_term(term);
             }
             (Part::Election(term), _) => {
+                script.end_disk_stall();
                 script.belief.note_defeat(term.candidate, &term.voters);
                 match self.replacements_left.checked_sub(1) {
                     // After a proposal, it is unknown which other node could win.

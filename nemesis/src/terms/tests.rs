@@ -141,7 +141,7 @@ fn overlapping_removals_are_followed_by_a_split_along_their_border() {
 }
 
 #[test]
-fn leader_is_read_if_the_ending_may_depose_it() {
+fn leader_is_read_and_first_elected_again_if_the_ending_may_depose_it() {
     for (changes_members, ends_partitioned) in [(false, false), (true, false), (false, true)] {
         let moves = Vec::new();
         let mut script = Script::new(&TermSettings { seed: 1, moves }, 3);
@@ -149,8 +149,12 @@ fn leader_is_read_if_the_ending_may_depose_it() {
         script.ends_partitioned = ends_partitioned;
         script.belief.suspects.insert(Member(0));
         script.ending();
-        let is_read = script.steps.contains(&"read all at $a".parse().unwrap());
-        assert_eq!(is_read, changes_members || ends_partitioned);
+        let has = |line: &str| script.steps.contains(&line.parse().unwrap());
+        assert!(has("read all at $a"));
+        assert_eq!(
+            has("elect $a with $followers"),
+            changes_members || ends_partitioned
+        );
     }
 }
 
@@ -174,4 +178,24 @@ fn leader_may_get_a_backlog_after_its_acknowledgments() {
         lines[0] == "release $b -> $a" && lines[1] == "read at $a $b" && lines[2] == "write 8 at $a"
     };
     assert!((0..500).any(|seed| round(seed, 3, &[], 0).windows(3).any(has_late_backlog)));
+}
+
+#[test]
+fn ignored_campaign_is_replaced_at_once() {
+    let mut ignored = 0;
+    for seed in 0..100 {
+        let moves = STEERED.to_vec();
+        let mut source = TermSource::new(&TermSettings { seed, moves }, 3, 1);
+        let mut next = |last| Some(source.next_step(Some(&last))?.step.to_string());
+        if std::iter::from_fn(|| next(Ok(String::new()))).any(|it| it.starts_with("campaign")) {
+            ignored += 1;
+            let mut rest = std::iter::from_fn(|| next(Err(Break::Failed(String::new()))));
+            let line = rest.find(|line| !line.ends_with("stall")).unwrap();
+            assert!(
+                line.starts_with("elect") || line.starts_with("campaign"),
+                "{line}"
+            );
+        }
+    }
+    assert!(ignored > 0);
 }
