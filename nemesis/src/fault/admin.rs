@@ -19,6 +19,7 @@
 //! membership change restores the original members and verifies that a leader has committed that
 //! configuration.
 
+mod backlog;
 pub(crate) mod generators;
 pub(crate) mod injection;
 mod membership;

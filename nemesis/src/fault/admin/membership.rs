@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{CommandTarget, MemberFault, strategy::ChangeStrategy};
+use super::{CommandTarget, MemberFault, backlog::Backlog, strategy::ChangeStrategy};
 use crate::{
     backend::{Admin, AdminCommand, NodeStatus},
     fault::{
@@ -38,34 +38,6 @@ struct UncommittedChange {
     may_have_begun: bool,
     /// The outcome of the last attempt.
     reason: String,
-}
-
-/// The entries that a leader's log had when its status was first read in its term.
-///
-/// Some targets report a membership change only once they have applied it. Until the backlog is
-/// applied, it may therefore hide a change from an earlier command.
-#[derive(Default)]
-struct Backlog(Option<LogEnd>);
-
-struct LogEnd {
-    leader: Node,
-    term: u64,
-    index: u64,
-}
-
-impl Backlog {
-    /// Returns true if `leader` has applied its backlog, or does not report what it has applied.
-    fn is_applied(&mut self, leader: Node, status: &NodeStatus) -> bool {
-        let term = status.term;
-        self.0
-            .take_if(|end| end.leader != leader || end.term != term);
-        let end = self.0.get_or_insert(LogEnd {
-            leader,
-            term,
-            index: status.last,
-        });
-        status.applied == 0 || status.applied >= end.index
-    }
 }
 
 impl Injection<'_> {
@@ -274,12 +246,13 @@ impl Injection<'_> {
         let mut strategy = ChangeStrategy::default();
         let mut may_have_begun = false;
         let mut reason = "no leader was found".to_owned();
-        let mut backlog = Backlog::default();
+        let mut backlog = Backlog::new(self.driver.timeouts.leader);
         loop {
             match self.leader_status(admin) {
                 Ok((leader, status))
                     if status.is_settled
-                        && (!may_hide_change(leader) || backlog.is_applied(leader, &status)) =>
+                        && (!may_hide_change(leader)
+                            || backlog.is_applied(leader, &status, Instant::now())) =>
                 {
                     let Some(command) = strategy.next(leader, &status, wanted, admin) else {
                         return Ok(members_of(leader, &status));
@@ -342,30 +315,5 @@ fn members_of(leader: Node, status: &NodeStatus) -> Members {
         leader,
         term: status.term,
         index: status.members_index,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_leader_must_apply_the_log_that_it_had_at_first() {
-        let mut backlog = Backlog::default();
-        for (term, last, applied, expected) in [
-            (1, 10, 9, false),
-            (1, 14, 10, true),
-            (2, 15, 14, false),
-            (2, 18, 16, true),
-            (3, 20, 0, true),
-        ] {
-            let status = NodeStatus {
-                term,
-                last,
-                applied,
-                ..NodeStatus::default()
-            };
-            assert_eq!(backlog.is_applied(Node(1), &status), expected, "{status:?}");
-        }
     }
 }
