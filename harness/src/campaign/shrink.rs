@@ -261,11 +261,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
             plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
                 .ok()?;
         }
-        Reduction::WithoutSteps(size, at) => {
-            // A step can depend only on earlier ones.
-            let mut last_first = (*at..at + size).rev();
-            return last_first.try_fold(plan, |plan, index| steps::without(&plan, index));
-        }
+        Reduction::WithoutSteps(size, at) => return steps::without_range(plan, *at..at + size),
         Reduction::NoClosing => plan.phases.closing = ClosingSteps::default(),
         Reduction::Stop => plan.phases.stop_on_violation = true,
         Reduction::Only(ids) => {

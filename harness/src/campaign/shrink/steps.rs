@@ -1,8 +1,9 @@
-//! Removes single steps from the episodes of a plan. The repetitions of a round lose a step
+//! Removes steps from the episodes of a plan. The repetitions of a round lose a step
 //! together, because they only give one situation several chances.
 
 use crate::plan::Plan;
 use ordeal_nemesis::internal::{Episode, Step};
+use std::ops::Range;
 
 /// The place of a step in a plan.
 struct Place {
@@ -35,9 +36,17 @@ pub(super) fn count(plan: &Plan) -> usize {
     places(plan.faults.episodes()).len()
 }
 
+/// Returns `plan` without the steps with these `indexes`, or `None` if any of them must stay.
+pub(super) fn without_range(plan: Plan, indexes: Range<usize>) -> Option<Plan> {
+    // A step can depend only on earlier ones.
+    indexes
+        .rev()
+        .try_fold(plan, |plan, index| without(&plan, index))
+}
+
 /// Returns `plan` without the step with this `index`, or `None` if other steps depend on it, or if
 /// its round would have no fault.
-pub(super) fn without(plan: &Plan, index: usize) -> Option<Plan> {
+fn without(plan: &Plan, index: usize) -> Option<Plan> {
     let mut episodes = plan.faults.episodes().to_vec();
     let place = places(&episodes).into_iter().nth(index)?;
     let episode = &mut episodes[place.episode];
