@@ -22,8 +22,7 @@ impl Runner<'_> {
     pub(super) async fn use_each_workload(&self) {
         let plan = &self.plan;
         let traffic = &self.control.traffic;
-        // Each episode focuses the clients on a few workloads, whatever the rate.
-        if !plan.faults.policy().sets_pace {
+        if !plan.is_paced_by_faults() {
             return;
         }
         let parts = Vec::from_iter(plan.clients.mix.iter().flat_map(Mix::parts));
