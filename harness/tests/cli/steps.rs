@@ -15,6 +15,7 @@ tests! {
     generated_round_is_stored_as_the_steps_that_it_took: Cluster(15),
     failed_expectation_in_a_theme_violates_progress,
     round_with_a_missed_wait_does_not_count,
+    warm_up_uses_the_workloads_that_no_episode_does,
     durations_have_one_syntax_in_steps_and_faults,
 }
 
@@ -216,6 +217,19 @@ fn round_with_a_missed_wait_does_not_count() {
     let (results, _) = simulated(Behavior::default(), &episode_of_theme(&lines), 2);
     let episode = &results.finding("episodes")["details"]["episodes"][0];
     assert_eq!([&episode["rounds"], &episode["counted"]], [2, 0]);
+}
+
+fn warm_up_uses_the_workloads_that_no_episode_does() {
+    let steps = array(&["inject kill $follower", "wait ok 20", "heal all"]);
+    let plan = format!(
+        "nodes = 3\nworkload = 'mixed'\nmix.shares = {{ register = 20, set = 1 }}\nrate = 30\n\
+         warm_up = '10ms'\n\
+         [[episode]]\ntheme = 'mine'\nworkloads = ['register']\nround = [{{ steps = {steps} }}]"
+    );
+    let (results, _) = simulated(Behavior::default(), &plan, 0);
+    let history = results.json_lines("history.jsonl");
+    let mut warm_up = history.iter().filter(|event| event["phase"] == "warm-up");
+    assert!(warm_up.any(|event| event["f"] == "add" && event["type"] == "ok"));
 }
 
 fn durations_have_one_syntax_in_steps_and_faults() {

@@ -16,13 +16,16 @@ use std::collections::{BTreeMap, BTreeSet};
 const WRITES_PER_WORKLOAD: usize = 15;
 /// The limit on rounds, because more requests do not help a check that needs the final reads.
 const ROUNDS_MAX: usize = 5;
+/// The largest share of the time before a run's limit that this takes from the faults.
+const LIMITED_SHARE: f64 = 0.25;
 
 impl Runner<'_> {
     /// Runs the workloads of a mix until each has a write and a conclusive consistency check.
     pub(super) async fn use_each_workload(&self) {
         let plan = &self.plan;
         let traffic = &self.control.traffic;
-        if !plan.is_paced_by_faults() {
+        // Each episode focuses the clients on a few workloads, whatever the rate.
+        if !plan.faults.policy().sets_pace {
             return;
         }
         let parts = Vec::from_iter(plan.clients.mix.iter().flat_map(Mix::parts));
@@ -46,7 +49,11 @@ impl Runner<'_> {
                 traffic.focus(lacking, false);
             }
         };
-        let _ = tokio::time::timeout(plan.phases.recovery_bound.0, run_until_conclusive).await;
+        let mut allowed = plan.phases.recovery_bound.0;
+        if let Some(left) = self.setting.time_for_faults() {
+            allowed = allowed.min(left.mul_f64(LIMITED_SHARE));
+        }
+        let _ = tokio::time::timeout(allowed, run_until_conclusive).await;
         traffic.focus(Vec::new(), false);
         traffic.set_awaited(false);
     }
