@@ -23,7 +23,7 @@ mod writer;
 
 pub use self::{
     check::{PossibleFaults, possible_faults},
-    packer::{Budget, Packed, estimate, pack},
+    packer::{Budget, Packed, estimate, extension_factor, pack},
     player::{EpisodeListener, Passes, play},
     record::EpisodeRecord,
     rotation::seeds_of_cycle,

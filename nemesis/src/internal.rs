@@ -20,7 +20,8 @@ pub use crate::{
     },
     episode::{
         Budget, Episode, EpisodeListener, EpisodeRecord, Packed, Passes, PossibleFaults, Round,
-        Subject, Theme, Traffic, estimate, pack, play, possible_faults, seeds_of_cycle,
+        Subject, Theme, Traffic, estimate, extension_factor, pack, play, possible_faults,
+        seeds_of_cycle,
     },
     fault::{
         ActionSpec, FaultKind,

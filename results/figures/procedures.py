@@ -97,11 +97,8 @@ class SearchRun(BlackBoxRun):
     has_election_commands: bool
 
     def plan(self, shell: Shell) -> str:
-        source = (shell.root / "harness/src/plan/generated.rs").read_text()
-        [rounds] = re.findall(r"ROUNDS_IN_A_SEARCH: usize = (\d+)", source)
-        theme = ordeal(shell, "list", "terms").stdout
         path = shell.directory / "theme.toml"
-        path.write_text("[[theme]]\n" + re.sub(r"(?m)^rounds = \d+", f"rounds = {rounds}", theme))
+        path.write_text("[[theme]]\nextends = true\n" + ordeal(shell, "list", "terms").stdout)
         plan = BlackBoxRun(self.defect, f"{shlex.quote(str(path))} {self.flags}").plan(shell)
         return plan if self.has_election_commands else without_election_commands(plan)
 

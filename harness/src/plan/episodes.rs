@@ -13,7 +13,7 @@ use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{
     Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Packed, Round, Subject, Theme,
-    estimate, pack, seeds_of_cycle,
+    estimate, extension_factor, pack, seeds_of_cycle,
 };
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
@@ -338,7 +338,8 @@ impl Plan {
             .as_ref()
             .map(Description::times)
             .unwrap_or_default();
-        estimate(self.faults.episodes(), times.elect, times.serve)
+        let episodes = self.faults.episodes();
+        estimate(episodes, times.elect, times.serve) * extension_factor(episodes)
     }
 }
 

@@ -2,12 +2,10 @@
 
 use super::themes::built_in_themes;
 use super::{Draft, Plan};
-use ordeal_nemesis::internal::EpisodeRecord;
+use ordeal_nemesis::internal::{Episode, EpisodeRecord, Theme};
 
 /// The built-in theme that has generated rounds.
 const THEME: &str = "terms";
-/// The number of its rounds that take about as long as all other themes.
-const ROUNDS_IN_A_SEARCH: usize = 48;
 
 impl Draft {
     /// Gives generated rounds about half of the run, unless these flags or the plan `file` choose
@@ -25,14 +23,14 @@ impl Draft {
         let built_in = built_in_themes()
             .into_iter()
             .find(|theme| theme.name == THEME);
-        own.extend(built_in.map(|theme| theme.with_rounds(ROUNDS_IN_A_SEARCH)));
+        own.extend(built_in.map(Theme::extended));
         self.theme = Some(own);
     }
 }
 
 impl Plan {
-    /// Returns the plan in which each generated round lists the steps that it took, or `None`
-    /// if no such round was `played`.
+    /// Returns the plan in which each generated round that was `played` lists its steps, and to
+    /// which a replay adds no rounds. Returns `None` if that is this plan.
     pub(crate) fn with_generated_steps(&self, played: &[EpisodeRecord]) -> Option<Plan> {
         let mut episodes = self.faults.episodes().to_vec();
         for record in played {
@@ -40,6 +38,7 @@ impl Plan {
                 .get_mut(record.number.checked_sub(1)?)?
                 .list_generated_steps(&record.rounds);
         }
+        episodes.iter_mut().for_each(Episode::end_extension);
         if episodes == self.faults.episodes() {
             return None;
         }
@@ -54,31 +53,32 @@ mod tests {
     use crate::target::Targets;
     use crate::tests::plan;
 
-    #[test]
-    fn search_has_many_generated_rounds_unless_its_faults_are_chosen() {
-        let generated = |text: &str| {
-            let campaign: Campaign = toml::from_str(text).unwrap();
-            let plan = campaign.cases(&Targets::default()).unwrap().remove(0).plan;
-            let rounds = plan
-                .faults
-                .episodes()
-                .iter()
-                .flat_map(|episode| &episode.rounds);
-            rounds.filter(|round| round.terms.is_some()).count()
-        };
-        assert_eq!(generated("seeds = 1"), 4);
-        assert_eq!(generated("budget = '9m'"), ROUNDS_IN_A_SEARCH);
-        assert_eq!(generated("budget = '9m'\nnemeses = ['blackout']"), 0);
+    fn first_plan(campaign: &str) -> Plan {
+        let campaign: Campaign = toml::from_str(campaign).unwrap();
+        campaign.cases(&Targets::default()).unwrap().remove(0).plan
     }
 
     #[test]
-    fn search_keeps_the_order_of_the_themes() {
-        let themes = |text: &str| {
-            let campaign: Campaign = toml::from_str(text).unwrap();
-            let plan = campaign.cases(&Targets::default()).unwrap().remove(0).plan;
-            Vec::from_iter(plan.faults.episodes().iter().map(|it| it.theme.clone()))
+    fn search_extends_a_default_run_unless_its_faults_are_chosen() {
+        let extends = |plan: &Plan| plan.faults.episodes().iter().any(Episode::extends);
+        let search = first_plan("budget = '9m'");
+        assert!(extends(&search));
+        assert!(!extends(&first_plan("budget = '9m'\nnemeses = ['terms']")));
+        let stored = search.with_generated_steps(&[]).unwrap();
+        assert_eq!(
+            stored.faults.episodes(),
+            first_plan("seeds = 1").faults.episodes()
+        );
+    }
+
+    #[test]
+    fn search_with_a_set_time_leaves_room_for_its_extension() {
+        let rounds = |kind: &str| {
+            first_plan(&format!("{kind}\nrun.time = '1m'"))
+                .faults
+                .rounds()
         };
-        assert_eq!(themes("budget = '9m'"), themes("seeds = 1"));
+        assert!(rounds("budget = '9m'") < rounds("seeds = 1"));
     }
 
     #[test]

@@ -19,11 +19,14 @@ use ordeal_nemesis::internal::EpisodeRecord;
 use ordeal_workloads::workload::Workload;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The state of the nemesis thread: the plan, the fault backends, the recipients of its events, and
 /// the workload controls that steps use.
 pub(super) struct InjectionContext {
     pub(super) plan: Plan,
+    /// The time that the run's limit leaves, if it has one.
+    pub(super) time_for_faults: Option<Duration>,
     pub(super) backends: FaultBackends,
     pub(super) nodes: Arc<Nodes>,
     pub(super) cluster: Arc<ClusterView>,

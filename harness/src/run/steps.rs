@@ -49,7 +49,8 @@ impl StepRunner<'_> {
             let mut cluster = LiveCluster::new(self, scope, settings.policy.successes);
             let mut engine = Engine::new(&settings, &mut cluster);
             engine.run(&mut ListedSteps::new(plan.faults.steps(), 1));
-            play(&mut engine, plan.faults.episodes(), passes, self);
+            let cutoff = self.context.time_for_faults;
+            play(&mut engine, plan.faults.episodes(), passes, cutoff, self);
             run_session(
                 &mut engine,
                 self.context,

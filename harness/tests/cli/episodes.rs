@@ -299,6 +299,7 @@ fn invalid_themes_are_rejected() {
     let files = [
         ("rounds", "ronds"),
         ("rounds = 2", "rounds = 0"),
+        ("rounds = 2", "rounds = 2\nextends = true"),
         ("'wait ok 2'", too_many.as_str()),
         ("mine", "kill"),
         ("'a test'", "'a test'\nworkloads = ['sett']"),

@@ -1,39 +1,56 @@
-//! Keeps time for the required episodes of a run that is slower than the packer's estimate.
+//! Divides the time of a run among its episodes, by the measured length of their rounds.
 //!
 //! The packer knows only the target's timeouts. The first rounds show the system's real pace, long
 //! before the time limit would cut off a required episode and leave the run undecided.
 
 use std::time::Duration;
 
-use super::{packer::ROUNDS_MIN, round::Episode};
+use super::{
+    packer::ROUNDS_MIN,
+    round::{Episode, Round},
+};
 
 /// The factor by which a required round may be longer than the mean of the rounds so far.
 const MARGIN: f64 = 1.5;
+/// The share of a limit after which no episode is extended. The later episodes and the run's
+/// closing steps get the rest.
+const EXTENSIBLE_SHARE: f64 = 0.75;
 
 /// The measured pace of a run.
 pub(super) struct Pace {
     limit: Option<Duration>,
+    /// The time after which no episode is extended.
+    extensions_end: Duration,
     start_ns: u64,
     /// The number of rounds that have ended.
     rounds: u32,
     longest_round: Duration,
+    /// The total length of the generated rounds.
+    generated: Duration,
     /// The number of rounds that the episodes after the current one must get.
     reserved_rounds: u32,
 }
 
 impl Pace {
-    /// Starts measuring a run that began at `start_ns`, and is cut off after `limit`.
-    pub(super) fn new(limit: Option<Duration>, start_ns: u64) -> Self {
+    /// Starts measuring a run that began at `start_ns`, and is cut off after its plan's `limit`,
+    /// or after an earlier `cutoff` that excuses the required episodes.
+    pub(super) fn new(limit: Option<Duration>, cutoff: Option<Duration>, start_ns: u64) -> Self {
+        let end = limit.into_iter().chain(cutoff).min();
         Self {
             limit,
+            extensions_end: end.map_or(Duration::MAX, |end| end.mul_f64(EXTENSIBLE_SHARE)),
             start_ns,
             rounds: 0,
             longest_round: Duration::ZERO,
+            generated: Duration::ZERO,
             reserved_rounds: 0,
         }
     }
 
-    pub(super) fn note_round(&mut self, length: Duration) {
+    pub(super) fn note_round(&mut self, round: &Round, length: Duration) {
+        if round.terms.is_some() {
+            self.generated += length;
+        }
         self.rounds += 1;
         self.longest_round = self.longest_round.max(length);
     }
@@ -47,6 +64,11 @@ impl Pace {
 
     /// Returns true if the round `number` of `episode`, counted from 1, should begin at `now_ns`.
     pub(super) fn admits(&self, episode: &Episode, number: usize, now_ns: u64) -> bool {
+        let elapsed = Duration::from_nanos(now_ns - self.start_ns);
+        let is_extension = number > episode.rounds.len();
+        if is_extension && (self.generated >= elapsed / 2 || elapsed >= self.extensions_end) {
+            return false;
+        }
         let Some(limit) = self.limit else {
             return true;
         };
@@ -55,7 +77,6 @@ impl Pace {
             return true;
         }
         // The mean includes the recoveries between episodes.
-        let elapsed = Duration::from_nanos(now_ns - self.start_ns);
         let reserved = (elapsed / self.rounds * self.reserved_rounds).mul_f64(MARGIN);
         elapsed + self.longest_round + reserved <= limit
     }

@@ -62,9 +62,12 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
         budget,
         seed,
     };
-    // A fast system takes half of the estimate.
-    let wanted = budget.time.map(|time| (2 * time).min(PLANNED_MAX));
     let mut packed = packer.write_pass(0, ALL_ROUNDS);
+    let listed_time = budget
+        .time
+        .map(|time| time / extension_factor(&packed.episodes));
+    // A fast system takes half of the estimate.
+    let wanted = listed_time.map(|time| (2 * time).min(PLANNED_MAX));
     // The share of each theme's rounds for which there is time.
     let mut share = wanted
         .unwrap_or(ESTIMATE_MAX)
@@ -141,7 +144,8 @@ impl Packer<'_> {
                             seen.push(variety);
                         }
                     }
-                    written.insert((must_come_last(theme), index), episode);
+                    // An extension depends on the time that the earlier episodes took.
+                    written.insert((must_come_last(theme), theme.extends, index), episode);
                 }
                 Err(reason) => {
                     omitted.insert(theme.name.clone(), reason);
@@ -217,6 +221,15 @@ fn steps_in_rounds(episodes: &[Episode]) -> usize {
 #[allow(clippy::cast_precision_loss, reason = "themes have few rounds")]
 fn ratio(part: usize, whole: usize) -> f64 {
     part as f64 / whole as f64
+}
+
+/// Returns the factor by which added rounds lengthen `episodes`. [`estimate`] omits them.
+pub fn extension_factor(episodes: &[Episode]) -> u32 {
+    if episodes.iter().any(Episode::extends) {
+        2
+    } else {
+        1
+    }
 }
 
 /// Estimates the time that `episodes` take on a system with these timeouts. Systems differ in how

@@ -42,11 +42,12 @@ struct Player<'p, 'e> {
 }
 
 /// Plays `episodes`. All faults have been asked to heal on return, unless the last record has a
-/// [`Halt`](crate::engine::Halt).
+/// [`Halt`](crate::engine::Halt). `cutoff` is the time that a limit on the whole run leaves.
 pub fn play(
     engine: &mut Engine<'_>,
     episodes: &[Episode],
     passes: Passes,
+    cutoff: Option<Duration>,
     listener: &dyn EpisodeListener,
 ) {
     let (limit, count) = match passes {
@@ -54,7 +55,7 @@ pub fn play(
         Passes::Endless => (None, usize::MAX),
     };
     let mut player = Player {
-        pace: Pace::new(limit, engine.now_ns()),
+        pace: Pace::new(limit, cutoff, engine.now_ns()),
         engine,
         step_number: 1,
     };
@@ -109,15 +110,15 @@ impl Player<'_, '_> {
         records: &mut Vec<RoundRecord>,
     ) -> Result<(), Break> {
         self.play_listed(0, &episode.setup)?;
-        for (number, round) in (1..).zip(&episode.rounds) {
+        let mut rounds = (1..).zip(episode.playable_rounds()).peekable();
+        while let Some((number, round)) = rounds.next() {
             let start_ns = self.engine.now_ns();
             let mut generated = Vec::new();
-            let mut result = self.play_round(number, round, &mut generated);
+            let mut result = self.play_round(number, &round, &mut generated);
             let end_ns = self.engine.now_ns();
             self.pace
-                .note_round(Duration::from_nanos(end_ns - start_ns));
-            let is_last =
-                number == episode.rounds.len() || !self.pace.admits(episode, number + 1, end_ns);
+                .note_round(&round, Duration::from_nanos(end_ns - start_ns));
+            let is_last = rounds.peek().is_none() || !self.pace.admits(episode, number + 1, end_ns);
             // A round that ends at a new leader leaves the check for service to the next round, and
             // the last round has none.
             if is_last && result.is_ok() {
@@ -147,6 +148,7 @@ impl Player<'_, '_> {
         let mut source = TermSource::new(terms, self.engine.node_count(), self.step_number);
         let result = self.engine.play_round(number, &mut source);
         *generated = source.into_steps();
+        self.step_number += generated.len();
         result
     }
 

@@ -9,6 +9,9 @@ use crate::{
     terms::TermSettings,
 };
 
+/// The most rounds that extend an episode. This bounds the stored plan if they all end at once.
+const ADDED_ROUNDS_MAX: usize = 200;
+
 /// Several rounds of one theme, and the requests that clients send meanwhile.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -56,13 +59,39 @@ pub struct Round {
 }
 
 impl Episode {
-    /// Replaces each generated round by the steps that it took when it was `played`.
+    /// Replaces each generated round by the steps that it took when it was `played`, and adds
+    /// the rounds that extended the episode.
     pub fn list_generated_steps(&mut self, played: &[RoundRecord]) {
+        let count = self.rounds.len().max(played.len());
+        self.rounds.resize_with(count, Round::default);
         for (round, record) in self.rounds.iter_mut().zip(played) {
             if !record.generated.is_empty() {
                 *round = Round::of(record.generated.clone());
             }
         }
+    }
+
+    /// Returns true if the run may add generated rounds.
+    pub fn extends(&self) -> bool {
+        self.first_added().is_some()
+    }
+
+    /// Limits the episode to the rounds that it lists.
+    pub fn end_extension(&mut self) {
+        for terms in self.rounds.iter_mut().flat_map(|round| &mut round.terms) {
+            terms.extends = false;
+        }
+    }
+
+    fn first_added(&self) -> Option<TermSettings> {
+        self.rounds.last()?.terms.as_ref()?.successor()
+    }
+
+    /// Returns the listed rounds, and then all that may extend the episode.
+    pub(super) fn playable_rounds(&self) -> impl Iterator<Item = Round> {
+        let added = std::iter::successors(self.first_added(), TermSettings::successor);
+        let added = added.take(ADDED_ROUNDS_MAX).map(Round::generated);
+        self.rounds.iter().cloned().chain(added)
     }
 
     /// Returns the steps of the setup and of all rounds, in order.
@@ -76,6 +105,13 @@ impl Round {
     /// Creates a round of these `steps`.
     pub fn of(steps: Vec<Step>) -> Self {
         Self { steps, terms: None }
+    }
+
+    pub(super) fn generated(terms: TermSettings) -> Self {
+        Self {
+            steps: Vec::new(),
+            terms: Some(terms),
+        }
     }
 
     /// Returns the steps or, if the run generates them, examples of all that it may generate.

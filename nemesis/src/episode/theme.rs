@@ -40,6 +40,9 @@ pub struct Theme {
     /// The generator that writes the steps during the run, in place of `steps`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) generator: Option<Generator>,
+    /// Whether the generator adds rounds until it has had as much time as the other themes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) extends: bool,
 }
 
 /// A source of steps that reacts to the cluster.
@@ -172,10 +175,13 @@ impl Theme {
         self.setup.iter().chain(&self.steps).flat_map(Item::lines)
     }
 
-    /// Returns the theme with another number of `rounds`.
+    /// Returns the theme with `extends` set.
     #[must_use]
-    pub fn with_rounds(self, rounds: usize) -> Self {
-        Self { rounds, ..self }
+    pub fn extended(self) -> Self {
+        Self {
+            extends: true,
+            ..self
+        }
     }
 
     /// Returns the names of the workloads that suit the theme.
@@ -205,6 +211,9 @@ impl Theme {
         match self.generator {
             Some(_) if !self.steps.is_empty() => {
                 Err("a theme has either `steps` or a `generator`; remove one".to_owned())
+            }
+            None if self.extends => {
+                Err("`extends` needs a `generator`; raise `rounds` instead".to_owned())
             }
             None if !lines.any(disturbs) => Err(
                 "`steps` needs an `inject`, `admin`, `gate`, `campaign` or `elect` step".to_owned(),

@@ -132,7 +132,7 @@ impl<'a> Writer<'a> {
             rounds: Vec::new(),
         };
         if theme.generator.is_some() {
-            episode.rounds = self.generated_rounds(rounds)?;
+            episode.rounds = self.generated_rounds(rounds, theme.extends)?;
             // No fault is certain to occur.
             return Ok((episode, Vec::new()));
         }

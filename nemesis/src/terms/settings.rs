@@ -15,6 +15,9 @@ pub struct TermSettings {
     /// The optional moves that the target and the machine support.
     #[serde(default)]
     pub(crate) moves: Vec<Move>,
+    /// Whether further rounds follow, if this is the last one that its episode lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) extends: bool,
 }
 
 /// An action that the generator can do without.
@@ -79,6 +82,14 @@ impl TermSettings {
             _ => "the cluster has several roles",
         };
         Err(reason.to_owned())
+    }
+
+    /// Returns the settings of the round that extends the episode after this one, if any may.
+    pub(crate) fn successor(&self) -> Option<Self> {
+        self.extends.then(|| Self {
+            seed: self.seed.wrapping_add(1),
+            ..self.clone()
+        })
     }
 
     /// Returns steps that stand for the round when a plan is checked.

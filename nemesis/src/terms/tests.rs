@@ -8,13 +8,21 @@ use crate::{
     topology::Topology,
 };
 
+fn settings(seed: u32, moves: Vec<Move>) -> TermSettings {
+    TermSettings {
+        seed,
+        moves,
+        extends: false,
+    }
+}
+
 /// Moves with which no round leaves its last election to the cluster.
 const STEERED: [Move; 4] = [Move::Kill, Move::PowerLoss, Move::SlowFsync, Move::Transfer];
 
 /// Returns the lines of a round whose first `defeats` elections are lost.
 fn round(seed: u32, size: u16, moves: &[Move], mut defeats: usize) -> Vec<String> {
     let moves = moves.to_vec();
-    let mut source = TermSource::new(&TermSettings { seed, moves }, size, 1);
+    let mut source = TermSource::new(&settings(seed, moves), size, 1);
     let mut last = None;
     while let Some(next) = source.next_step(last.as_ref()) {
         let is_lost = defeats > 0 && next.step.to_string().starts_with("elect");
@@ -96,7 +104,7 @@ fn lost_election_is_not_simply_repeated() {
 #[test]
 fn round_that_is_cut_short_still_ends_healed() {
     let moves = Vec::new();
-    let mut source = TermSource::new(&TermSettings { seed: 1, moves }, 3, 1);
+    let mut source = TermSource::new(&settings(1, moves), 3, 1);
     source.next_step(None).unwrap();
     assert!(
         source
@@ -144,7 +152,7 @@ fn overlapping_removals_are_followed_by_a_split_along_their_border() {
 fn leader_is_read_and_first_elected_again_if_the_ending_may_depose_it() {
     for (changes_members, ends_partitioned) in [(false, false), (true, false), (false, true)] {
         let moves = Vec::new();
-        let mut script = Script::new(&TermSettings { seed: 1, moves }, 3);
+        let mut script = Script::new(&settings(1, moves), 3);
         script.changes_members = changes_members;
         script.ends_partitioned = ends_partitioned;
         script.belief.suspects.insert(Member(0));
@@ -185,7 +193,7 @@ fn ignored_campaign_is_replaced_at_once() {
     let mut ignored = 0;
     for seed in 0..100 {
         let moves = STEERED.to_vec();
-        let mut source = TermSource::new(&TermSettings { seed, moves }, 3, 1);
+        let mut source = TermSource::new(&settings(seed, moves), 3, 1);
         let mut next = |last| Some(source.next_step(Some(&last))?.step.to_string());
         if std::iter::from_fn(|| next(Ok(String::new()))).any(|it| it.starts_with("campaign")) {
             ignored += 1;

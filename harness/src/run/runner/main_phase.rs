@@ -253,6 +253,7 @@ impl Runner<'_> {
         Injection::start(InjectionContext {
             session: self.session_of(&plan),
             plan,
+            time_for_faults: self.setting.time_for_faults(),
             backends: self.deployed.fault_backends(),
             nodes: self.deployed.nodes.clone(),
             cluster: self.cluster.clone(),

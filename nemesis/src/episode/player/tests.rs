@@ -1,5 +1,6 @@
 //! Tests of situations that the harness's simulated cluster cannot produce.
 
+mod generated;
 mod outcomes;
 
 use std::cell::RefCell;
@@ -13,7 +14,7 @@ use crate::{
     },
     episode::round::Round,
     fault::{ClusterModel, FaultSpec},
-    node::Node,
+    node::{Edge, Node},
     step::{NodeObservation, Observation, Workload},
     topology::Topology,
 };
@@ -46,6 +47,8 @@ struct Fake {
     is_immune: bool,
     /// Whether the nodes get only half of the time.
     is_busy: bool,
+    /// The edge that every fault reports as closed.
+    closed_edge: Option<Edge>,
     injected: Vec<String>,
     events: Vec<StepEvent>,
 }
@@ -105,6 +108,7 @@ impl Cluster for Fake {
         let end = end.filter(|time| self.now >= *time + delay);
         FaultStatus {
             is_confirmed: !self.is_immune,
+            edges: self.closed_edge.into_iter().collect(),
             healed: end.map(|_| self.heal_fails_after.is_none()),
             ..FaultStatus::default()
         }
@@ -158,6 +162,7 @@ fn play_episodes(
         &mut Engine::new(&settings(), cluster),
         episodes,
         passes,
+        None,
         &records,
     );
     records.into_inner()

@@ -11,7 +11,11 @@ use crate::{
 impl Writer<'_> {
     /// Returns `count` rounds with the moves that the target supports, or the reason why it cannot
     /// have any.
-    pub(super) fn generated_rounds(&mut self, count: usize) -> Result<Vec<Round>, String> {
+    pub(super) fn generated_rounds(
+        &mut self,
+        count: usize,
+        extends: bool,
+    ) -> Result<Vec<Round>, String> {
         TermSettings::check_topology(&self.subject.model.topology)?;
         self.write_line(TermSettings::ESSENTIAL)?;
         let mut moves = Move::ALL.to_vec();
@@ -21,13 +25,13 @@ impl Writer<'_> {
         if self.subject.may_exit_when_removed {
             moves.retain(|optional| *optional != Move::RemoveSeveral);
         }
-        let round = |_| Round {
-            steps: Vec::new(),
-            terms: Some(TermSettings {
+        let round = |number| {
+            Round::generated(TermSettings {
                 seed: self.rng.next_u32(),
                 moves: moves.clone(),
-            }),
+                extends: extends && number == count,
+            })
         };
-        Ok((0..count).map(round).collect())
+        Ok((1..=count).map(round).collect())
     }
 }

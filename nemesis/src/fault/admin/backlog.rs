@@ -32,7 +32,7 @@ impl Backlog {
         }
     }
 
-    /// Returns true if `leader` has applied its backlog, or does not report what it has applied.
+    /// Returns true if `leader` has applied its backlog, or does not report its applied index.
     ///
     /// Some targets report only their applied entries, so a new leader seems to have no backlog.
     /// It must therefore also apply a later entry, or stay idle.

@@ -84,3 +84,16 @@ fn busy_machine_extends_only_an_outage_that_would_be_a_violation() {
         assert_eq!(cluster.now, length);
     }
 }
+
+#[test]
+fn sitting_leader_cannot_campaign_and_wins_no_steered_election() {
+    let mut cluster = Fake {
+        closed_edge: Some(Edge::new(Node(1), Node(2))),
+        ..Fake::default()
+    };
+    let record = play_round(&mut cluster, &["elect n1", "campaign n1"]);
+    let round = &record.rounds[0];
+    let outcomes = Vec::from_iter(round.steps.iter().map(|step| step.what));
+    assert_eq!(outcomes, [StepStatus::Met, StepStatus::Failed], "{round:?}");
+    assert!(round.elections.is_empty());
+}
