@@ -10,6 +10,8 @@ from .defects import ATTEMPTS, default_run, is_found
 
 DOCUMENT = "results/steering.md"
 BUDGET_SECONDS = 300
+# No run starts after this CPU time, because most of it would exceed the budget.
+LAST_START_SECONDS = 260
 
 
 def spent(results: Results, jobs: Sequence[Job]) -> float:
@@ -29,7 +31,7 @@ def measurement(defects: Sequence[str], *, has_election_commands: bool) -> Measu
 
     def search(results: Results, defect: str) -> list[Job]:
         jobs = [run(defect, 1, "")]
-        while not is_found(results, jobs) and spent(results, jobs) < BUDGET_SECONDS:
+        while not is_found(results, jobs) and spent(results, jobs) < LAST_START_SECONDS:
             jobs.append(run(defect, len(jobs) + 1, jobs[-1].key))
         return jobs
 

@@ -82,7 +82,7 @@ def measurement(defects: Sequence[str], causes: Mapping[str, Cause]) -> Measurem
         rows += [
             ["a stale read", f"`ordeal {STALE_READ} --seed N`", f"found in {stale} seeds"],
             [
-                f"every {DEFECTS_APART}th seeded defect if it is found above, even by a power loss",
+                f"every {DEFECTS_APART}th seeded defect if it is found with namespaces",
                 f"the same default runs, with `{FLAG}`",
                 f"{found} found",
             ],
