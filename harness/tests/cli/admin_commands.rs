@@ -7,7 +7,8 @@ use serde_json::Value;
 
 tests! {
     admin_commands_take_effect_on_the_nodes: Cluster(10),
-    member_that_left_without_being_removed_is_restarted: Cluster(7),
+    member_that_left_without_being_removed_is_restarted: Cluster(7) => assert_restarted(0),
+    member_that_leaves_during_the_recovery_is_restarted: Cluster(14) => assert_restarted(10),
 }
 
 const STEPS: &str = "
@@ -123,16 +124,18 @@ fn assert_uncommitted_change_is_discarded(logs: &[String; 3]) {
     assert!(leader.contains("stepped down in term"), "{leader}");
 }
 
-fn member_that_left_without_being_removed_is_restarted() {
+/// Asserts that a member keeps its data if it exits `seconds` after a removal that never commits.
+fn assert_restarted(seconds: u32) {
     prerequisite::python();
     let results = Results::new();
     let target = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leaving");
-    let fault = "{ id = 1, at_ms = 500, for_ms = 1000, fault = 'shrink n3' }";
+    let fault = "{ id = 1, at_ms = 500, for_ms = 1000, fault = 'propose n1: remove n3' }";
     let plan = results.plan(&format!(
         "{LIGHT}\nnodes = 3\ntime = '3s'\nfault = [{fault}]"
     ));
+    let delay = format!("--option=exit_delay={seconds}");
     // The run is undecided, because its only fault is never confirmed.
-    assert_exit(&results.run(&[&plan, "--target", target]), 2);
+    assert_exit(&results.run(&[&plan, "--target", target, &delay]), 2);
     results.assert_validity("progress", "valid");
     let log = results.read("nodes/n3/log.txt");
     assert_eq!(words_after(&log, "has_data="), ["False", "True"], "{log}");

@@ -14,8 +14,9 @@ def send(ip, line):
 
 
 def perform(request, line):
+    # Every request fails while the client's own node is down.
+    send(own_ip, "{}\n")
     if request["f"] == "status":
-        send(own_ip, line)
         return {"is_leader": own_ip == first_ip, "members": ["n1", "n2", "n3"]}
     return send(request["value"]["ip"] if request["f"] == "remove-member" else first_ip, line)
 

@@ -1,8 +1,9 @@
-"""Keeps registers in memory, and exits with 0 when it is asked to leave."""
+"""Keeps registers in memory, and exits with 0 some seconds after a request to leave."""
 
 import json
 import socket
 import sys
+import time
 from pathlib import Path
 
 marker = Path(sys.argv[1], "marker")
@@ -14,9 +15,11 @@ while True:
     with listener.accept()[0] as client:
         match json.loads(client.makefile().readline() or "null"):
             case {"f": "remove-member"}:
-                sys.exit(0)
+                break
             case {"f": "write", "key": key, "value": value}:
                 values[key] = value
                 client.sendall(b"null\n")
             case {**request}:
                 client.sendall(json.dumps(values.get(request.get("key"))).encode() + b"\n")
+listener.close()
+time.sleep(float(sys.argv[2]))

@@ -34,16 +34,17 @@ const FINAL_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
 const LOG_LINES: usize = 3;
 
 impl Runner<'_> {
-    /// Probes the nodes. If that fails, restarts any whose clock was stepped back, and retries.
+    /// Probes the nodes. If that fails, restarts those that a healed fault has since made exit, and
+    /// those whose clock was stepped back, and retries.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
         self.probe().await?;
+        if self.has_probe_failed() && self.restart_late_victims(&self.record.faults)? {
+            self.record.phases.last_heal = self.setting.clock.now();
+            self.probe().await?;
+        }
         let record = &self.record;
-        let is_stalled = record.served.contains(&None) || !record.stalled_groups.is_empty();
         let has_died = |node| self.deployed.nodes.has_died(node);
-        if !is_stalled
-            || record.probe_skip_reason.is_some()
-            || Node::first(self.plan.cluster.nodes).any(has_died)
-        {
+        if !self.has_probe_failed() || Node::first(self.plan.cluster.nodes).any(has_died) {
             return Ok(());
         }
         let stepped_back = &self.cluster.stepped_back;
@@ -61,6 +62,13 @@ impl Runner<'_> {
         self.record.faults.extend(reports);
         self.record.phases.last_heal = self.setting.clock.now();
         self.probe().await
+    }
+
+    /// Returns true if the last probe ran, and a node or a group did not recover.
+    fn has_probe_failed(&self) -> bool {
+        let record = &self.record;
+        let is_stalled = record.served.contains(&None) || !record.stalled_groups.is_empty();
+        is_stalled && record.probe_skip_reason.is_none()
     }
 
     /// Probes all nodes concurrently until each serves requests. Skips the probe if a fault is
@@ -133,8 +141,7 @@ impl Runner<'_> {
         if real_bound > bound && clock.elapsed_since(start.0) > bound {
             self.record.extended_probe_start = Some(start);
         }
-        let has_failed =
-            self.record.served.contains(&None) || !self.record.stalled_groups.is_empty();
+        let has_failed = self.has_probe_failed();
         self.record.is_probe_cut_short |= has_failed && is_abandoned_early;
         if has_failed && self.setting.is_out_of_time()() && !deadline.has_passed(&clock) {
             self.record.is_probe_cut_short = true;
@@ -270,8 +277,7 @@ impl Runner<'_> {
 
     /// Runs `work` concurrently on the probe session of every node, and returns the results in node
     /// order. The second argument of `work` reports whether further requests are futile: the node
-    /// has exited, too few others remain, or the run's time limit is reached. Nodes are not
-    /// restarted after the last heal.
+    /// has exited, too few others remain, or the run's time limit is reached.
     pub(super) async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,

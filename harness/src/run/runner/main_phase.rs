@@ -200,7 +200,7 @@ impl Runner<'_> {
     /// Restarts the nodes that a fault made exit only after it was healed, for example because
     /// they first wrote a stack trace, and those with a known crash. Returns true if there were
     /// any.
-    fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
+    pub(super) fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
         let nodes = &self.deployed.nodes;
         let announce = |node| self.live.announce_revival(node);
         let mut has_restarted = self.cluster.revival.restart_waiting(&**nodes, &announce);
