@@ -78,8 +78,11 @@ impl FaultDriver<'_> {
             return;
         }
         let restored = injection.restore_members(admin, &|_| false);
-        // Report on the changes that may have taken effect late, or else on the last one.
-        if pending.iter().any(|record| may_change_members(record)) {
+        // Report on the changes that are known to remain, or else on those that may have taken
+        // effect late, or else on the last one.
+        if !is_healed && restored.is_err() {
+            pending.retain(|record| !record.healed);
+        } else if pending.iter().any(|record| may_change_members(record)) {
             pending.retain(|record| may_change_members(record));
         } else {
             pending.drain(..pending.len() - 1);

@@ -303,6 +303,22 @@ fn unrestored_membership_is_reported_as_unhealed() {
 }
 
 #[test]
+fn unrestored_membership_leaves_earlier_changes_healed() {
+    let silent = FakeAdmin::new(Behavior::NeverResponds);
+    let mut records = run(&silent, &Fixture::default(), &["0+20 shrink n1"]);
+    let (admin, fixture) = (FakeAdmin::new(Behavior::KeepsSpare), unable_to_restore());
+    records.extend(run(&admin, &fixture, &["0+60 grow n4"]));
+    let backends = FaultBackends {
+        admin: Some(admin.clone()),
+        ..fixture.backends()
+    };
+    fixture.with_injector(3, &backends, &[], |injector, _| {
+        injector.retry_failed_heals(&mut records);
+    });
+    assert!(records[0].healed && !records[1].healed, "{records:?}");
+}
+
+#[test]
 fn skipped_without_admin_backend() {
     let lines = ["0+20 grow n4", "0+20 transfer n1", "0+20 snapshot all"].map(|fault| {
         let effect = Fixture::default().run(&[fault]).remove(0).effect;
