@@ -47,6 +47,7 @@ impl Engine<'_> {
         self.heal_faults(&self.open_ids(|open| open.id > earlier_fault))?;
         let result = result?;
         self.note_action();
+        self.steering.losses += u32::from(result == ElectionResult::Lost);
         // While the members may differ, it is unknown which nodes can win.
         let changes = self.open_ids(|open| open.fault.class() == FaultKind::Membership);
         if goal == Goal::Won && changes.is_empty() && !was_leading {
@@ -65,6 +66,11 @@ impl Engine<'_> {
             ))),
             (ElectionResult::Lost, _) => Err(self.setback(format!("{candidate} got no majority"))),
         }
+    }
+
+    /// Returns true if the system's elections have proved impossible to steer.
+    pub(crate) fn is_steering_futile(&self) -> bool {
+        self.steering.is_futile()
     }
 
     fn ballot(

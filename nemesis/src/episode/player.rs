@@ -118,7 +118,9 @@ impl Player<'_, '_> {
             let end_ns = self.engine.now_ns();
             self.pace
                 .note_round(&round, Duration::from_nanos(end_ns - start_ns));
-            let is_last = rounds.peek().is_none() || !self.pace.admits(episode, number + 1, end_ns);
+            let is_futile = |next: &Round| next.terms.is_some() && self.engine.is_steering_futile();
+            let is_last = rounds.peek().is_none_or(|(_, next)| is_futile(next))
+                || !self.pace.admits(episode, number + 1, end_ns);
             // A round that ends at a new leader leaves the check for service to the next round, and
             // the last round has none.
             if is_last && result.is_ok() {

@@ -15,6 +15,9 @@ use crate::{
 
 /// The most campaigns of a candidate for which its voters stay paused.
 const TERMS_MAX: u32 = 3;
+/// The number of lost elections after which a system that has decided none counts as unsteerable.
+/// One that decides every second election has a 6% chance of that.
+const LOSSES_MAX: u32 = 4;
 
 /// A way to make a candidate request votes before its voters do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +40,10 @@ pub(in crate::engine) struct Experience {
     expired_timers: i64,
     /// Whether the target's command has ever succeeded.
     pub(super) is_command_proven: bool,
+    /// Whether any attempt has led to a decision.
+    has_decided: bool,
+    /// The number of elections that ran out of time.
+    pub(super) losses: u32,
 }
 
 impl Experience {
@@ -55,6 +62,12 @@ impl Experience {
 
     pub(super) fn note(&mut self, method: Method, is_decisive: bool) {
         *self.scores.entry(method).or_default() += if is_decisive { 1 } else { -1 };
+        self.has_decided |= is_decisive;
+    }
+
+    /// Returns true if further elections would probably only run out of time.
+    pub(super) fn is_futile(&self) -> bool {
+        !self.has_decided && self.losses >= LOSSES_MAX
     }
 }
 
@@ -201,6 +214,18 @@ impl Engine<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_decision_outweighs_any_number_of_losses() {
+        let mut experience = Experience {
+            losses: u32::MAX,
+            ..Experience::default()
+        };
+        assert!(experience.is_futile());
+        experience.note(Method::Wait, true);
+        experience.note(Method::Wait, false);
+        assert!(!experience.is_futile());
+    }
 
     #[test]
     fn command_that_never_succeeded_yields_to_steering_from_outside() {

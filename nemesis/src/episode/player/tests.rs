@@ -3,7 +3,7 @@
 mod generated;
 mod outcomes;
 
-use std::cell::RefCell;
+use std::{cell::RefCell, collections::BTreeSet};
 
 use super::*;
 use crate::{
@@ -14,6 +14,7 @@ use crate::{
     },
     episode::round::Round,
     fault::{ClusterModel, FaultSpec},
+    network::gates::Gates,
     node::{Edge, Node},
     step::{NodeObservation, Observation, Workload},
     topology::Topology,
@@ -118,10 +119,43 @@ impl Cluster for Fake {
         Vec::from_iter(self.delayed_node)
     }
 
+    fn gates(&self) -> Option<&dyn Gates> {
+        self.closed_edge.map(|_| &SilentGates as &dyn Gates)
+    }
+
     fn set_workload(&mut self, _: Workload) {}
 
     fn report(&mut self, event: StepEvent) {
         self.events.push(event);
+    }
+}
+
+/// Gates at which no message ever arrives.
+struct SilentGates;
+
+impl Gates for SilentGates {
+    fn close(&self, _: u32, _: &BTreeSet<Edge>) {}
+
+    fn open(&self, _: u32) {}
+
+    fn is_closed(&self, _: Edge) -> bool {
+        true
+    }
+
+    fn arrived(&self, _: &BTreeSet<Edge>) -> usize {
+        0
+    }
+
+    fn waiting(&self, _: &BTreeSet<Edge>) -> usize {
+        0
+    }
+
+    fn release(&self, _: &BTreeSet<Edge>, _: usize) -> usize {
+        0
+    }
+
+    fn discard(&self, _: &BTreeSet<Edge>) -> usize {
+        0
     }
 }
 

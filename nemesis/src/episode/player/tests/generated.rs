@@ -21,6 +21,7 @@ fn play_slowly(episodes: &[Episode]) -> Vec<EpisodeRecord> {
     // Each round waits in vain for a leader.
     let mut cluster = Fake {
         leader_at: Duration::MAX,
+        closed_edge: Some(Edge::new(Node(1), Node(2))),
         ..Fake::default()
     };
     play_episodes(&mut cluster, episodes, None)
@@ -35,6 +36,17 @@ fn extension_ends_with_the_round_that_reaches_half_of_the_time() {
     };
     let equal_shares_ns = 2 * records[1].start_ns;
     assert!((previous.end_ns..=last.end_ns).contains(&equal_shares_ns));
+}
+
+#[test]
+fn generated_rounds_end_if_no_election_can_be_steered() {
+    let [_, generated] = listed_and_generated(true);
+    let rounds_after = |steps: &[&str]| {
+        let episodes = [episode(&[steps, &["wait 1000s"]]), generated.clone()];
+        play_slowly(&episodes)[1].rounds.len()
+    };
+    assert!(rounds_after(&["elect n2"; 3]) > 1);
+    assert_eq!(rounds_after(&["elect n2"; 4]), 1);
 }
 
 #[test]
