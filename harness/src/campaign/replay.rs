@@ -6,6 +6,8 @@ use super::parallelism::Parallelism;
 use super::pool::{JobResult, RunPool};
 use super::rate::Rate;
 use crate::failure::Failure;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::known::side_effects;
 use crate::finding::signature::Signature;
 use crate::plan::Plan;
 use crate::verdict::{Exit, Verdict};
@@ -72,7 +74,13 @@ impl Tally {
 
     /// Returns the tally of one run with `verdict`, or an empty one if it was interrupted.
     fn of(verdict: &Verdict, sought: &Signature) -> Self {
-        let is_hit = (problems(verdict).iter()).any(|problem| problem.symptom() == *sought);
+        let findings = verdict.findings.iter();
+        let new = findings.filter(|finding| finding.known.is_none());
+        let (cases, others): (BTreeSet<_>, _) = new
+            .map(|finding| finding.signature.symptom())
+            .partition(|symptom| is_case_of(symptom, sought));
+        let is_hit = !cases.is_empty()
+            || (problems(verdict).iter()).any(|problem| problem.symptom() == *sought);
         let mut tally = Tally::default();
         if !is_hit && verdict.signal.is_some() {
             return tally;
@@ -88,14 +96,16 @@ impl Tally {
             tally.undecided = 1;
         }
         tally.thin_hits = u32::from(is_hit && !is_covered && verdict.interrupted.is_none());
-        let new = verdict
-            .findings
-            .iter()
-            .filter(|finding| finding.known.is_none());
-        tally.others = new.map(|finding| finding.signature.symptom()).collect();
-        tally.others.remove(sought);
+        tally.others = others;
         tally
     }
+}
+
+/// Returns true if `symptom` is `sought`, or a more precise name for it. The timing of a run
+/// decides whether a history that is not linearizable gets such a name.
+fn is_case_of(symptom: &Signature, sought: &Signature) -> bool {
+    let is_unnamed = sought.kind == AnomalyKind::NotLinearizable;
+    symptom == sought || (is_unnamed && side_effects(&symptom.kind).contains(&sought.kind))
 }
 
 impl Replays<'_> {
@@ -187,7 +197,6 @@ impl Replays<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::finding::anomaly_kind::AnomalyKind;
     use crate::tests::{parse, stored_verdict};
     use serde_json::json;
 
@@ -213,6 +222,18 @@ mod tests {
         let (tally, worked) = replays.count(9, once, |_| false);
         assert_eq!(tally.rate, Rate { hits: 2, runs: 3 });
         assert_eq!(worked.unwrap_err().to_string(), "no room");
+    }
+
+    #[test]
+    fn stale_read_reproduces_a_history_that_is_not_linearizable() {
+        let sought = Signature::of_kind(AnomalyKind::NotLinearizable);
+        for (kind, hits, others) in [("stale read", 1, 0), ("write skew", 0, 1)] {
+            let mut verdict = stored_verdict();
+            let finding = json!({ "axis": "consistency", "kind": kind, "count": 1 });
+            verdict.findings = vec![parse(finding)];
+            let tally = Tally::of(&verdict, &sought);
+            assert_eq!((tally.rate.hits, tally.others.len()), (hits, others));
+        }
     }
 
     #[test]
