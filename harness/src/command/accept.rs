@@ -14,11 +14,10 @@ use crate::finding::signature::Signature;
 use crate::output::console::{exit_after_printing, print};
 use crate::output::printable;
 use crate::store::confined;
-use crate::target::system::Description;
 use crate::verdict::{Exit, Verdict};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// A run that has findings.
 struct FailedRun {
@@ -120,7 +119,7 @@ fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
 
 fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Failure> {
     let destination_of = |run: &FailedRun| {
-        let adjacent = adjacent_file(&run.evidence);
+        let adjacent = super::known::file_of_run(&run.evidence);
         let path = args.known.clone().or_else(|| adjacent.clone());
         let path = path.unwrap_or_else(|| KNOWN_FILE.into());
         let directory = std::path::absolute(&path).ok();
@@ -138,14 +137,6 @@ fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Fai
             "the runs have different targets; accept them separately, or pass --known FILE",
         )),
     }
-}
-
-/// Returns the path next to the `target.toml` of a run, if that target is on this machine. The run
-/// directory is untrusted, so its path alone does not decide where a file is written.
-fn adjacent_file(evidence: &Evidence) -> Option<PathBuf> {
-    let file = Path::new(evidence.record.target_file.as_ref()?);
-    let name = Description::name_in(file)?;
-    (name == evidence.plan.cluster.target).then(|| file.with_file_name(KNOWN_FILE))
 }
 
 /// Returns the findings of `runs` that `args` select, and that `file` does not cover.
@@ -218,7 +209,7 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
 fn closing_advice(destination: &Destination) -> String {
     let path = destination.path.to_string_lossy();
     let use_it = if destination.is_automatic {
-        "Runs of the target read it.".to_owned()
+        "Runs with this --target read it; a stored plan or run needs --known.".to_owned()
     } else {
         format!("To apply it, pass --known {}.", shell_quote(&path))
     };

@@ -1,21 +1,31 @@
 //! Finds and reads the known findings that apply to a plan.
 
 use crate::config::file_kind::{FileKind, misplaced};
+use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::known::{Date, KNOWN_FILE, KnownEntry, KnownFile};
 use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::plan::Plan;
+use crate::target::system::Description;
 use std::path::{Path, PathBuf};
 
 /// Returns the file that the user `named`, or else the one next to the plan's `target.toml` if it
 /// exists.
-fn file_for(plan: &Plan, named: Option<&Path>) -> Option<PathBuf> {
+pub(super) fn file_for(plan: &Plan, named: Option<&Path>) -> Option<PathBuf> {
     let adjacent = || {
         let file = plan.target_file()?.with_file_name(KNOWN_FILE);
         file.symlink_metadata().is_ok().then_some(file)
     };
     named.map(Path::to_owned).or_else(adjacent)
+}
+
+/// Returns the path next to the `target.toml` of a run, if that target is on this machine. The run
+/// directory is untrusted, so its path alone does not decide where a file is written.
+pub(super) fn file_of_run(evidence: &Evidence) -> Option<PathBuf> {
+    let file = Path::new(evidence.record.target_file.as_ref()?);
+    let name = Description::name_in(file)?;
+    (name == evidence.plan.cluster.target).then(|| file.with_file_name(KNOWN_FILE))
 }
 
 /// Reads the known findings at `path`.

@@ -106,7 +106,8 @@ fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Re
     let write = || {
         for (file, text) in files {
             fs::write(directory.join(file), text)?;
-            fs::set_permissions(directory.join(file), fs::Permissions::from_mode(0o755))?;
+            let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
+            fs::set_permissions(directory.join(file), fs::Permissions::from_mode(mode))?;
         }
         conversion::write_mounts(import, directory)
     };

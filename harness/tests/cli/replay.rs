@@ -86,9 +86,14 @@ fn confirmation_needs_enough_runs_of_the_fixed_build() {
     // Another bug neither is nor hides the one that is sought.
     results.build_kv(&[STALE_READS]);
     assert_contains(&confirm("--budget 0s", 2), &["UNDECIDED", "--budget"]);
+    results.simulated("accept results --reason unfixed", 0);
     assert_contains(
         &confirm("", 0),
-        &["FIXED: lost write did not recur in 4 runs", "5 of 5"],
+        &[
+            "FIXED: lost write did not recur in 4 runs",
+            "5 of 5",
+            "remove its entry",
+        ],
     );
     results.build_kv(&[STALE_READS, EARLY_ACK]);
     assert_contains(&confirm("", 1), &["NOT FIXED"]);

@@ -208,7 +208,7 @@ impl<'a> Replay<'a> {
                     "FIXED: {sought} did not recur in {runs} runs, which is significant at 99%\n\
                      before, it recurred in {before}\n"
                 );
-                (text, Exit::Valid)
+                (text + self.advise_on_known_entry(), Exit::Valid)
             }
             Some((_, needed)) => {
                 let runs = counted(runs, "run");
@@ -232,6 +232,15 @@ impl<'a> Replay<'a> {
         let failed = result.err().map(Failure::report);
         // A build that cannot even start is a property of its commit, not a mistake of the user.
         (text, failed.map_or(exit, |_| exit.worse(Exit::Harness)))
+    }
+
+    /// Returns a line of advice if a known finding covers the fixed bug, or else nothing.
+    fn advise_on_known_entry(&self) -> &'static str {
+        if self.subject.is_accepted(&self.plan) {
+            "remove its entry from the known findings, which would hide its return\n"
+        } else {
+            ""
+        }
     }
 
     /// Returns the rate of the bug. First measures it on the run's build, if that is still
@@ -282,7 +291,7 @@ impl<'a> Replay<'a> {
             let report = |tally: &Tally| {
                 let Rate { hits, runs } = total.rate + tally.rate;
                 if hits == 0 {
-                    print_error_line(format_args!("no {sought} in {runs} of the {needed} runs"));
+                    print_error_line(format_args!("run {runs} of {needed}: no {sought} so far"));
                 }
                 hits > 0
             };

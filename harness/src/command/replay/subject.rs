@@ -134,6 +134,17 @@ impl Subject {
         Ok((replays, held))
     }
 
+    /// Returns true if the sought finding was known in the run, or is now known to its target or to
+    /// that of `plan`. An unreadable file has no entries.
+    pub(super) fn is_accepted(&self, plan: &Plan) -> bool {
+        let evidence = &self.run.evidence;
+        let files = [known::file_for(plan, None), known::file_of_run(evidence)];
+        let readable = files.iter().flatten().flat_map(|path| known::read(path));
+        let current = Vec::from_iter(readable.flat_map(|file| file.entries));
+        let mut entries = current.iter().chain(&evidence.record.known);
+        entries.any(|entry| entry.is_about(&plan.cluster.target) && entry.has_symptom(&self.sought))
+    }
+
     /// Returns the known findings of the run and of the target of `plan`, except the sought one.
     fn other_known_findings(&self, plan: &Plan) -> Result<KnownFile, Failure> {
         let mut entries = known::applicable(plan, None)?;
