@@ -52,6 +52,13 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     mode("--sample", action="store_true", help="compare HEAD with the journal, in about 30 minutes")
     mode("--list", action="store_true", help="only list the remaining work and its CPU time")
     mode("--write", action="store_true", help="only write the documents")
+    add(
+        "--keep",
+        action="append",
+        default=[],
+        metavar="REVISION",
+        help="with --write or --list: take a series that --commit lacks from this commit",
+    )
     add("--time", type=duration, default=math.inf, help="stop within this time, such as 170m")
     add("--jobs", type=int, default=4, metavar="N", help="run at most N jobs at a time; default 4")
     add("--only", default="*", metavar="GLOB", help="run only such jobs, as in 'default/etcd/*'")
@@ -63,6 +70,8 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         parser.error(f"--jobs must be at least 1, got {options.jobs}")
     if options.ordeal and not options.scratch:
         parser.error(f"{options.ordeal} may not match the commit, so --ordeal needs --scratch")
+    if options.keep and not (options.write or options.list):
+        parser.error("--keep runs no jobs, so it needs --write or --list")
     if options.sample and options.names:
         parser.error(f"--sample has its own jobs, so omit {options.names[0]}")
     return options
@@ -82,9 +91,11 @@ class Invocation:
     causes: Mapping[str, str]
     machine: Machine
     journal: Path
+    # The commits of --keep.
+    kept: Sequence[str]
 
     def results(self, entries: Sequence[Entry]) -> Results:
-        return Results(self.machine.source.commit, entries, self.causes)
+        return Results(self.machine.source.commit, entries, self.causes, self.kept)
 
     def wanted(self, entries: Sequence[Entry]) -> list[Job]:
         """Returns the jobs that the options select, and that wait for no other job."""
@@ -157,11 +168,12 @@ def execute(root: Path, options: argparse.Namespace) -> int:
     entries = journal.read(path)
     resumed = entries[-1].commit if entries and not options.sample else "HEAD"
     commit = source.resolve(root, options.commit or resumed)
+    kept = [source.resolve(root, revision) for revision in options.keep]
     create_work_directory(work)
     machine = Machine(root, work, source.Source.check_out(root, commit, work))
     known, causes = measurements.load(root, machine.source.worktree)
     selected = [sample.measurement()] if options.sample else select(known, options.names)
-    invocation = Invocation(options, selected, attributions.load(root, causes), machine, path)
+    invocation = Invocation(options, selected, attributions.load(root, causes), machine, path, kept)
     print(f"commit {commit}, in {machine.source.worktree}", flush=True)
     if options.list:
         print(report.listing(selected, invocation.results(entries), Estimates(entries)))

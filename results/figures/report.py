@@ -17,7 +17,7 @@ def gaps(measurement: Measurement, results: Results) -> list[str]:
     lines = [f"{len(missing)} of up to {len(jobs)} jobs have no verdict"] if missing else []
     for job in missing:
         if job.key in results.errors:
-            directory = job.directory(results.commit)
+            directory = results.directory(job)
             lines.append(f"{directory} ended with an error; fix it, then use --repeat-errors")
     return lines + [
         f"{run} needs a cause in {attributions.FILE}" for run in results.unattributed(jobs)

@@ -4,24 +4,40 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from .job import Job, Violations
+from .job import Job, Violations, series
 from .outcome import VIOLATIONS, Entry, Outcome
 
 
 class Results:
-    """The journal's entries for one commit, and the recorded causes of their violations."""
+    """The journal's entries for one commit, and the recorded causes of their violations.
+
+    A series that has no entry for that commit comes whole from the first of the `kept` commits
+    that has one.
+    """
 
     def __init__(
-        self, commit: str, entries: Iterable[Entry], attributions: Mapping[str, str]
+        self,
+        commit: str,
+        entries: Sequence[Entry],
+        attributions: Mapping[str, str],
+        kept: Sequence[str] = (),
     ) -> None:
         self.commit = commit
         self.attributions = attributions
         self.finished: dict[str, Entry] = {}
         self.errors: Counter[str] = Counter()
+        self._commits = {
+            series(entry.job): candidate
+            for candidate in reversed([commit, *kept])
+            for entry in entries
+            if entry.commit == candidate
+        }
         for entry in entries:
-            if entry.commit == commit and entry.outcome.is_error:
+            if entry.commit != self._commits.get(series(entry.job)):
+                continue
+            if entry.outcome.is_error:
                 self.errors[entry.job] += 1
-            elif entry.commit == commit:
+            else:
                 # Merged journals can have a job twice. A later verdict never replaces the first.
                 self.finished.setdefault(entry.job, entry)
 
@@ -31,12 +47,16 @@ class Results:
     def __getitem__(self, job: Job) -> Entry:
         return self.finished[job.key]
 
+    def directory(self, job: Job) -> str:
+        """Returns the name of the directory with the files of a job that has ended."""
+        return job.directory(self._commits[series(job.name)])
+
     def outcomes(self, jobs: Iterable[Job]) -> list[Outcome]:
         return [self[job].outcome for job in jobs]
 
     def violations(self, job: Job) -> list[str]:
         """Returns the names of a finished job's runs that had a violation."""
-        directory, outcome = job.directory(self.commit), self[job].outcome
+        directory, outcome = self.directory(job), self[job].outcome
         runs = {f"{directory}/{run}": code for run, code in outcome.runs.items()}
         runs = runs or {directory: outcome.exit}
         return [run for run, code in runs.items() if code in VIOLATIONS]
@@ -53,7 +73,12 @@ class Results:
         """Returns the commit and the machines of finished jobs, and the errors that they had."""
         unique = {job.key: job for job in jobs}
         machines = sorted({self[job].machine for job in unique.values()})
-        text = f"Measured at commit {self.commit}, on {'; '.join(machines)}."
+        commits = Counter(self[job].commit for job in unique.values())
+        main, *others = [commit for commit, _ in commits.most_common()] or [self.commit]
+        text = f"Measured at commit {main}, on {'; '.join(machines)}."
+        for commit in others:
+            names = {f"`{series(it.name)}`" for it in unique.values() if self[it].commit == commit}
+            text += f" {', '.join(sorted(names))} ran at {commit} instead."
         if failed := sum(key in self.errors for key in unique):
             text += f" {failed} of {len(unique)} jobs ended with an error, and were repeated."
         return text

@@ -179,7 +179,7 @@ def released_bugs(bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measureme
             f"ordeal finds {len(found)} of {len(experiments)} bugs that "
             f"{len({bug.library for bug in bugs})} libraries have released, each in at least "
             f"{CAMPAIGNS_MIN} of {CAMPAIGNS} searches with a budget of 15 minutes, and "
-            f"{at_once} of them in the first (commit {results.commit}). With the bugs "
+            f"{at_once} of them in the first. With the bugs "
             f"fixed or disabled, {flagged} of {len(controls)} searches report a "
             f"violation{attributed if flagged else ''}."
         )

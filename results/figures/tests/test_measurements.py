@@ -64,6 +64,16 @@ class Measurements(Repository):
                 for table in re.findall(r"(?:^\|.*\n)+", block.text, re.MULTILINE):
                     self.assertEqual(len({row.count("|") for row in table.splitlines()}), 1, table)
 
+    def test_repeated_series_replaces_the_kept_one_whole(self) -> None:
+        [measurement], old = self.measure("false-alarms", lambda _: VALID)
+        entries = list(old.finished.values())
+        repeated = [replace(it, commit="f1") for it in entries if "/etcd/" in it.job]
+        begun = Results("f1", entries + repeated[:1], {}, kept=[COMMIT])
+        self.assertEqual(len(remaining([measurement], begun)), 9)
+        complete = Results("f1", entries + repeated, {}, kept=[COMMIT])
+        report.write(self.root, measurement.blocks(complete))
+        self.assert_says(TRACK_RECORD, f"at commit {COMMIT}", "`default/etcd` ran at f1 instead")
+
     def test_defect_found_after_its_cpu_budget_is_missed(self) -> None:
         self.measure("defect-search", lambda _: VIOLATED)
         self.assert_says("results/steering.md", "<!-- defect-search --> 0 of ")
