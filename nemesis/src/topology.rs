@@ -158,6 +158,12 @@ impl Topology {
         roles.any(|role| role.group == group && role.reports_leader)
     }
 
+    /// Returns true if clients connect to any node of `group`.
+    pub(crate) fn serves_clients(&self, group: &str) -> bool {
+        let mut roles = self.roles.iter();
+        roles.any(|role| role.group == group && role.serves_clients)
+    }
+
     /// Returns true if `group` reports its leader, and is still available without that node.
     pub fn can_fail_over(&self, group: &str) -> bool {
         let mut leading = self.roles.iter().filter(|role| role.reports_leader);

@@ -274,8 +274,9 @@ impl<'a> Writer<'a> {
             None => self.adapt_to_group(text)?,
         };
         let mut step = text.parse()?;
-        if !self.subject.model.topology.reports_leader(self.group) {
-            step = without_leader_reports(step)?;
+        let topology = &self.subject.model.topology;
+        if !topology.reports_leader(self.group) {
+            step = without_leader_reports(step, topology.serves_clients(self.group))?;
         }
         let earlier_faults = self.checker.faults.len();
         self.checker

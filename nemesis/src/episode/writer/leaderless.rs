@@ -1,11 +1,18 @@
-//! Steps for targets whose status does not tell which node leads.
+//! Steps for targets whose status does not name the leader.
 
-use crate::step::{Condition, Step};
+use crate::step::{Condition, Step, StepTime};
+
+const ONE_ELECTION: StepTime = StepTime::Elections(10);
 
 /// Adapts `step` to a group that does not report its leader.
-pub(super) fn without_leader_reports(step: Step) -> Result<Step, String> {
+pub(super) fn without_leader_reports(step: Step, serves_clients: bool) -> Result<Step, String> {
     use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
     match step {
+        // Writes may not depend on this group, and would then end its faults at once.
+        Step::Wait {
+            until: Leader | LeaderIs(_) | LeaderIsNot(_),
+            ..
+        } if !serves_clients => Ok(Step::Sleep(ONE_ELECTION)),
         // An acknowledged write is the sign of a new leader.
         Step::Wait {
             until: Leader | LeaderIs(_) | LeaderIsNot(_),
@@ -19,5 +26,21 @@ pub(super) fn without_leader_reports(step: Step) -> Result<Step, String> {
             ..
         } => Err(format!("`{step}` needs a target that reports its leader")),
         _ => Ok(step),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_shows_a_new_leader_only_in_a_group_that_serves_clients() {
+        for (serves_clients, expected) in [(true, "wait ok 1"), (false, "wait 1 elections")] {
+            let wait = "wait leader is not n1".parse().unwrap();
+            assert_eq!(
+                without_leader_reports(wait, serves_clients),
+                expected.parse()
+            );
+        }
     }
 }
