@@ -46,6 +46,18 @@ impl TimeField {
     }
 }
 
+/// Returns the field itself, or else the fields inside its map, with names such as `meta.time`.
+fn leaves<'v>(name: &str, value: &'v Value) -> Vec<(String, &'v Value)> {
+    match value {
+        Value::Object(map) if Timestamp::of(value).is_none() => map
+            .iter()
+            .take(FIELDS_MAX)
+            .flat_map(|(inner, value)| leaves(&format!("{name}.{inner}"), value))
+            .collect(),
+        _ => vec![(name.to_owned(), value)],
+    }
+}
+
 /// The clocks in the unknown fields of a file.
 #[derive(Debug, Default)]
 pub(super) struct IgnoredClocks {
@@ -72,14 +84,15 @@ impl IgnoredClocks {
 
     /// Records the `unknown` fields of the event at `place`.
     pub(super) fn record(&mut self, place: Place, unknown: &[(String, Value)]) {
-        for (name, value) in unknown {
+        let unknown = Vec::from_iter(unknown.iter().flat_map(|(name, value)| leaves(name, value)));
+        for &(ref name, value) in &unknown {
+            let Some(time) = Timestamp::of(value) else {
+                continue;
+            };
             if self.fields.len() < FIELDS_MAX && !self.fields.contains_key(name) {
                 self.fields.insert(name.clone(), TimeField::named(name));
             }
             let Some(Some(field)) = self.fields.get(name) else {
-                continue;
-            };
-            let Some(time) = Timestamp::of(value) else {
                 continue;
             };
             let fits_event = if place.is_invocation {
@@ -102,5 +115,31 @@ impl IgnoredClocks {
                 clock.complete(place);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Process;
+    use serde_json::json;
+
+    #[test]
+    fn nested_time_can_contradict_the_lines() {
+        let contradiction = |times: [u64; 4]| {
+            let mut clocks = IgnoredClocks::default();
+            for (position, seconds) in (0..).zip(times) {
+                let place = Place {
+                    process: Process(position / 2),
+                    position,
+                    is_invocation: position % 2 == 0,
+                };
+                let meta = json!({ "host": "a", "at": { "secs": seconds, "nanos": 0 } });
+                clocks.record(place, &[("meta".into(), meta)]);
+            }
+            clocks.contradiction().map(|(name, _)| name)
+        };
+        assert_eq!(contradiction([1, 2, 5, 6]), None);
+        assert_eq!(contradiction([5, 6, 1, 2]).unwrap(), "meta.at");
     }
 }

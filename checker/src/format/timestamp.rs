@@ -2,8 +2,12 @@
 
 use serde_json::Value;
 
+use super::field_name::has_word;
+
 const BILLION: i128 = 1_000_000_000;
 const MONTHS: &str = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec";
+/// Words in the name of the whole seconds of a time that has two parts.
+const SECOND_WORDS: &str = "s sec secs second seconds";
 
 /// A number, or a time of day with an optional date.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,12 +24,33 @@ fn billionths(decimal: &str) -> Option<i128> {
     parsed.filter(|_| !whole.is_empty())
 }
 
+/// Returns the seconds and their fraction, from `[5, 20]` or `{"secs": 5, "nanos": 20}`.
+fn seconds_and_fraction(value: &Value) -> Option<(u64, u64)> {
+    let (seconds, fraction) = match value {
+        Value::Array(parts) if parts.len() == 2 => (&parts[0], &parts[1]),
+        Value::Object(parts) if parts.len() == 2 => {
+            let (name, seconds) = parts
+                .iter()
+                .find(|(name, _)| has_word(name, SECOND_WORDS))?;
+            let (_, fraction) = parts.iter().find(|(other, _)| *other != name)?;
+            (seconds, fraction)
+        }
+        _ => return None,
+    };
+    seconds.as_u64().zip(fraction.as_u64())
+}
+
 impl Timestamp {
     pub(super) fn of(value: &Value) -> Option<Self> {
         let billionths = match value {
             Value::String(text) if text.contains(':') => return Self::of_day(text),
             // The basic format of ISO 8601 is a number with these two letters.
             Value::String(text) => billionths(&text.replace(['T', 'Z'], ""))?,
+            // A fraction in a coarser unit than nanoseconds gives the same order.
+            Value::Array(_) | Value::Object(_) => {
+                let (seconds, fraction) = seconds_and_fraction(value)?;
+                i128::from(seconds) * BILLION + i128::from(fraction)
+            }
             _ if value.is_f64() => billionths(&format!("{:.9}", value.as_f64()?))?,
             _ => value.as_number()?.as_i128()? * BILLION,
         };
@@ -74,6 +99,9 @@ mod tests {
         for pair in [
             json!(["9", "10"]),
             json!([-1.5, -1]),
+            json!([[1, 900], [2, 5]]),
+            json!([{ "secs": 1, "nanos": 900 }, { "secs": 2, "nanos": 5 }]),
+            json!([{ "tv_sec": 1, "tv_usec": 5 }, { "tv_sec": 1, "tv_usec": 900 }]),
             json!([1_790_000_000_000_000_001_u64, "1790000000000000002"]),
             json!(["9:59:59", "10:00:00"]),
             json!(["10:00:07Z", "10:00:07.5Z"]),
