@@ -74,13 +74,11 @@ impl Tally {
 
     /// Returns the tally of one run with `verdict`, or an empty one if it was interrupted.
     fn of(verdict: &Verdict, sought: &Signature) -> Self {
+        let is_hit = has_recurred(verdict, sought);
         let findings = verdict.findings.iter();
         let new = findings.filter(|finding| finding.known.is_none());
-        let (cases, others): (BTreeSet<_>, _) = new
-            .map(|finding| finding.signature.symptom())
-            .partition(|symptom| is_case_of(symptom, sought));
-        let is_hit = !cases.is_empty()
-            || (problems(verdict).iter()).any(|problem| problem.symptom() == *sought);
+        let mut others = BTreeSet::from_iter(new.map(|finding| finding.signature.symptom()));
+        others.remove(sought);
         let mut tally = Tally::default();
         if !is_hit && verdict.signal.is_some() {
             return tally;
@@ -90,7 +88,10 @@ impl Tally {
         let is_complete = is_covered
             && verdict.interrupted.is_none()
             && (verdict.axes().iter()).all(|(_, axis)| axis.validity != Validity::Unknown);
-        if is_hit || is_complete || verdict.status() == Exit::Known {
+        // Timing decides whether a history that is not linearizable gets a more precise name.
+        let may_be_unnamed = side_effects(&sought.kind).contains(&AnomalyKind::NotLinearizable)
+            && others.contains(&Signature::of_kind(AnomalyKind::NotLinearizable));
+        if is_hit || (is_complete && !may_be_unnamed) || verdict.status() == Exit::Known {
             tally.rate.count(is_hit);
         } else {
             tally.undecided = 1;
@@ -101,11 +102,17 @@ impl Tally {
     }
 }
 
-/// Returns true if `symptom` is `sought`, or a more precise name for it. The timing of a run
-/// decides whether a history that is not linearizable gets such a name.
-fn is_case_of(symptom: &Signature, sought: &Signature) -> bool {
-    let is_unnamed = sought.kind == AnomalyKind::NotLinearizable;
-    symptom == sought || (is_unnamed && side_effects(&symptom.kind).contains(&sought.kind))
+/// Returns true if `verdict` shows `sought`. Every failed check for linearizability shows that a
+/// history is not linearizable, even if its finding has a more precise name.
+fn has_recurred(verdict: &Verdict, sought: &Signature) -> bool {
+    let mut checks = verdict.consistency.findings.iter();
+    let has_failed_check = sought.kind == AnomalyKind::NotLinearizable
+        && checks.any(|check| {
+            let mut anomalies = check.anomalies.iter();
+            check.validity == Validity::Invalid
+                && anomalies.any(|anomaly| AnomalyKind::named(&anomaly.kind) == sought.kind)
+        });
+    has_failed_check || (problems(verdict).iter()).any(|problem| problem.symptom() == *sought)
 }
 
 impl Replays<'_> {
@@ -225,24 +232,38 @@ mod tests {
     }
 
     #[test]
-    fn stale_read_reproduces_a_history_that_is_not_linearizable() {
+    fn only_a_failed_check_reproduces_a_history_that_is_not_linearizable() {
         let sought = Signature::of_kind(AnomalyKind::NotLinearizable);
-        for (kind, hits, others) in [("stale read", 1, 0), ("write skew", 0, 1)] {
-            let mut verdict = stored_verdict();
-            let finding = json!({ "axis": "consistency", "kind": kind, "count": 1 });
-            verdict.findings = vec![parse(finding)];
-            let tally = Tally::of(&verdict, &sought);
-            assert_eq!((tally.rate.hits, tally.others.len()), (hits, others));
+        for (kind, hits) in [("nonlinearizable", 1), ("G-single-realtime", 0)] {
+            let mut verdict = complete_run_with("stale read");
+            let check = &mut verdict.consistency.findings[0];
+            check.validity = Validity::Invalid;
+            check.anomalies = vec![parse(json!({ "kind": kind, "message": "" }))];
+            verdict.consistency.findings.truncate(1);
+            assert_eq!(Tally::of(&verdict, &sought).rate.hits, hits, "{kind}");
         }
     }
 
     #[test]
-    fn run_that_another_violation_ended_is_no_evidence() {
+    fn unnamed_anomaly_is_no_evidence_against_a_stale_read() {
+        let verdict = complete_run_with("not linearizable");
+        let undecided = |kind| Tally::of(&verdict, &Signature::of_kind(kind)).undecided;
+        assert_eq!(undecided(AnomalyKind::StaleRead), 1);
+        assert_eq!(undecided(AnomalyKind::Crash), 0);
+    }
+
+    fn complete_run_with(kind: &str) -> Verdict {
         let mut verdict = stored_verdict();
-        let stale_read = json!({ "axis": "consistency", "kind": "stale read", "count": 1 });
-        verdict.findings = vec![parse(stale_read)];
+        let finding = json!({ "axis": "consistency", "kind": kind, "count": 1 });
+        verdict.findings = vec![parse(finding)];
         verdict.interrupted = None;
         verdict.coverage.validity = Validity::Valid;
+        verdict
+    }
+
+    #[test]
+    fn run_that_another_violation_ended_is_no_evidence() {
+        let mut verdict = complete_run_with("stale read");
         let tally = |verdict: &Verdict, kind| Tally::of(verdict, &Signature::of_kind(kind));
         assert_eq!(tally(&verdict, AnomalyKind::StaleRead).rate.hits, 1);
         let other = tally(&verdict, AnomalyKind::LostWrite);

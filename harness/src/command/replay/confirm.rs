@@ -237,7 +237,7 @@ impl<'a> Replay<'a> {
     /// Returns a line of advice if a known finding covers the fixed bug, or else nothing.
     fn advise_on_known_entry(&self) -> &'static str {
         if self.subject.is_accepted(&self.plan) {
-            "remove its entry from the known findings, which would hide its return\n"
+            "remove its entry if it is still a known finding, because that would hide its return\n"
         } else {
             ""
         }
