@@ -26,7 +26,8 @@ pub(crate) struct NewArgs {
     /// Start from a copy of a built-in system; see `ordeal list`
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     pub(crate) like: Option<String>,
-    /// Convert the services of a compose file into roles. With --like, use that system's client
+    /// Convert the services of a compose file into roles, and pull their images. With --like, use
+    /// that system's client
     #[arg(long, value_name = "FILE")]
     pub(crate) from: Option<PathBuf>,
     /// With --from: clients connect to this service and its replicas, on this port; repeatable
