@@ -123,7 +123,8 @@ def measurement(root: Path) -> Measurement:
             else:
                 reproduced.append(finding)
         missed += [[f"[{it.title}]({it.source})", it.reason] for it in untested]
-        text = summary(reproduced, len(tested), len(untested), results.commit)
+        commits = ", ".join(sorted({results[job].commit for job in jobs}))
+        text = summary(reproduced, len(tested), len(untested), commits)
         head = ["system", "finding", "kind", "command", "seeds", "median", "control"]
         rates = table(head, (it.row(results) for it in tested))
         reasons = table(["finding", "reason"], missed)
