@@ -60,7 +60,7 @@ def evaluate(request: Request, expression: str) -> Any:
         text=True,
         timeout=request.remaining(),
     )
-    if not result.stdout:
+    if result.returncode != 0 or not result.stdout:
         raise Indeterminate(result.stderr.strip() or "the node is not running RabbitMQ")
     return json.loads(result.stdout)
 
