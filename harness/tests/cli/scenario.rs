@@ -12,10 +12,10 @@ use std::process::Output;
 tests! {
     leader_crash_scenario_exits_with_its_expected_code,
     all_scenarios_exit_with_their_expected_codes:
-        Slow("runs every built-in scenario, which takes several minutes"),
+        SlowAlone("runs every built-in scenario, and some depend on timing"),
     documented_table_lists_every_numbered_scenario,
     scenarios_and_counterparts_match_the_documented_outcomes:
-        Slow("runs every numbered scenario twice, which takes several minutes"),
+        SlowAlone("runs every numbered scenario twice, and some depend on timing"),
     failed_expectation_is_reported_and_reproducible,
     dry_run_prints_the_scenario_without_running,
     invalid_scenarios_are_rejected,
