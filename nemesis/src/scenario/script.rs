@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::timeline::Timeline;
 use crate::{
     engine::ACTION_TIMEOUT,
-    fault::{ActionSpec, ClusterModel, DiskFaultKind, FaultSpec},
+    fault::{ActionSpec, ClusterModel, DiskFaultKind, FaultSpec, Targets},
     schedule::FaultPlan,
     step::{BoundNames, Heal, Step, StepDraft, StepError, StepTime, WaitLimit},
     topology::Topology,
@@ -178,8 +178,8 @@ impl StepList {
     }
 
     /// Returns the step number and the maximum number of destroyed disks for each step that may
-    /// destroy any. Each fault is counted separately, because the nodes behind a `$name` are not
-    /// known in advance. Only the disks of `group` count.
+    /// destroy any. A node that steps list by its number counts once. Other targets count each
+    /// time, because their nodes are not known in advance. Only the disks of `group` count.
     pub fn destroys_in(&self, model: &ClusterModel, group: &str) -> Vec<(usize, usize)> {
         let timeline = self.timeline(model).unwrap_or_default();
         let faults = timeline.schedule().of_group(&model.topology, group).faults;
@@ -194,8 +194,14 @@ impl StepList {
             let losses = later.filter(|fault| matches!(fault.action, ActionSpec::PowerLoss(_)));
             losses.map(max_targets).sum()
         };
+        let mut counted = BTreeSet::new();
         let destroyed = faults.iter().enumerate().map(|(index, planned)| {
-            let targeted = max_targets(&planned.fault);
+            let scripted = &timeline.faults[planned.id as usize - 1];
+            let listed = match planned.fault.targets() {
+                Some(Targets::Nodes(nodes)) if !scripted.has_placeholder() => nodes.clone(),
+                _ => BTreeSet::new(),
+            };
+            let targeted = max_targets(&planned.fault) - listed.intersection(&counted).count();
             let disks = match (&planned.fault.action, planned.fault.disk_fault_kind()) {
                 (ActionSpec::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => targeted,
                 (_, Some(kind)) if kind.is_silent_loss() && power_losses_from(0) > 0 => targeted,
@@ -203,7 +209,10 @@ impl StepList {
                 (_, Some(DiskFaultKind::FsyncError)) => targeted.min(power_losses_from(index)),
                 _ => 0,
             };
-            (timeline.faults[planned.id as usize - 1].number, disks)
+            if disks == targeted {
+                counted.extend(listed);
+            }
+            (scripted.number, disks)
         });
         destroyed.filter(|(_, disks)| *disks > 0).collect()
     }
@@ -293,6 +302,19 @@ mod tests {
         let possible = Script::of(&steps.join(";")).check(3).unwrap();
         assert_eq!(possible.faults.len(), commands.len());
         assert_eq!(possible.spares(3), 1, "n4 is a spare");
+    }
+
+    #[test]
+    fn a_listed_disk_is_destroyed_only_once() {
+        let twice = |first: &str, second: &str| {
+            let steps = [first, second].map(|nodes| {
+                format!("inject disk {nodes}: fsync-error; inject power-loss all; heal all")
+            });
+            Script::of(&steps.join(";")).destroys(5)
+        };
+        assert_eq!(twice("n1", "n1"), [(1, 1)]);
+        assert_eq!(twice("n1", "n1 n2"), [(1, 1), (4, 1)]);
+        assert_eq!(twice("$leader", "$leader"), [(1, 1), (4, 1)]);
     }
 
     #[test]

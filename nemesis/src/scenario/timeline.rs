@@ -147,6 +147,11 @@ impl<'a> Timeline<'a> {
 }
 
 impl ScriptedFault<'_> {
+    /// Returns true if the step has a `$name`, so that the fault's nodes are only examples.
+    pub(super) fn has_placeholder(&self) -> bool {
+        self.text.names().next().is_some()
+    }
+
     /// Returns a message with the cause and the fix if this fault cannot overlap `earlier`.
     fn conflict(&self, earlier: &Self) -> Option<String> {
         if earlier.fault.is_proposal() && self.fault.is_proposal() {
