@@ -21,7 +21,7 @@ pub(super) fn file_for(plan: &Plan, named: Option<&Path>) -> Option<PathBuf> {
 }
 
 /// Returns the path next to the `target.toml` of a run, if that target is on this machine. The run
-/// directory is untrusted, so its path alone does not decide where a file is written.
+/// directory is untrusted, so its path alone does not determine the file that is written.
 pub(super) fn file_of_run(evidence: &Evidence) -> Option<PathBuf> {
     let file = Path::new(evidence.record.target_file.as_ref()?);
     let name = Description::name_in(file)?;
