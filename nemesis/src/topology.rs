@@ -171,6 +171,11 @@ impl Topology {
             && leading.any(|role| role.group == group && self.can_lose_a_node(role))
     }
 
+    /// Returns true if `group` reports a leader that is not fixed, and has a majority without it.
+    pub(crate) fn may_elect(&self, group: &str) -> bool {
+        self.primary.is_none() && self.reports_leader(group) && self.size(group) >= 3
+    }
+
     /// Returns true if `group` is still available without any one of its nodes.
     pub fn tolerates_a_failure(&self, group: &str) -> bool {
         let mut roles = self.roles.iter().filter(|role| role.group == group);

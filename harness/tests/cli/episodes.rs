@@ -12,6 +12,7 @@ tests! {
     default_run_finishes_its_episodes_at_any_speed: Slow("two default runs"),
     late_restart_counts_only_on_a_busy_machine,
     target_without_a_leader_gets_every_required_theme,
+    leader_is_replaced_even_if_service_needs_all_nodes,
     single_node_gets_rounds_that_count,
     short_run_gives_every_workload_something_to_check,
     violation_names_the_episode_that_repeats_it,
@@ -102,6 +103,23 @@ fn target_without_a_leader_gets_every_required_theme() {
     assert_finished(&results);
     let episodes = episodes(&results);
     assert!(episodes.iter().any(|it| it["theme"] == "leader-churn"));
+}
+
+fn leader_is_replaced_even_if_service_needs_all_nodes() {
+    for seed in 1..=2 {
+        let command = format!("run --target valkey --dry-run --seed {seed}");
+        let output = ordeal(&words(&command)).finish();
+        assert_exit(&output, 0);
+        let plan: Value = toml::from_str(&stdout(&output)).unwrap();
+        let replaces_the_primary = |episode: &&Value| {
+            let text = episode.to_string();
+            text.contains("$old = $leader of data") && text.contains("wait leader is not $old")
+        };
+        let episodes = plan["episode"].items().iter();
+        let episodes = Vec::from_iter(episodes.filter(replaces_the_primary));
+        assert!(!episodes.is_empty(), "{plan}");
+        assert!(episodes.iter().all(|it| it["required"] != true), "{plan}");
+    }
 }
 
 fn single_node_gets_rounds_that_count() {

@@ -177,6 +177,10 @@ impl Packer<'_> {
         groups.rotate_left(
             usize::try_from(first_group).expect("the remainder is less than a length"),
         );
+        // A group that reports no leader may have no elections, so it is the last choice.
+        if theme.needs_election() {
+            groups.sort_by_key(|group| !self.subject.model.topology.reports_leader(group));
+        }
         let mut result = Err("no fault can affect any group of nodes".to_owned());
         for group in groups {
             let mut rng = ChaCha8Rng::seed_from_u64(self.seed);

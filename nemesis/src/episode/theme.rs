@@ -56,8 +56,10 @@ pub(super) enum Generator {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Requirement {
-    /// The other nodes take over from a leader.
+    /// The other nodes take over from a leader, and serve without it.
     Failover,
+    /// The other nodes may replace a leader, even if they serve only after its return.
+    Election,
     /// The nodes detect damaged files.
     DetectsCorruption,
 }
@@ -171,6 +173,10 @@ fn total_size(items: &[Item]) -> usize {
 }
 
 impl Theme {
+    pub(super) fn needs_election(&self) -> bool {
+        self.requires.contains(&Requirement::Election)
+    }
+
     pub(super) fn lines(&self) -> impl Iterator<Item = &str> {
         self.setup.iter().chain(&self.steps).flat_map(Item::lines)
     }

@@ -7,6 +7,7 @@
 
 mod generated;
 mod leaderless;
+mod requirements;
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ use super::{
     deck::{self, Variety, variety},
     rotation::{Rotation, Turns},
     round::{Episode, Round},
-    theme::{Item, Requirement, Theme},
+    theme::{Item, Theme},
 };
 use crate::{
     fault::{ClusterModel, FaultSpec},
@@ -125,7 +126,7 @@ impl<'a> Writer<'a> {
         self.write_items(&theme.setup, SETUP_PLACE)?;
         let mut episode = Episode {
             theme: theme.name.clone(),
-            required: theme.required,
+            required: self.must_count(theme),
             workloads,
             traffic: theme.traffic,
             setup: std::mem::take(&mut self.steps),
@@ -173,26 +174,6 @@ impl<'a> Writer<'a> {
             names.truncate(2);
         }
         names
-    }
-
-    fn require(&self, requirement: Requirement) -> Result<(), String> {
-        let subject = self.subject;
-        let topology = &subject.model.topology;
-        let (is_met, reason) = match requirement {
-            Requirement::Failover => (
-                subject.has_failover && topology.tolerates_a_failure(self.group),
-                if subject.has_failover && topology.size(self.group) < 3 {
-                    "with fewer than three nodes, the cluster cannot serve without its leader"
-                } else {
-                    "the cluster cannot serve without its leader"
-                },
-            ),
-            Requirement::DetectsCorruption => (
-                subject.detects_corruption,
-                "the target does not declare `detects_corruption`",
-            ),
-        };
-        is_met.then_some(()).ok_or_else(|| reason.to_owned())
     }
 
     /// Writes `items` in order. `place` identifies their position in the theme.
