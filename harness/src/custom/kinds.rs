@@ -1,7 +1,7 @@
 //! Distinguishes the reads of a run from its writes.
 
 use super::definition::Definition;
-use ordeal_workloads::catalogue::kind_of;
+use ordeal_workloads::catalogue::{found_nothing, kind_of};
 use ordeal_workloads::{Kind, Request};
 use serde_json::Value;
 use std::sync::Arc;
@@ -30,6 +30,16 @@ impl OperationKinds {
                 Kind::Read
             }
             Some(_) => Kind::Write,
+        }
+    }
+
+    /// Like [`OperationKinds::kind`], for an operation that has returned `result`. One that found
+    /// nothing, such as a dequeue from an empty queue, has only read.
+    pub(crate) fn kind_of_success(&self, f: &str, value: &Value, result: &Value) -> Kind {
+        if !self.is_custom() && found_nothing(f, result) {
+            Kind::Read
+        } else {
+            self.kind(f, value)
         }
     }
 

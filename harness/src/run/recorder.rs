@@ -178,7 +178,10 @@ impl Counters {
             EventKind::Info => &self.info,
         }
         .fetch_add(1, Relaxed);
-        if event.kind == EventKind::Ok && self.kinds.kind(&event.f, &event.value) == Kind::Write {
+        // Only the kind of a transaction depends on its argument, and its result repeats that.
+        let Event { f, value, .. } = event;
+        if event.kind == EventKind::Ok && self.kinds.kind_of_success(f, value, value) == Kind::Write
+        {
             self.ok_writes.fetch_add(1, Relaxed);
         }
         if let (EventKind::Ok, Some(node)) = (event.kind, &event.node) {

@@ -17,6 +17,7 @@ tests! {
     short_run_gives_every_workload_something_to_check,
     violation_names_the_episode_that_repeats_it,
     outage_is_a_violation_only_if_availability_is_declared,
+    empty_dequeues_do_not_hide_an_outage,
     deadlock_gets_the_recovery_bound_only_once,
     decisive_outage_ends_the_run_at_once,
     slow_recovery_is_no_deadlock,
@@ -197,6 +198,20 @@ fn outage_is_a_violation_only_if_availability_is_declared() {
         assert_eq!(first["faults"][0]["id"], 2, "{outages:#}");
         assert_eq!(verdict["episode"]["theme"] == "mine", code == 3);
     }
+}
+
+fn empty_dequeues_do_not_hide_an_outage() {
+    let behavior = Behavior {
+        needs_all_links: true,
+        guesses_empty_queue: true,
+        ..Behavior::default()
+    };
+    let plan = format!(
+        "nodes = 3\nworkload = 'queue'\nconcurrency = 3\ntime = '20s'\nrecovery_bound = '3s'\n\
+         {PROMISE}\nnemesis = 'mine'\n[[theme]]\n{THEME}"
+    );
+    let (results, _) = simulated(behavior, &plan, 3);
+    assert_eq!(results.finding("outages")["validity"], "invalid");
 }
 
 fn deadlock_gets_the_recovery_bound_only_once() {

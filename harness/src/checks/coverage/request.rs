@@ -3,7 +3,6 @@
 use crate::custom::OperationKinds;
 use ordeal_checker::history::EventKind;
 use ordeal_workloads::Kind;
-use ordeal_workloads::catalogue::found_nothing;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
 
@@ -28,19 +27,11 @@ impl TimedRequest {
     pub(super) fn of(operation: &Operation, end: u64, kinds: &OperationKinds) -> Self {
         let invocation = &operation.invocation;
         let completion = &operation.completion;
-        let success = if kinds.is_custom() {
-            None
-        } else {
-            operation.success()
-        };
-        // An operation that found nothing, such as a dequeue from an empty queue, has only read.
-        let has_found_nothing =
-            success.is_some_and(|completion| found_nothing(&completion.f, &completion.value));
+        let (f, value) = (&invocation.f, &invocation.value);
         TimedRequest {
-            kind: if has_found_nothing {
-                Kind::Read
-            } else {
-                kinds.kind(&invocation.f, &invocation.value)
+            kind: match operation.success() {
+                Some(success) => kinds.kind_of_success(f, value, &success.value),
+                None => kinds.kind(f, value),
             },
             from: invocation.time.0,
             to: completion

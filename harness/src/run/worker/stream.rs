@@ -131,7 +131,12 @@ impl Stream<'_> {
         let outcome = session.invoke(request, phase).await?;
 
         let is_ok = outcome.ok().is_some();
-        let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
+        let kinds = &session.context.kinds;
+        let kind = match outcome.ok() {
+            Some(result) => kinds.kind_of_success(request.f, &request.value, result),
+            None => kinds.kind(request.f, &request.value),
+        };
+        let is_write = kind == Kind::Write;
         if is_ok && (is_write || !session.context.has_writes) {
             self.control.traffic.count(session.node(), sent);
         }

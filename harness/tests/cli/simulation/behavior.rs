@@ -56,6 +56,8 @@ pub(crate) struct Behavior {
     pub(crate) stall: Range<Duration>,
     /// Whether nodes answer no request while any link is cut.
     pub(crate) needs_all_links: bool,
+    /// Whether a node that would not answer a dequeue reports an empty queue instead.
+    pub(crate) guesses_empty_queue: bool,
     /// The additional time that each request takes.
     pub(crate) latency: Duration,
     /// The additional time that a node takes to start.

@@ -150,6 +150,9 @@ impl World {
         let failure = |reason| Response::After(Duration::ZERO, Reply::fail("UNAVAILABLE", reason));
         let is_stalled = self.behavior.stall.contains(&self.now)
             || self.behavior.needs_all_links && !self.cuts.is_empty();
+        if is_stalled && self.behavior.guesses_empty_queue && request.takes_one() {
+            return Response::After(Duration::ZERO, Reply::ok(Value::Null));
+        }
         if !self.send(Endpoint::Clients, node) || is_stalled {
             return Response::Pending;
         }
