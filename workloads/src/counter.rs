@@ -11,10 +11,10 @@ use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{Keys, RESERVED_KEYS};
+use crate::window::{KeyWindow, Keys, RESERVED_KEYS};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::check::{Level, ModelName};
-use ordeal_checker::history::{Event, EventKind};
+use ordeal_checker::history::{Event, EventKind, Outcome};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -70,6 +70,32 @@ const DELTA_MAX: i64 = 1_000_000;
 /// The maximum number of additions to a counter with a random lifetime.
 const ADDITIONS_MAX: u32 = 128;
 
+/// The number of indeterminate additions after which workers leave a counter. Each one doubles the
+/// sums that the checker must consider, and those that are still pending may follow.
+const INDETERMINATE_MAX: u32 = 8;
+
+/// Two additions for each read, on average.
+struct CounterRequests(KeyWindow);
+
+impl Generator for CounterRequests {
+    fn next_request(&mut self) -> Request {
+        let window = &mut self.0;
+        let key = window.advance().key();
+        if window.rng.random_ratio(1, 3) {
+            read(key)
+        } else {
+            window.count_write(key);
+            Request::of("add", key, window.rng.random_range(1..=DELTA_MAX))
+        }
+    }
+
+    fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
+        if let ("add", Some(key), Outcome::Info(_)) = (request.f, request.key, outcome) {
+            self.0.count_indeterminate(key, INDETERMINATE_MAX);
+        }
+    }
+}
+
 struct Counter(Keys);
 
 impl Workload for Counter {
@@ -77,18 +103,8 @@ impl Workload for Counter {
         self.0.renew();
     }
 
-    /// Generates two additions for each read, on average.
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
-        let mut window = self.0.begin(seed, "counter", worker);
-        Box::new(move || {
-            let key = window.advance().key();
-            if window.rng.random_ratio(1, 3) {
-                read(key)
-            } else {
-                window.count_write(key);
-                Request::of("add", key, window.rng.random_range(1..=DELTA_MAX))
-            }
-        })
+        Box::new(CounterRequests(self.0.begin(seed, "counter", worker)))
     }
 
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
@@ -167,4 +183,33 @@ fn normalize(event: &Event) -> Cow<'_, Event> {
         value,
         ..event.clone()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::window::{KeyLifetimes, Windows};
+    use ordeal_checker::history::Reason;
+    use std::collections::BTreeMap;
+
+    /// Returns the most additions that any counter gets if every request has `outcome`.
+    fn most_additions(outcome: &Outcome<Value>) -> u32 {
+        let mut windows = Windows::for_workers(1);
+        windows.settings.key_lifetimes = KeyLifetimes::Zipf;
+        let mut requests = (SPEC.build)(windows).generator(1, 0);
+        let mut additions = BTreeMap::new();
+        for _ in 0..1000 {
+            let request = requests.next_request();
+            requests.learn(&request, outcome);
+            *additions.entry(request.key).or_insert(0) += u32::from(!request.is_read());
+        }
+        additions.into_values().max().unwrap()
+    }
+
+    #[test]
+    fn indeterminate_additions_end_the_lifetime_of_a_counter() {
+        let timeout = Outcome::Info(Reason::default());
+        assert_eq!(most_additions(&timeout), INDETERMINATE_MAX);
+        assert!(most_additions(&Outcome::Ok(Value::Null)) > INDETERMINATE_MAX);
+    }
 }

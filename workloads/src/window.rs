@@ -180,6 +180,13 @@ impl KeyWindow {
         }
     }
 
+    /// Counts an indeterminate write to `key`, whose lifetime ends after `max` of them.
+    pub(crate) fn count_indeterminate(&self, key: Key, max: u32) {
+        if let Some(pool) = &self.pool {
+            locked(pool).count_indeterminate(key, max);
+        }
+    }
+
     /// Returns a key of the shared pool and counts a write to it, in one atomic step. Returns
     /// `None` if there is no pool.
     pub(crate) fn take_key(&self) -> Option<Key> {

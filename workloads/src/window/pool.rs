@@ -17,6 +17,7 @@ use rand::rngs::ChaCha8Rng;
 struct Slot {
     key: Key,
     writes_left: u32,
+    indeterminate_writes: u32,
 }
 
 /// The keys that workers currently write.
@@ -50,6 +51,7 @@ impl KeyPool {
         Slot {
             key: Key(self.unused - 1),
             writes_left: zipf(&mut self.rng, self.writes_max),
+            indeterminate_writes: 0,
         }
     }
 
@@ -71,6 +73,17 @@ impl KeyPool {
         };
         self.slots[index].writes_left -= 1;
         if self.slots[index].writes_left == 0 {
+            self.slots[index] = self.new_slot();
+        }
+    }
+
+    /// Counts an indeterminate write to `key`, and replaces the key once it has `max` of them.
+    pub(super) fn count_indeterminate(&mut self, key: Key, max: u32) {
+        let Some(index) = self.slots.iter().position(|slot| slot.key == key) else {
+            return;
+        };
+        self.slots[index].indeterminate_writes += 1;
+        if self.slots[index].indeterminate_writes >= max {
             self.slots[index] = self.new_slot();
         }
     }
