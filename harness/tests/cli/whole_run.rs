@@ -46,18 +46,23 @@ const DEPOSED: &str = "
     heal = 'all'
     wait = 'converged'";
 
-/// Makes a follower campaign that has missed acknowledged writes.
+/// Elects a follower that has missed acknowledged writes. It campaigns alone at first, so its term
+/// is too high for the old leader's late entries, and its requests wait for the only voter.
 const STALE_CANDIDATE: &str = "
     let = 'stale', is = '$follower'
     inject = 'isolate $stale', as = 'away'
     wait = 'ok 10'
     workload = 'hold'
     let = 'old', is = '$leader'
-    inject = 'kill $old', as = 'down'
-    inject = 'pause $rest', as = 'asleep'
+    let = 'voter', is = '$all except $old $stale'
+    inject = 'pause $voter', as = 'asleep'
+    inject = 'kill $old'
+    wait = '1s'
     heal = 'away'
+    wait = '1s'
+    heal = 'asleep'
+    wait = 'leader is $stale'
     heal = 'all'
-    admin = 'campaign $stale'
     workload = 'resume'
     wait = 'ok 5 at $stale'";
 
