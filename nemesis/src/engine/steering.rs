@@ -18,7 +18,8 @@ use super::{
     policy::Tempo,
 };
 use crate::{
-    fault::FaultKind,
+    fault::{ActionSpec, FaultKind},
+    node::Node,
     step::{Goal, Template},
     text::spaced,
 };
@@ -153,8 +154,24 @@ impl Engine<'_> {
             if let Some(result) = result {
                 return Ok(result);
             }
+            // Later steps count on this node too, and it stays down until the episode ends.
+            if let Some(node) = self.exited_participant(ballot) {
+                return Err(Break::Missed(format!("{node} has exited; see its log")));
+            }
             last_method = Some(method);
         }
+    }
+
+    /// Returns a candidate or voter that has no process, although no open fault explains that.
+    fn exited_participant(&self, ballot: &Ballot) -> Option<Node> {
+        let causes = self.open_ids(|open| !matches!(open.fault.action, ActionSpec::Gate(_)));
+        let faults = causes.into_iter().map(|id| self.cluster.fault(id));
+        let affected = Vec::from_iter(faults.flat_map(|fault| fault.nodes));
+        let observed = self.observe_without_status();
+        let mut participants = ballot.voters.iter().copied().chain([ballot.candidate]);
+        participants.find(|node| {
+            observed.of(*node).is_some_and(|state| !state.runs) && !affected.contains(node)
+        })
     }
 
     /// Returns the result of an election that began at `start_ns`, if it has had its time.

@@ -50,6 +50,10 @@ struct Fake {
     is_busy: bool,
     /// The edge that every fault reports as closed.
     closed_edge: Option<Edge>,
+    /// The nodes that every fault reports as affected.
+    affected: Vec<Node>,
+    /// The node that never has a process.
+    down: Option<Node>,
     injected: Vec<String>,
     events: Vec<StepEvent>,
 }
@@ -77,14 +81,14 @@ impl Cluster for Fake {
     }
 
     fn observe(&self, _: bool) -> Observation {
-        let node = NodeObservation {
-            runs: self.back_at.is_none_or(|time| self.now >= time),
+        let observe = |node| NodeObservation {
+            runs: self.down != Some(node) && self.back_at.is_none_or(|time| self.now >= time),
             ok: self.answered,
             ..NodeObservation::default()
         };
         Observation {
             leaders: Vec::from_iter((self.now >= self.leader_at).then_some(Node(1))),
-            nodes: vec![node; 3],
+            nodes: Node::first(3).map(observe).collect(),
             ..Observation::default()
         }
     }
@@ -109,6 +113,7 @@ impl Cluster for Fake {
         let end = end.filter(|time| self.now >= *time + delay);
         FaultStatus {
             is_confirmed: !self.is_immune,
+            nodes: self.affected.clone(),
             edges: self.closed_edge.into_iter().collect(),
             healed: end.map(|_| self.heal_fails_after.is_none()),
             ..FaultStatus::default()

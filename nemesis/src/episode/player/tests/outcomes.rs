@@ -97,3 +97,22 @@ fn sitting_leader_cannot_campaign_and_wins_no_steered_election() {
     assert_eq!(outcomes, [StepStatus::Met, StepStatus::Failed], "{round:?}");
     assert!(round.elections.is_empty());
 }
+
+#[test]
+fn election_ends_its_round_if_a_participant_has_exited_by_itself() {
+    for (steps, expected) in [
+        (&["elect n3"][..], StepStatus::Missed),
+        (&["elect n2"], StepStatus::Missed),
+        (&["inject kill n3", "elect n2"], StepStatus::Failed),
+    ] {
+        let mut cluster = Fake {
+            closed_edge: Some(Edge::new(Node(1), Node(2))),
+            affected: vec![Node(3)],
+            down: Some(Node(3)),
+            ..Fake::default()
+        };
+        let record = play_round(&mut cluster, steps);
+        let election = &record.rounds[0].steps[0];
+        assert_eq!(election.what, expected, "{steps:?}: {election:?}");
+    }
+}
