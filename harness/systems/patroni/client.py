@@ -42,6 +42,10 @@ FROM pg_is_in_recovery() standby
 """
 # The longest time, in seconds, that a transaction pauses between its statements in total.
 PAUSE = 0.04
+# The time, in seconds, for which no thread connects to a host that has refused a writer. Each
+# attempt makes its server fork, which would slow down the failover.
+RETRY_DELAY = 1
+retry_at = dict.fromkeys(HOSTS, 0.0)
 current = threading.local()
 
 
@@ -95,15 +99,19 @@ class Postgres(Client):
             self.open(IP, user="postgres")
             return
         for host in list(HOSTS):
+            if time.monotonic() < retry_at[host]:
+                continue
             try:
                 self.open(host, user="workload", target_session_attrs="read-write")
                 return
-            except (psycopg2.OperationalError, TimeoutError):
+            except (psycopg2.OperationalError, TimeoutError) as error:
+                if not isinstance(error, TimeoutError):
+                    retry_at[host] = time.monotonic() + RETRY_DELAY
                 # Try this host last next time. It may have used up the whole timeout.
                 HOSTS[:] = sorted(HOSTS, key=host.__eq__)
                 if request.remaining() < 0.01:
                     break
-        # Each attempt makes the servers fork, which would slow down their recovery.
+        # The next request would only fail too.
         time.sleep(min(0.2, request.remaining()))
         raise Failed("no primary is reachable")
 
