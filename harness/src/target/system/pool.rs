@@ -285,6 +285,36 @@ mod tests {
         assert!(error.contains("oh dear"), "{error}");
     }
 
+    #[tokio::test]
+    async fn full_pipes_in_both_directions_are_no_deadlock() {
+        // The program begins its response before it has read the request.
+        let script = r#"echo ready; head -c 1 >/dev/null; printf '%200000s' ''
+            head -n 1 >/dev/null; echo '{"ok":null}'; read line"#;
+        let pool = pool();
+        let client = pool.connect(NODE.into(), || shell(script), Duration::from_secs(1));
+        let write = Request::of("write", Key(1), json!("x".repeat(200_000)));
+        let reply = client.await.unwrap().invoke_request(&write).await;
+        pool.finish().await.unwrap();
+        assert!(matches!(reply.outcome, Outcome::Ok(_)), "{reply:?}");
+    }
+
+    #[tokio::test]
+    async fn hung_program_leaves_its_stacks_in_the_log() {
+        // The operation holds the lock that every response needs.
+        let source = include_str!("../../../python/ordeal_client.py").to_owned()
+            + "def stuck(*_): _lock.acquire(); time.sleep(99)\nClient.read = stuck\nserve(Client)";
+        let pool = pool();
+        let log = tempfile::NamedTempFile::new().unwrap();
+        pool.log.set_paths(log.path().to_owned(), Vec::new());
+        let command = || vec!["python3".to_owned(), "-c".to_owned(), source];
+        let client = pool.connect(NODE.into(), command, Duration::from_secs(3));
+        let read = Request::of("read", Key(1), Value::Null);
+        client.await.unwrap().invoke_request(&read).await;
+        pool.finish().await.unwrap_err();
+        let log = std::fs::read_to_string(log).unwrap();
+        assert!(log.contains(" in stuck\n"), "{log}");
+    }
+
     /// Sends one request to a program that runs `script`, and returns the resulting error.
     async fn violation(script: &str) -> ClientError {
         let pool = pool();

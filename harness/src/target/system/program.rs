@@ -21,9 +21,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 /// The time after a request's timeout at which a program that has not responded is considered hung.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -146,6 +145,7 @@ impl Program {
         let task = ProgramTask {
             name: format!("the client program for {node}"),
             process,
+            log: log.clone(),
             violation: violation.clone(),
             pending: BTreeMap::new(),
             count_sender,
@@ -214,6 +214,7 @@ struct PendingRequest {
 struct ProgramTask {
     name: String,
     process: Process,
+    log: ClientOutput,
     violation: ProtocolViolation,
     pending: BTreeMap<u64, PendingRequest>,
     /// Publishes the number of pending requests.
@@ -237,23 +238,18 @@ impl ProgramTask {
                     None => return self.report_exit().await,
                 },
                 queued = requests.recv() => match queued {
-                    Some(queued) => match self.send(queued).await {
-                        Ok(()) => {}
-                        Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                            return self.report_hang();
-                        }
-                        Err(_) => return self.report_exit().await,
-                    },
+                    Some(queued) => self.send(queued),
                     // All handles were dropped, so there will be no more requests.
                     None => return,
                 },
-                () = overdue, if deadline.is_some() => return self.report_hang(),
+                () = overdue, if deadline.is_some() => return self.report_hang().await,
             }
         }
     }
 
     /// Records that the program hung. A client must respond to every request, at least with `info`.
-    fn report_hang(&self) {
+    async fn report_hang(mut self) {
+        self.process.dump_stacks(&self.log).await;
         let overdue = self.pending.values().min_by_key(|pending| pending.deadline);
         let request = overdue.map(|pending| pending.line.trim());
         let name = &self.name;
@@ -264,19 +260,17 @@ impl ProgramTask {
         ));
     }
 
-    async fn send(&mut self, queued: QueuedRequest) -> io::Result<()> {
+    fn send(&mut self, queued: QueuedRequest) {
         self.last_id += 1;
         let line = queued.request.encode(self.last_id, queued.request_timeout);
         let deadline = Instant::now() + queued.request_timeout + GRACE_PERIOD;
+        self.process.queue_input(&line);
         let pending = PendingRequest {
-            line: line.clone(),
+            line,
             deadline,
             queued,
         };
         self.pending.insert(self.last_id, pending);
-        self.count_sender.send_replace(self.pending.len());
-        // A program that does not read its stdin is hung too, so the write has the same deadline.
-        timeout_at(deadline, self.process.stdin.write_all(line.as_bytes())).await?
     }
 
     /// Parses a line from the program and delivers the response to its caller.

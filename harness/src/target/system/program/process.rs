@@ -7,6 +7,7 @@ use nix::unistd::Pid;
 use ordeal_nemesis::process::internal::last_panic;
 use ordeal_nemesis::process::most_relevant_line;
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -15,7 +16,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::time::{Instant, error::Elapsed, timeout};
 
@@ -23,11 +24,15 @@ use tokio::time::{Instant, error::Elapsed, timeout};
 const LINE_BYTES_MAX: usize = 64 << 20;
 /// The number of trailing stderr bytes that are kept to explain why the program exited.
 const STDERR_TAIL_BYTES: usize = 2_000;
+/// The time that a program gets to print the stacks of its threads.
+const STACK_DUMP_TIME: Duration = Duration::from_secs(1);
 
 /// A running client program. Dropping it kills the program's whole process group.
 pub(super) struct Process {
     child: Child,
-    pub(super) stdin: pipe::Sender,
+    stdin: pipe::Sender,
+    /// The bytes that have yet to be written to stdin.
+    unsent: VecDeque<u8>,
     stdout: BufReader<pipe::Receiver>,
     /// The part of the next stdout line that has been read so far.
     line: Vec<u8>,
@@ -76,6 +81,7 @@ impl Process {
             })?;
         Ok(Process {
             stdin: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
+            unsent: VecDeque::new(),
             line: Vec::new(),
             stdout: BufReader::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
             stderr_tail: tail,
@@ -84,14 +90,50 @@ impl Process {
         })
     }
 
-    /// Returns the next line of stdout without its newline, or `None` if stdout is closed or the
+    /// Adds `line` to the input that [`Process::next_line`] writes.
+    pub(super) fn queue_input(&mut self, line: &str) {
+        self.unsent.extend(line.as_bytes());
+    }
+
+    /// Returns the next line of stdout without its newline, or `None` if a pipe is closed or the
     /// line is too long. This method is cancellation safe.
+    ///
+    /// It writes the queued input meanwhile. A write alone could block forever, because a program
+    /// may stop reading until its own output has been read.
     pub(super) async fn next_line(&mut self) -> Option<Vec<u8>> {
-        let remaining = LINE_BYTES_MAX + 1 - self.line.len();
-        let mut limited = (&mut self.stdout).take(remaining as u64);
-        limited.read_until(b'\n', &mut self.line).await.ok()?;
-        self.line.pop_if(|last| *last == b'\n')?;
-        Some(std::mem::take(&mut self.line))
+        loop {
+            let remaining = LINE_BYTES_MAX + 1 - self.line.len();
+            let mut limited = (&mut self.stdout).take(remaining as u64);
+            tokio::select! {
+                biased;
+                read = limited.read_until(b'\n', &mut self.line) => {
+                    read.ok()?;
+                    self.line.pop_if(|last| *last == b'\n')?;
+                    return Some(std::mem::take(&mut self.line));
+                }
+                written = self.stdin.write_buf(&mut self.unsent), if !self.unsent.is_empty() => {
+                    written.ok()?;
+                }
+            }
+        }
+    }
+
+    /// Sends SIGQUIT, at which Go, Java and `ordeal_client.py` print the stacks of their threads.
+    /// Java prints them to stdout, so that is copied to `log` too.
+    pub(super) async fn dump_stacks(&mut self, log: &ClientOutput) {
+        self.signal_group(Signal::SIGQUIT);
+        let mut output = Vec::new();
+        let mut limited = (&mut self.stdout).take(LINE_BYTES_MAX as u64);
+        // The dump is only diagnostic, and a program may continue after it.
+        let _ = timeout(STACK_DUMP_TIME, limited.read_to_end(&mut output)).await;
+        let _ = log.open().map(|mut log| log.write_all(&output));
+    }
+
+    /// Signals the whole process group, because a script may have started an interpreter.
+    fn signal_group(&self, signal: Signal) {
+        let pid = i32::try_from(self.child.id()).expect("a process ID fits in an i32");
+        // An error means that the group has already exited.
+        let _ = killpg(Pid::from_raw(pid), signal);
     }
 
     /// Returns the first line, like [`Process::next_line`], or an error after `limit`. Time in
@@ -144,10 +186,7 @@ pub(crate) fn describe_stderr(tail: &str) -> String {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        let pid = i32::try_from(self.child.id()).expect("a process ID fits in an i32");
-        // Kill the whole group, because a script may have started an interpreter. An error means
-        // that the group has already exited.
-        let _ = killpg(Pid::from_raw(pid), Signal::SIGKILL);
+        self.signal_group(Signal::SIGKILL);
         let _ = self.child.wait();
     }
 }
