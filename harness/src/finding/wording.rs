@@ -91,7 +91,7 @@ impl Display for Convergence {
         match self.differing_reads {
             0 => write!(
                 f,
-                "all nodes agreed within {elapsed} of the end of the main phase"
+                "the responding nodes agreed within {elapsed} of the end of the main phase"
             ),
             reads => write!(
                 f,
