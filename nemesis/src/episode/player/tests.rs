@@ -44,6 +44,8 @@ struct Fake {
     /// The time at which the nodes return from a fault that has a duration.
     back_at: Option<Duration>,
     heal_requested: Option<Duration>,
+    /// The ids in all requests to heal.
+    healing: Vec<u32>,
     /// Whether no fault is ever confirmed.
     is_immune: bool,
     /// Whether the nodes get only half of the time.
@@ -103,13 +105,15 @@ impl Cluster for Fake {
         self.serves_at = self.back_at.unwrap_or(self.serves_at);
     }
 
-    fn heal(&mut self, _: &[u32]) {
+    fn heal(&mut self, ids: &[u32]) {
+        self.healing.extend(ids);
         self.heal_requested.get_or_insert(self.now);
     }
 
-    fn fault(&self, _: u32) -> FaultStatus {
+    fn fault(&self, id: u32) -> FaultStatus {
         let delay = self.heal_fails_after.unwrap_or_default();
-        let end = self.back_at.or(self.heal_requested);
+        let requested = self.heal_requested.filter(|_| self.healing.contains(&id));
+        let end = self.back_at.or(requested);
         let end = end.filter(|time| self.now >= *time + delay);
         FaultStatus {
             is_confirmed: !self.is_immune,
