@@ -26,7 +26,7 @@ def load(root: Path, source: Path) -> tuple[list[Measurement], list[str]]:
     """
     described, bugs, seeded = findings.load(root), libraries.load_bugs(source), defects.load(source)
     found = findings.as_described_now(findings.load(source), described)
-    listed = [finding.cause for finding in (*found, *described)] + [bug.cause for bug in bugs]
+    listed = [finding.cause for finding in described] + [bug.cause for bug in bugs]
     causes = {cause.name: cause for cause in [*listed, *attributions.other_causes(root)]}
     measurements = [
         defects.targeted(),

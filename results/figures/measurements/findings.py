@@ -50,11 +50,15 @@ def load(root: Path) -> list[Finding]:
 
 
 def as_described_now(measured: Sequence[Finding], current: Sequence[Finding]) -> list[Finding]:
-    """Returns the `measured` findings, with their current titles, pages and statuses."""
-    by_name = {finding.name: finding for finding in current}
+    """Returns the `current` findings, with the repetitions that the `measured` commit declares.
+
+    A later finding has none, so it is left out if it counts only when repeated.
+    """
+    repeats = {finding.name: finding.repeat for finding in measured}
     return [
-        replace(by_name.get(old.name, old), repeat=old.repeat, must_repeat=old.must_repeat)
-        for old in measured
+        replace(finding, repeat=repeats.get(finding.name, {}))
+        for finding in current
+        if repeats.get(finding.name) or not finding.must_repeat
     ]
 
 
@@ -110,11 +114,12 @@ def measurement(findings: Sequence[Finding]) -> Measurement:
         lines = (row(finding, results, seeds) for finding, seeds in series)
         text = table(["system", "finding", "status"], lines)
         new = [it for it in counted if it.status == UNREPORTED]
-        recurred = sum(recurs(results, seeds) for finding, seeds in series if finding in new)
+        repeated = [seeds for finding, seeds in series if finding in new and seeds]
+        recurred = sum(recurs(results, seeds) for seeds in repeated)
         summary = (
-            f"{totals} Of the {UNREPORTED} ones, {recurred} recur in at least one of {SEEDS} runs "
-            f"of a stored plan, and {sum(it.minor or it.no_promise for it in new)} are minor or "
-            "violate no promise."
+            f"{totals} Of the {UNREPORTED} ones, {sum(it.minor or it.no_promise for it in new)} "
+            f"are minor or violate no promise. {len(repeated)} had a stored plan at the measured "
+            f"commit, and {recurred} of those recur in at least one of {SEEDS} runs."
         )
         return [section(TRACK_RECORD, "findings", summary, text, results.provenance(jobs))]
 

@@ -107,6 +107,24 @@ class Command(Repository):
         self.assertEqual(self.call("findings"), (0, []))
         self.assertIn("5 of 5 seeds on Paxlib 1.2.3 | partly known", self.read("results/README.md"))
 
+    def test_table_lists_later_findings_and_drops_withdrawn_ones(self) -> None:
+        def finding(name: str) -> str:
+            return (
+                f'[[finding]]\nname = "{name}"\nsystem = "Paxlib 1.0"\ntitle = "{name}"\n'
+                'status = "known bug"\nrepeat = { command = "run", expect = "lost" }\n'
+            )
+
+        self.write("results/findings.toml", finding("kept") + finding("withdrawn"))
+        self.commit()
+        self.call("findings")
+        later = finding("later") + finding("unproven") + "must_repeat = true\n"
+        self.write("results/findings.toml", finding("kept") + later)
+        self.assertEqual(self.call("findings"), (0, []))
+        page = self.read("results/README.md")
+        self.assertIn("The 2 findings that count", page)
+        self.assertIn("| Paxlib 1.0 | later | known bug |", page)
+        self.assertNotRegex(page, r"Paxlib 1.0 \| (withdrawn|unproven)")
+
     def test_defect_runs_extend_the_default_plan_until_one_finds_it(self) -> None:
         _, calls = self.call("defects --only defect/no_jitter/*", 0, 3)
         self.assertEqual(len(calls), 2)

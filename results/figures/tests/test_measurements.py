@@ -116,7 +116,8 @@ class Measurements(Repository):
             + 'minor = true\nmust_repeat = true\nrepeat = { command = "run", expect = "lost" }\n',
         )
         self.measure("findings", lambda job: VIOLATED if job.name.endswith("/2") else VALID)
-        self.assert_says(TRACK_RECORD, "The 2 findings", "unreported (1)", "1 recur", "1 are minor")
+        self.assert_says(TRACK_RECORD, "The 2 findings", "unreported (1)", "1 are minor")
+        self.assert_says(TRACK_RECORD, "1 of those recur")
         self.measure("findings", lambda _: replace(VIOLATED, is_expected=False))
         self.assert_says(TRACK_RECORD, "The 1 findings", "unreported (0)")
         row = (
