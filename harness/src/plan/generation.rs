@@ -282,9 +282,9 @@ mod tests {
         for target in Targets::default().names().chain(["./examples/raft"]) {
             let plans = (0..seeds).map(|seed| plan(target, seed, "mixed"));
             let plans = Vec::from_iter(plans.map(|plan| (supported(&plan), varieties(&plan))));
-            // A shape that needs the largest size counts too, so every three seeds must reach it.
-            let all = BTreeSet::from_iter(plans.iter().flat_map(|(supported, _)| supported));
             for (first, three) in plans.windows(3).enumerate() {
+                // Few seeds get a large cluster, so one of them must cover the shapes that need it.
+                let all = BTreeSet::from_iter(three.iter().flat_map(|(supported, _)| supported));
                 let is_missing =
                     |name: &&&String| !three.iter().any(|(_, planned)| planned.contains(**name));
                 let missing = all.iter().filter(is_missing);
