@@ -12,6 +12,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -146,21 +147,11 @@ impl Process {
             if line.is_ok() {
                 return line;
             }
-            allowed = (limit + self.cpu_wait().unwrap_or_default()).min(limit * 10);
+            allowed = (limit + longest_cpu_wait(&family_of(&self.child))).min(limit * 10);
             if start.elapsed() >= allowed {
                 return line;
             }
         }
-    }
-
-    /// Returns the longest time that the main thread of the process or of a descendant has waited
-    /// for a CPU, if the kernel records that.
-    fn cpu_wait(&self) -> Option<Duration> {
-        let waits = family_of(&self.child).into_iter().filter_map(|process| {
-            let times = std::fs::read_to_string(process.join("schedstat")).ok()?;
-            times.split(' ').nth(1)?.parse().ok()
-        });
-        waits.max().map(Duration::from_nanos)
     }
 
     /// Returns true if a thread of the process or of a descendant is running, or waiting for a CPU
@@ -192,6 +183,16 @@ impl Process {
     }
 }
 
+/// Returns the longest time that the main thread of one of `processes` has waited for a CPU, given
+/// their directories in `/proc`. It is zero if the kernel does not record that time.
+fn longest_cpu_wait(processes: &[PathBuf]) -> Duration {
+    let waits = processes.iter().filter_map(|process| {
+        let times = std::fs::read_to_string(process.join("schedstat")).ok()?;
+        times.split(' ').nth(1)?.parse().ok()
+    });
+    Duration::from_nanos(waits.max().unwrap_or(0))
+}
+
 /// Quotes the most informative line of `tail`, which is the end of a program's stderr.
 pub(crate) fn describe_stderr(tail: &str) -> String {
     let last_line = || most_relevant_line(tail.lines()).map(|line| line.trim().to_owned());
@@ -206,5 +207,22 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.signal_group(Signal::SIGKILL);
         let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cpu_wait_of_a_child_counts_behind_an_idle_wrapper() {
+        let root = tempfile::tempdir().unwrap();
+        let family = ["exited", "wrapper", "child"].map(|name| root.path().join(name));
+        assert_eq!(longest_cpu_wait(&family), Duration::ZERO);
+        for (process, times) in family[1..].iter().zip(["900 5 1\n", "20 700 3\n"]) {
+            std::fs::create_dir(process).unwrap();
+            std::fs::write(process.join("schedstat"), times).unwrap();
+        }
+        assert_eq!(longest_cpu_wait(&family), Duration::from_nanos(700));
     }
 }
