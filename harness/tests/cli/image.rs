@@ -92,13 +92,15 @@ impl User {
     }
 
     /// Runs the etcd in `directory` with three consecutive seeds and otherwise default settings.
-    /// Asserts that each run is valid, and that they confirm the main fault classes.
+    /// Asserts that no run has a new finding, and that they confirm the main fault classes.
     pub(crate) fn pass_default_runs(&self, directory: &str) {
         // Debian's etcd has stale reads (etcd issue 20418) under a theme that this plan leaves out.
         self.write(
             "plan.toml",
             &read(source("../results/libraries/before.toml")),
         );
+        let known = read(source("../results/libraries/known/etcd-failed-fsync.toml"));
+        self.write(&format!("{directory}/known.toml"), &known);
         let mut confirmed = BTreeSet::new();
         for seed in 1..=3 {
             let line = format!("run plan.toml --results . --target {directory} --seed {seed}");
