@@ -29,7 +29,7 @@ tests! {
     galera_serves_all_its_workloads_together: Server(30) => assert_served("galera"),
     patroni_serves_all_its_workloads_together: Server(30) => assert_served("patroni"),
     rabbitmq_serves_its_workload: Server(30) => assert_served("rabbitmq"),
-    consul_serves_all_its_workloads_together: Server(30) => assert_served("consul"),
+    consul_serves_all_its_workloads_together: Server(30),
     valkey_serves_all_its_workloads_together: Server(30) => assert_served("valkey"),
     etcd_reads_are_stale_only_if_serializable: Slow("two clusters of etcd"),
     redis_loses_acknowledged_writes_on_failover: Slow("takes a minute")
@@ -172,6 +172,16 @@ fn assert_served(system: &str) {
         assert_eq!(responders.len(), 1, "{responders:?}");
     }
     assert_client_passes(system, description["workloads"].as_array().unwrap());
+}
+
+fn consul_serves_all_its_workloads_together() {
+    // Every command of Consul 1.7 creates this directory, regardless of TMPDIR.
+    let litter = Path::new("/tmp/consul-test");
+    let existed = litter.exists();
+    assert_served("consul");
+    if !existed && litter.exists() {
+        fs::remove_dir(litter).unwrap();
+    }
 }
 
 /// Returns the path of the plan `name` in `results/plans`.
