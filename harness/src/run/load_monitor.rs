@@ -152,6 +152,8 @@ fn parse(schedstat: &str) -> Option<CpuTime> {
 mod tests {
     use super::*;
     use crate::finding::facts::Overload;
+    use nix::sys::wait::{Id, WaitPidFlag, waitid};
+    use nix::unistd::Pid;
     use ordeal_checker::history::Time;
 
     #[test]
@@ -179,6 +181,20 @@ mod tests {
             threads.sample(Path::new("/nowhere"), &|_| true),
             CpuTime::default()
         );
+    }
+
+    #[test]
+    fn meter_reads_only_the_selected_processes() {
+        let mut child = std::process::Command::new("true").spawn().unwrap();
+        let pid = Pid::from_raw(child.id().try_into().unwrap());
+        // The statistics remain until the process is reaped.
+        waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).unwrap();
+        let selected = meter_of(move |other| other == pid.as_raw())();
+        let unselected = meter_of(|_| false)();
+        child.wait().unwrap();
+        let has_statistics = Path::new("/proc/self/schedstat").exists();
+        assert_eq!(selected != CpuTime::default(), has_statistics);
+        assert_eq!(unselected, CpuTime::default());
     }
 
     #[tokio::test]
