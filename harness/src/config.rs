@@ -9,4 +9,5 @@ pub(crate) mod level;
 pub(crate) mod names;
 pub(crate) mod notation;
 pub(crate) mod span;
+pub(crate) mod unreadable;
 pub(crate) mod version;

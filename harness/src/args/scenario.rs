@@ -1,6 +1,6 @@
 //! The flags of `ordeal scenario`, and its argument: a built-in scenario or a file.
 
-use crate::config::names::{UnknownName, meant};
+use crate::config::names::{UnknownName, is_path, meant};
 use crate::evidence::resolve_plan;
 use crate::plan;
 use clap::Arg;
@@ -42,7 +42,8 @@ pub(super) fn scenario(argument: &Path) -> Result<PathBuf, UnknownName> {
     if let Some((_, name)) = FORMER.iter().find(|(former, _)| *former == text) {
         return Ok(name.into());
     }
-    if argument.exists() && !names.clone().any(|name| name == text) {
+    let is_file = argument.exists() || is_path(&text);
+    if is_file && !names.clone().any(|name| name == text) {
         return Ok(resolve_plan(argument));
     }
     meant("scenario", &text, names).map(PathBuf::from)

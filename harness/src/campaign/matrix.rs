@@ -2,6 +2,7 @@
 
 use crate::config::names;
 use crate::config::span::Span;
+use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::plan::{self, Draft, Plan, PlanError};
@@ -131,8 +132,10 @@ impl Campaign {
     /// If the file cannot be read or parsed.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let shown = printable::path(path);
-        let unread =
-            |error: io::Error| Failure::usage(format!("cannot read the campaign {shown}: {error}"));
+        let unread = |error: io::Error| {
+            let error = with_fix(path, &error);
+            Failure::usage(format!("cannot read the campaign {shown}: {error}"))
+        };
         let length = fs::metadata(path).map_err(unread)?.len();
         if length > BYTES_MAX {
             return Err(unread(io::ErrorKind::FileTooLarge.into()));

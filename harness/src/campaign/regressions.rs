@@ -1,6 +1,7 @@
 //! A directory of shrunk plans, which a campaign runs first, on the code that it tests.
 
 use super::matrix::Case;
+use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::finding::known::KNOWN_FILE;
 use crate::output::printable;
@@ -37,8 +38,10 @@ pub(crate) fn regression_cases(
 /// Returns each `NAME.toml` and `NAME/plan.toml` in `directory`, by its name.
 fn plan_files(directory: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
     let shown = printable::path(directory);
-    let unreadable =
-        |error| Failure::usage(format!("cannot read the regressions in {shown}: {error}"));
+    let unreadable = |error| {
+        let error = with_fix(directory, &error);
+        Failure::usage(format!("cannot read the regressions in {shown}: {error}"))
+    };
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(directory).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();

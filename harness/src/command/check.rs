@@ -15,6 +15,7 @@ use super::source::{
 use crate::args::{CheckArgs, Limit};
 use crate::checks::attach_operations;
 use crate::config::file_kind::{FileKind, misplaced};
+use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::finding::details;
 use crate::output::console::{exit_after_printing, print};
@@ -87,6 +88,9 @@ enum FileOutcome {
 impl From<CheckError> for Failure {
     fn from(error: CheckError) -> Self {
         match &error {
+            CheckError::File(FileError::Io { path, source }) => {
+                Failure::in_file(path, with_fix(path, source))
+            }
             CheckError::File(FileError::UnknownFormat(path)) => unknown_format(path),
             CheckError::File(FileError::Empty(..)) => Failure::new(Exit::Undecided, error),
             _ => Failure::usage(error),

@@ -16,6 +16,7 @@ use crate::args::MutantsArgs;
 use crate::campaign::{self, ChildOptions, ChildRun, JobResult, Journal, Parallelism, RunPool};
 use crate::config::names;
 use crate::config::span::Span;
+use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
 use crate::output::console::{exit_after_printing, print, print_error_line};
@@ -126,7 +127,7 @@ fn measure_and_write(args: &MutantsArgs, targets: &Targets) -> Result<table::Tab
     let page_with = |path: &Path, table: &str| {
         let shown = path.display();
         let unfit = |why| Failure::usage(format!("cannot update the table in {shown}: {why}"));
-        let page = fs::read_to_string(path).map_err(|error| unfit(error.to_string()))?;
+        let page = fs::read_to_string(path).map_err(|error| unfit(with_fix(path, &error)))?;
         table::placed(&page, table).map_err(unfit)
     };
     let write = |path: &Path, text: &str| fs::write(path, text).map_err(Failure::writing(path));

@@ -1,5 +1,6 @@
 //! Finds the history file that a path argument refers to, for the commands that read histories.
 
+use crate::config::unreadable::with_fix;
 use crate::evidence::{is_finished, run_candidates};
 use crate::failure::Failure;
 use crate::output::printable;
@@ -94,7 +95,7 @@ const PREVIEW_CHARS: usize = 40;
 
 /// Opens the history at `path`, which has the given `format` or else a recognizable one.
 pub(super) fn open_history(path: &Path, format: Option<Format>) -> Result<EventReader, Failure> {
-    let unreadable = |error| Failure::in_file(path, error);
+    let unreadable = |error| Failure::in_file(path, with_fix(path, &error));
     let file = BufReader::with_capacity(1 << 16, File::open(path).map_err(unreadable)?);
     let events = EventReader::open(file, format).map_err(unreadable)?;
     events.ok_or_else(|| unknown_format(path))

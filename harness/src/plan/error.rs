@@ -3,6 +3,7 @@
 use super::FORMAT;
 use crate::config::file_kind::{FileKind, misplaced};
 use crate::config::names::UnknownName;
+use crate::config::unreadable::with_fix;
 use crate::output::printable::excerpt;
 use crate::target::SystemError;
 use ordeal_nemesis::network::NetworkNameError;
@@ -67,7 +68,7 @@ pub(crate) enum PlanError {
         remedy: &'static str,
     },
     /// The plan file is unreadable.
-    #[error("cannot read {path}: {source}", path = path.display())]
+    #[error("cannot read {}: {}", path.display(), with_fix(path, source))]
     Unreadable { path: PathBuf, source: io::Error },
     /// The file does not parse as a plan. The message shows the line and the key.
     #[error("invalid plan {path}: {why}", path = path.display(), why = abridged(.source))]

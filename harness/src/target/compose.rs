@@ -21,6 +21,7 @@ mod volumes;
 mod yaml;
 
 use crate::config::names;
+use crate::config::unreadable::with_fix;
 use crate::output::printable::excerpt;
 use crate::target::image::{self, Config, Image, TEST_COMMANDS};
 use keys::Project;
@@ -310,7 +311,10 @@ fn read(path: &Path) -> Result<String, String> {
     match read {
         Ok(length) if (length as u64) < FILE_BYTES_MAX => Ok(text),
         Ok(_) => Err(format!("{} exceeds the limit of 4 MiB", path.display())),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+        Err(error) => {
+            let error = with_fix(path, &error);
+            Err(format!("cannot read {}: {error}", path.display()))
+        }
     }
 }
 

@@ -41,6 +41,7 @@ use super::parts::{NodePrograms, Start};
 use super::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};
 use crate::compat;
 use crate::config::names::UnknownName;
+use crate::config::unreadable::with_fix;
 use description::{Placeholders, Site};
 use launch::Launch;
 use ordeal_nemesis::backend::AdminCommandKind;
@@ -87,6 +88,7 @@ impl SystemError {
     }
 
     fn unreadable(path: &Path, error: &io::Error) -> Self {
+        let error = with_fix(path, error);
         SystemError(format!("cannot read {}: {error}", path.display()))
     }
 }

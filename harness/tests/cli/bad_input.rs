@@ -14,6 +14,7 @@ tests! {
     invalid_flags_are_rejected_with_their_values,
     common_mistakes_get_the_right_spelling,
     misplaced_file_is_directed_to_its_command,
+    missing_file_is_reported_with_a_fix,
     invalid_workload_mix_is_rejected,
     malformed_plan_is_rejected_with_its_location,
     flag_that_conflicts_with_planned_faults_is_rejected,
@@ -106,6 +107,30 @@ fn misplaced_file_is_directed_to_its_command() {
         let output = ordeal(&words(command)).arg(&file).finish();
         assert_error(&output, 64, &[&file, advice]);
     }
+}
+
+fn missing_file_is_reported_with_a_fix() {
+    let results = Results::new();
+    let commands = [
+        "run",
+        "run --target",
+        "run --workload",
+        "run --nemesis",
+        "run --known",
+        "scenario",
+        "campaign",
+        "check",
+        "target check",
+    ];
+    let path = "./absent.toml";
+    let fix = "check the path, which starts at the working directory";
+    for command in commands {
+        let mut ordeal = ordeal(&words(command));
+        let output = ordeal.arg(path).current_dir(results.path()).finish();
+        assert_error(&output, 64, &[path, fix]);
+    }
+    let directory = results.path().to_str().unwrap();
+    assert_rejected(&["--known", directory], &[directory, "name a file in it"]);
 }
 
 fn invalid_workload_mix_is_rejected() {

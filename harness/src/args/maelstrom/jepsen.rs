@@ -1,5 +1,6 @@
 //! The flags that `maelstrom test` inherits from Jepsen, other than its durations and clients.
 
+use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use clap::{Args, value_parser};
 use std::fs::File;
@@ -54,7 +55,8 @@ impl JepsenArgs {
         let read = |path: &PathBuf| {
             let text =
                 File::open(path).and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX)));
-            text.map_err(|error| Failure::in_file(path, format!("cannot read the nodes: {error}")))
+            text.map_err(|error| with_fix(path, &error))
+                .map_err(|error| Failure::in_file(path, format!("cannot read the nodes: {error}")))
         };
         let file = self.nodes_file.as_ref().map(read).transpose()?;
         let lines = file.iter().flat_map(|text| text.lines());

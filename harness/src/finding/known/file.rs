@@ -1,6 +1,7 @@
 //! Reads a `known.toml`, and appends entries to its text without changing the rest.
 
 use super::{Date, KnownEntry, NO_CAUSE};
+use crate::config::unreadable::with_fix;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::output::printable;
 use ordeal_nemesis::internal::FaultKind;
@@ -41,6 +42,7 @@ impl KnownFile {
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let shown = printable::path(path);
         let text = read_text(path)
+            .map_err(|error| with_fix(path, &error))
             .map_err(|error| format!("cannot read the known findings in {shown}: {error}"))?;
         KnownFile::parse(text)
             .map_err(|error| format!("invalid known findings in {shown}: {error}"))

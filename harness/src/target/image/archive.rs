@@ -2,6 +2,7 @@
 
 use super::config::{Document, Platform};
 use super::{context, digest, root};
+use crate::config::unreadable::with_fix;
 use crate::output::printable::excerpt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -81,7 +82,10 @@ impl Descriptor {
 impl Archive {
     /// Opens the tar file or the directory at `path`.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let metadata = path.metadata().map_err(context("cannot read the file"))?;
+        let metadata = path.metadata().map_err(|error| {
+            let message = format!("cannot read the file: {}", with_fix(path, &error));
+            io::Error::new(error.kind(), message)
+        })?;
         let members = match (metadata.is_dir(), metadata.is_file()) {
             (true, _) => None,
             (_, true) => Some(index(File::open(path)?)?),
