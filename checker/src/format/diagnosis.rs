@@ -27,7 +27,7 @@ const fn field(
 }
 
 const NUMBER: &str = "a non-negative integer";
-const KINDS: &str = "\"invoke\", \"ok\", \"fail\" or \"info\"";
+const KINDS: &str = "\"invoke\", \"ok\", \"fail\" or \"info\" (also for a marker line)";
 const NANOSECONDS: &str = "a non-negative integer (nanoseconds)";
 
 pub(super) const PROCESS: FieldRule = field("process", NUMBER, Value::is_u64);
