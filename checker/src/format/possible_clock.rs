@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use super::timestamp::Timestamp;
 use crate::history::Process;
 
-/// The fewest rises per fall in a wall clock, which may be set back.
+/// The fewest rises per further fall in a wall clock, which may be set back at any time.
 const RISES_PER_FALL: u64 = 4;
 
 /// The place of an event in its history.
@@ -49,7 +49,7 @@ struct Changes {
 /// The behavior of one field, or of a pair such as `start_ns` and `end_ns`.
 #[derive(Debug, Default)]
 pub(super) struct PossibleClock {
-    /// True if the name or the notation suggests a time, so that less evidence is needed.
+    /// True if the name or the notation suggests a time, so that only its values can refute that.
     pub(super) is_likely: bool,
     /// The last sample of each process, and the number of its samples.
     processes: FxHashMap<Process, (Sample, u64)>,
@@ -82,7 +82,14 @@ impl PossibleClock {
         } else {
             (&mut self.latest_completion, self.latest_invocation.as_ref())
         };
-        let is_inverted = opposite.is_some_and(|other| sample.trend(other).is_lt());
+        // A field that stands still during operations may be one time for both of their events.
+        // Such a time can only contradict that one operation completed before another began.
+        let times_each_event = self.within_operations.rises > 0;
+        let is_inverted = opposite.is_some_and(|other| {
+            let is_completion_first =
+                place.is_invocation == (other.place.position < place.position);
+            sample.trend(other).is_lt() && (times_each_event || is_completion_first)
+        });
         keep_latest(same, sample);
         is_inverted
     }
@@ -116,7 +123,8 @@ impl PossibleClock {
             .insert(place.process, (sample.clone(), count + 1));
     }
 
-    /// Returns true if the field has risen during operations and along each process.
+    /// Returns true if a likely time rarely falls, or if any other field has risen during
+    /// operations and along each process.
     pub(super) fn is_clock(&self) -> bool {
         let (within, between) = (&self.within_operations, &self.between_operations);
         let falls = within.falls + between.falls;
@@ -124,9 +132,8 @@ impl PossibleClock {
             return false;
         }
         if self.is_likely {
-            // Some histories have a time only in their invocations.
-            let changes = if within.total > 0 { within } else { between };
-            return changes.rises > 0 && falls * RISES_PER_FALL <= within.rises + between.rises;
+            // A coarse clock need not rise at all.
+            return falls <= 1 + (within.rises + between.rises) / RISES_PER_FALL;
         }
         // The last revision or log index that a client has seen stands still while it is idle.
         let runs_while_idle = between.total == 0 || between.rises > 0;

@@ -79,6 +79,10 @@ fn ignored_time_that_contradicts_the_order_is_undecided() {
         2 write 3 :ts 6 → 3; 2 write 4 :ts 7 → 4; 1 read nil :ts 1 → nil => unknown
         2 write 4 :sent_at 7 → 4 :received_at 8; 1 read nil :sent_at 1 → nil => unknown
         1 invoke read nil :ts 101; 2 write 4 :ts 100 → 4 :ts 102; 1 ok read 4 :ts 103 => valid
+        1 invoke read nil :ts 1; 2 write 4 :ts 2 → 4 :ts 2; 1 ok read 4 :ts 1 => valid
+        1 invoke read nil :end 9; 2 write 4 :end 3 → 4 :end 3; 1 ok read 4 :end 9 => valid
+        1 read nil :ts 7 → nil :ts 7; 2 write 4 :ts 1 → 4 :ts 1 => unknown
+        1 read nil :ts 7 → nil; 2 write 4 :ts 1 → 4 => unknown
         2 write 3 :seen 5 → 3 :seen 6; 2 write 4 :seen 6 → 4 :seen 7; 1 read nil :seen 1 => invalid
         2 write 4 :start 1 :end 5; 1 read nil :start 3 :end 7 => unknown
         2 write 4 :start 1 :end 2; 1 read nil :start 3 :end 7 => invalid
@@ -109,7 +113,10 @@ fn ignored_field_counts_only_if_it_behaves_like_a_clock() {
         ("ts wall", "?", [1, 2, 7, 8], "invalid"),
         ("elapsed_ms commit_ts", "?", [0, 12, 0, 7], "invalid"),
         ("response_time", "?", [0, 12, 0, 7], "invalid"),
-        ("read_ts t", "?", [9, 9, 5, 5], "invalid"),
+        ("read_ts commit_ts", "?", [9, 9, 5, 5], "invalid"),
+        ("t timestamp", "?", [9, 9, 5, 5], "unknown"),
+        ("t timestamp", "?", [7, 8, 2, 1], "unknown"),
+        ("t wait_ms", "?", [8, 7, 2, 1], "invalid"),
         ("at", "\"10.0.0.?\"", [2, 3, 1, 2], "invalid"),
         ("at", "\"?:00:00\"", [8, 9, 10, 11], "invalid"),
         ("revision log_index", "?", [7, 8, 1, 2], "invalid"),
