@@ -4,6 +4,7 @@ use petgraph::dot::Dot;
 use petgraph::graph::{DiGraph, EdgeReference};
 
 use crate::finding::{Anomaly, Finding};
+use crate::format::EventReader;
 use crate::history::History;
 use crate::linearizability::facts::Location;
 use crate::linearizability::{Linearizability, OperationSummary, cycle_in, explanation};
@@ -66,4 +67,15 @@ pub fn report_with_cycles<M: Model>(
     );
     let explanation = explanation(&reports);
     (crate::linearizability::finding_of(reports), explanation)
+}
+
+/// Returns the names of the fields that `reader` has ignored near the start of its file.
+pub fn ignored_fields(reader: &EventReader) -> Vec<String> {
+    reader.survey().unknown.keys().cloned().collect()
+}
+
+/// Returns the name of an ignored field that looks like a time, and contradicts the order of the
+/// events that `reader` has read.
+pub fn contradicting_time(reader: &EventReader) -> Option<String> {
+    reader.contradicting_time().map(|(field, _)| field)
 }

@@ -9,9 +9,11 @@ use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::verdict::Exit;
-use ordeal_checker::format::{EdnLines, FormatError};
+use ordeal_checker::format::{EdnLines, EventReader, FormatError};
 use ordeal_checker::history::Event;
+use ordeal_checker::internal::{contradicting_time, ignored_fields};
 use std::io::{self, BufWriter, Write};
+use std::path::Path;
 
 /// The number of events read before any is written. They determine the model of the history.
 const LOOKAHEAD: usize = 10_000;
@@ -32,6 +34,7 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
     };
     let ahead = reading.by_ref().take(LOOKAHEAD).map(event);
     let ahead: Vec<Event> = ahead.collect::<Result<_, _>>()?;
+    require_known_order(path, &reading)?;
     let is_empty = ahead.is_empty();
     let mut lines = EdnLines::with_lookahead(&ahead);
     let mut ahead = ahead.into_iter().map(Ok);
@@ -44,9 +47,14 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
             return handle_write_error(&error);
         }
     }
+    require_known_order(path, &reading)?;
     let torn = reading.torn().map(super::check::truncated_line_warning);
     let note = incomplete_run_warning(path).map(str::to_owned);
-    for warning in torn.into_iter().chain(note) {
+    for warning in torn
+        .into_iter()
+        .chain(note)
+        .chain(omission_warning(&reading))
+    {
         print_error_line(format_args!("ordeal: {}: {warning}", printable::path(path)));
     }
     if is_empty {
@@ -55,6 +63,30 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
     }
     let flushed = output.flush().map(|()| Exit::Valid);
     flushed.or_else(|error| handle_write_error(&error))
+}
+
+/// Fails if an ignored time contradicts the events so far. The export would omit that time, and
+/// present the order of the lines as certain.
+fn require_known_order(path: &Path, reading: &EventReader) -> Result<(), Failure> {
+    let Some(field) = contradicting_time(reading) else {
+        return Ok(());
+    };
+    let why = format!(
+        "cannot export: the ignored field {field:?} looks like a time, and contradicts the order \
+         of the events; sort the events by it, or remove it if they are in order"
+    );
+    Err(Failure::in_file(path, why))
+}
+
+/// Returns a warning if the history has fields that the export omits.
+fn omission_warning(reading: &EventReader) -> Option<String> {
+    let fields = ignored_fields(reading);
+    (!fields.is_empty()).then(|| {
+        format!(
+            "the export omits the fields {fields:?}; if one of them stands for \"time\", \"key\", \
+             \"f\" or \"value\", rename it"
+        )
+    })
 }
 
 /// Converts a write error to an exit status. A closed pipe, as with `head`, is not a failure.

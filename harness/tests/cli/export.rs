@@ -7,6 +7,7 @@ use serde_json::json;
 tests! {
     export_preserves_the_verdict,
     export_reports_truncated_and_malformed_files,
+    export_drops_no_field_silently,
 }
 
 fn export_preserves_the_verdict() {
@@ -59,4 +60,21 @@ fn export_reports_truncated_and_malformed_files() {
     files.run(&["export", "/nowhere/at.all"], 64);
     files.run(&["export", "--format", "edn"], 64);
     insta::assert_snapshot!(files.transcript());
+}
+
+fn export_drops_no_field_silently() {
+    let files = Files::new();
+    let write = |process: u8, time: u8| {
+        let rest = format!(":process {process} :f :write :value 1 :ts {time}");
+        format!("{{:type :invoke {rest}}}\n{{:type :ok {rest}}}\n")
+    };
+    let export = |text: String, code| files.run(&["export", files.put("h.edn", &text)], code);
+    let ordered = export(write(1, 3) + &write(2, 7), 0);
+    assert!(stderr(&ordered).contains(r#"omits the fields ["ts"]"#));
+    let early = export(write(1, 7) + &write(2, 3), 64);
+    assert_eq!(stdout(&early), "");
+    let late = export(write(1, 7).repeat(6_000) + &write(2, 3), 64);
+    for output in [early, late] {
+        assert!(stderr(&output).contains(r#""ts" looks like a time"#));
+    }
 }
