@@ -1,6 +1,7 @@
 //! Tests that a target's client follows the protocol. It starts one cluster, runs each operation
 //! once, and then repeats the writes over connections that break.
 
+mod attempt;
 mod broken;
 mod contradiction;
 mod declared;

@@ -16,6 +16,7 @@ use std::process::Command;
 tests! {
     faulty_clients_that_use_peers_are_detected: Cluster(8),
     false_failure_is_detected_for_every_operation: Slow("a second check of etcd"),
+    client_that_backs_off_is_still_tested: Cluster(4),
     check_honors_versions_node_counts_and_noexec: Cluster(4),
     check_fails_if_an_unused_node_has_exited: Cluster(2),
     suggested_commands_quote_unusual_directory_names,
@@ -27,11 +28,9 @@ const UNREACHABLE: &str = "connection refused";
 const REQUEST_LOST: &str = "request lost: ";
 const RESPONSE_LOST: &str = "response lost: ";
 
-/// Returns true if the test `label` ran. Its line then counts the broken connections, while the
-/// line of a skipped test has no number.
+/// Returns true if the test `label` ran. Its line then counts the broken connections.
 fn was_run(text: &str, label: &str) -> bool {
-    let (_, result) = line(text, label).split_once(label).unwrap();
-    result.contains(|c: char| c.is_ascii_digit())
+    line(text, label).contains("connection broken at")
 }
 
 /// Returns the first line of `text` that contains `label`.
@@ -73,6 +72,29 @@ fn faulty_clients_that_use_peers_are_detected() {
     assert!(text.contains("clients.log"), "{text}");
     assert!(text.contains("\n  early words\n  late words\n"), "{text}");
     assert!(starter.left().is_empty(), "{text}");
+}
+
+fn client_that_backs_off_is_still_tested() {
+    let starter = StarterTarget::with_plain_client();
+    let back_off = r#"
+send, refusals = answer, 0
+def answer(request):
+    global refusals
+    if refusals > 0:
+        refusals -= 1
+        return {"fail": "backing off"}
+    response = send(request)
+    refusals = 5 if "info" in response else 0
+    return response
+"#;
+    let ready = "print(\"ready\"";
+    starter.change("client.py", ready, &format!("{back_off}{ready}"));
+    let text = starter.checked(&["--nodes", "2", "--option", "reads=primary"], 0);
+    for lost in [REQUEST_LOST, RESPONSE_LOST] {
+        for operation in ["write", "cas"] {
+            assert!(was_run(&text, &format!("{lost}{operation} ")), "{text}");
+        }
+    }
 }
 
 /// Asserts that the client of the built-in `system` passes the check, and that the check tests

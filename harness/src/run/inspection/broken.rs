@@ -10,13 +10,13 @@
 //! drops each part in turn. It reads the effect of the write at the moment of the break, before the
 //! client can retry.
 
-use super::contradiction::Contradiction;
+use super::attempt::{Attempt, DisruptedWrite};
 use super::relay::{
     BrokenConnection, Direction, Disruption, Relay, listeners, listening_addresses,
 };
 use super::{InspectionResult, REQUEST_TIMEOUT, WORKERS, context_of, invoke_within};
 use crate::run::namespace::spawn_inside;
-use crate::target::{ClientError, Reply, RequestContext, Target};
+use crate::target::{ClientError, RequestContext, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::network::{Namespace, Network};
@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 
 /// The client timeouts to try while a response is withheld. A longer one is used if the client had
 /// not even sent its request in time, as can happen on a busy machine.
@@ -42,6 +43,8 @@ const HOLD_TIMEOUTS: [Duration; 3] = [
 ];
 /// An upper bound on the number of parts in the request or the response of one operation.
 const PARTS_MAX: usize = 32;
+/// The pause before another write, if one has failed before its disruption.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Breaks the connections of clients of `node`, and passes the results to `report`.
 ///
@@ -127,17 +130,6 @@ struct DisruptedClients {
     writes: u64,
     /// The context of the latest write, and of the reads that observe it.
     context: RequestContext,
-}
-
-/// A write whose connection was broken.
-struct DisruptedWrite {
-    write: ObservableWrite,
-    /// Whether the write had taken effect when the connection broke, or `None` if that is not
-    /// observable.
-    has_happened: Option<bool>,
-    connection: BrokenConnection,
-    /// The outcome that the client reported.
-    reply: Reply,
 }
 
 impl DisruptedClients {
@@ -229,11 +221,14 @@ impl DisruptedClients {
         let mut points = 0;
         for forwarded_parts in 0..PARTS_MAX {
             let cut = Disruption::Cut(direction, forwarded_parts);
-            let Some(disrupted) = self
-                .send_disrupted(relay, operation, REQUEST_TIMEOUT, cut)
-                .await?
-            else {
-                break;
+            let disrupted = match self.send_when_ready(relay, operation, cut).await? {
+                Attempt::Disrupted(disrupted) => disrupted,
+                Attempt::Failed(error) if points == 0 => {
+                    return Ok(Ok(format!(
+                        "skipped; fails on an intact connection: {error}"
+                    )));
+                }
+                Attempt::Completed | Attempt::Failed(_) => break,
             };
             if let Some(contradiction) = disrupted.contradiction() {
                 return Ok(Err(contradiction.to_string()));
@@ -255,7 +250,7 @@ impl DisruptedClients {
         let hold = Disruption::Hold(points - 1);
         for timeout in HOLD_TIMEOUTS {
             let held = self.send_disrupted(relay, operation, timeout, hold);
-            let Some(disrupted) = held.await? else {
+            let Attempt::Disrupted(disrupted) = held.await? else {
                 continue;
             };
             return Ok(match disrupted.contradiction() {
@@ -269,15 +264,32 @@ impl DisruptedClients {
         Ok(Ok(summary))
     }
 
-    /// Sends one write while the relay applies `disruption`. Returns `None` if the disruption was
-    /// not triggered.
+    /// Sends writes until one is disrupted or completes, or time is up. After the previous broken
+    /// connection, a client may back off and fail its requests without sending them.
+    async fn send_when_ready(
+        &mut self,
+        relay: &Relay,
+        operation: &DisruptedOperation,
+        disruption: Disruption,
+    ) -> Result<Attempt, ClientError> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        loop {
+            let attempt = self.send_disrupted(relay, operation, REQUEST_TIMEOUT, disruption);
+            match attempt.await? {
+                Attempt::Failed(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+                attempt => return Ok(attempt),
+            }
+        }
+    }
+
+    /// Sends one write while the relay applies `disruption`.
     async fn send_disrupted(
         &mut self,
         relay: &Relay,
         operation: &DisruptedOperation,
         within: Duration,
         disruption: Disruption,
-    ) -> Result<Option<DisruptedWrite>, ClientError> {
+    ) -> Result<Attempt, ClientError> {
         let mut client = self.target.connect(self.node, within).await?;
         client.set_context(operation.context);
         // If the client keeps its connection, a first request completes any handshake.
@@ -298,24 +310,26 @@ impl DisruptedClients {
             Some(reply) => reply,
             None => reply.await,
         };
-        let connection = relay.reset();
+        let Some(connection) = relay.reset() else {
+            return Ok(Attempt::undisrupted(reply));
+        };
         let looks_like_false_ok =
             matches!(reply.outcome, Outcome::Ok(_)) && has_happened == Some(false);
         // The relay may have broken only a background connection of the client while the write was
         // under way. So look again, and draw no conclusion unless the write is still absent.
         if is_pending
             && looks_like_false_ok
-            && connection.is_some_and(|connection| !connection.is_retried)
+            && !connection.is_retried
             && self.has_happened(&write, before).await? != Some(false)
         {
             has_happened = None;
         }
-        Ok(connection.map(|connection| DisruptedWrite {
+        Ok(Attempt::Disrupted(Box::new(DisruptedWrite {
             write,
             has_happened,
             connection,
             reply,
-        }))
+        })))
     }
 
     /// Returns a new write of this kind, with unique keys and values.
@@ -361,17 +375,5 @@ impl DisruptedClients {
             Ok::<_, ClientError>(Some(results))
         });
         task.await.map_err(ClientError::new)?
-    }
-}
-
-impl DisruptedWrite {
-    /// Returns the way in which the client's reported outcome contradicts the observations.
-    fn contradiction(&self) -> Option<Contradiction> {
-        Contradiction::find(
-            &self.write,
-            &self.reply,
-            self.has_happened?,
-            self.connection,
-        )
     }
 }
