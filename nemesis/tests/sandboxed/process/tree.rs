@@ -89,9 +89,11 @@ fn is_alone() -> bool {
     pids().into_iter().filter(|pid| runs(*pid)).count() == 2
 }
 
-/// Returns true if `pid` exists and is not a zombie.
+/// Returns true if `pid` exists, and is neither a zombie (`Z`) nor being reaped (`X`).
 fn runs(pid: u32) -> bool {
-    thread_states(pid).chars().any(|state| state != 'Z')
+    thread_states(pid)
+        .chars()
+        .any(|state| !matches!(state, 'Z' | 'X'))
 }
 
 // ---------------------------------------------------------------- tests
