@@ -12,9 +12,9 @@ use super::possible_clock::{Place, PossibleClock};
 use super::timestamp::Timestamp;
 
 /// Words in the name of a field that may rise like a clock, but is not the time of its event.
-const OTHER_WORDS: &str = "attempt attempts bytes commit count deadline delay duration expires \
-    expiry id idx index lamport latency lease lsn offset read rev revision rtt seq size snapshot \
-    term timeout ttl version zxid";
+const OTHER_WORDS: &str = "attempt attempts bytes count deadline delay duration expires expiry id \
+    idx index lamport latency lease lsn offset rev revision rtt seq size term timeout ttl version \
+    zxid";
 /// Words in the name of a field that has the time of an invocation.
 const START_WORDS: &str = "before begin call invoke invoked req request send sent start started";
 /// Words in the name of a field that has the time of a completion.
