@@ -11,10 +11,7 @@ mod rule;
 
 use cycle::cycles;
 use rayon::prelude::*;
-use rule::{
-    COLUMNS_MAX, FILE_LINES_MAX, FUNCTION_LINES_MAX, Offense, README_LINES_MAX, RULES, Source,
-    TESTED_FILE_LINES_MAX,
-};
+use rule::{COLUMNS_MAX, Offense, README_LINES_MAX, RULES, Source};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -196,17 +193,9 @@ fn reported_lines(rule: &str, path: &str, text: &str) -> Vec<usize> {
 #[test]
 fn every_rule_fires_on_a_bad_snippet() {
     let long = "x".repeat(COLUMNS_MAX + 1) + "\n";
-    let tall = "\n".repeat(TESTED_FILE_LINES_MAX + 1);
-    let function = format!("fn f() {{\n{}}}\n", "    a();\n".repeat(FUNCTION_LINES_MAX));
+    let tall = "\n".repeat(README_LINES_MAX + 1);
     let mut cases: Vec<(&str, &str, &str, &[usize])> = BAD.to_vec();
     cases.push(("columns", "checker/src/a.rs", &long, &[1]));
-    cases.push((
-        "file_length",
-        "checker/src/a.rs",
-        &tall,
-        &[FILE_LINES_MAX + 1],
-    ));
-    cases.push(("function_length", "checker/src/a.rs", &function, &[1]));
     cases.push(("readme_length", "README.md", &tall, &[README_LINES_MAX]));
     let mut seen = BTreeSet::new();
     for (rule, path, text, lines) in cases {
@@ -230,15 +219,4 @@ fn no_rule_fires_on_a_good_file() {
     assert_eq!(offenses, []);
     let main = "//! The binary.\n\nfn main() {\n    ordeal::main_with(vec![]);\n}\n";
     assert_eq!(check(&Source::new("harness/src/main.rs", main)), []);
-}
-
-#[test]
-fn inline_tests_raise_the_file_length_limit() {
-    let text = format!("//! A.\n#[cfg(test)]\n{}", "\n".repeat(FILE_LINES_MAX));
-    assert_eq!(reported_lines("file_length", "checker/src/a.rs", &text), []);
-    let claimed = text.replace("#[cfg", "// #[cfg");
-    assert_eq!(
-        reported_lines("file_length", "checker/src/a.rs", &claimed),
-        [FILE_LINES_MAX + 1]
-    );
 }

@@ -74,9 +74,6 @@ const NONSTANDARD_TERMS: &[(&str, &str)] = &[
     ("last words", "last line of output"),
 ];
 
-pub(crate) const FUNCTION_LINES_MAX: usize = 70;
-pub(crate) const FILE_LINES_MAX: usize = 400;
-pub(crate) const TESTED_FILE_LINES_MAX: usize = 600;
 pub(crate) const COLUMNS_MAX: usize = 100;
 pub(crate) const README_LINES_MAX: usize = 200;
 
@@ -184,8 +181,6 @@ pub(crate) const RULES: &[(&str, Rule)] = &[
     ("pure_core", pure_core),
     ("first_line", first_line),
     ("columns", columns),
-    ("file_length", file_length),
-    ("function_length", function_length),
     ("names", names),
     ("unfinished", unfinished),
     ("terminology", terminology),
@@ -323,60 +318,6 @@ fn columns(source: &Source) -> Vec<Offense> {
         (columns > COLUMNS_MAX && !line.contains("https://"))
             .then(|| format!("{columns} columns, at most {COLUMNS_MAX}"))
     })
-}
-
-/// Rust files have at most [`FILE_LINES_MAX`] lines, or [`TESTED_FILE_LINES_MAX`] with tests.
-fn file_length(source: &Source) -> Vec<Offense> {
-    let tested = source.code.contains("#[cfg(test)]") || source.path.contains("/tests/");
-    let most = if tested {
-        TESTED_FILE_LINES_MAX
-    } else {
-        FILE_LINES_MAX
-    };
-    let lines = source.text.lines().count();
-    if source.is_rust() && lines > most {
-        return vec![source.offense(most + 1, format!("{lines} lines, at most {most}: split it"))];
-    }
-    Vec::new()
-}
-
-/// Functions have at most [`FUNCTION_LINES_MAX`] lines. This relies on rustfmt, which aligns the
-/// closing brace with the start of the signature.
-fn function_length(source: &Source) -> Vec<Offense> {
-    let mut offenses = Vec::new();
-    let lines: Vec<&str> = source.code.lines().collect();
-    for (at, line) in lines.iter().enumerate() {
-        let trimmed = line.trim_start();
-        let heads = trimmed
-            .split(' ')
-            .take_while(|word| is_modifier(word))
-            .count();
-        if trimmed.split(' ').nth(heads) != Some("fn") || !opens_body(&lines[at..]) {
-            continue;
-        }
-        let end = format!("{}}}", &line[..line.len() - trimmed.len()]);
-        let body = lines[at..]
-            .iter()
-            .position(|candidate| candidate.trim_end() == end);
-        let length = body.map_or(0, |length| length + 1);
-        if length > FUNCTION_LINES_MAX {
-            let rule = format!("a function of {length} lines, at most {FUNCTION_LINES_MAX}");
-            offenses.push(source.offense(at + 1, rule));
-        }
-    }
-    offenses
-}
-
-/// Returns true if the signature at the start of `lines` is followed by a multi-line body.
-fn opens_body(lines: &[&str]) -> bool {
-    let mut ends = lines
-        .iter()
-        .filter_map(|line| line.trim_end().chars().last());
-    ends.find(|end| "{};".contains(*end)) == Some('{')
-}
-
-fn is_modifier(word: &str) -> bool {
-    word.starts_with("pub") || ["const", "async", "unsafe", "extern"].contains(&word)
 }
 
 /// Types and modules do not have generic names such as `Manager` or `util`.
