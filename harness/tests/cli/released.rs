@@ -11,8 +11,15 @@
 //!
 //! `../released/aaedd0ca` holds, with the same omissions, a theme file, a run of its episode, and a
 //! run without namespaces. The path of the executable was made relative.
+//!
+//! `../released/7bf0d584` holds, with the same omissions, a session with its `session.toml`, a run
+//! of generated rounds, a run whose only violations are in the trace, and a campaign file with its
+//! campaign directory, which records a build. `accept` wrote `known.toml` for the campaign, and
+//! `trace-known.toml` for the trace. The paths of the executable and of one results directory were
+//! made relative.
 
-use crate::{Finish, Results, copy_files, ordeal, prerequisite, read, stdout};
+use crate::script::assert_contains;
+use crate::{Array, Finish, Results, copy_files, ordeal, prerequisite, read, stdout};
 use serde_json::Value;
 use std::fs;
 
@@ -26,10 +33,18 @@ tests! {
     undo_log_of_a_killed_run_is_replayed,
     stored_campaign_is_kept_and_compared_with_the_next,
     stored_campaign_merges_and_can_be_accepted,
+    stored_campaign_keeps_its_build_and_findings,
+    session_file_gives_the_same_scenario,
+    known_files_cover_the_same_findings,
+    trace_violations_keep_their_groups,
 }
 
+/// The run that the campaign of 7bf0d584 kept, which lost writes.
+const LOST_WRITE_RUN: &str = "campaign/cases/\
+    raft-register-kill-cas_result_guessed-1-7d4574c6903b439b/runs/20270102T140345Z-raft-register-1";
+
 /// The stored runs: their release, their directory and their exit code.
-const RUNS: [(&str, &str, i32); 6] = [
+const RUNS: [(&str, &str, i32); 10] = [
     ("e5442589", "valid-run", 0),
     ("e5442589", "violated-run", 1),
     (
@@ -41,6 +56,10 @@ const RUNS: [(&str, &str, i32); 6] = [
     ("e3926801", "roles-run", 1),
     ("aaedd0ca", "episode-run", 0),
     ("aaedd0ca", "unprivileged-run", 1),
+    ("7bf0d584", "session-run", 0),
+    ("7bf0d584", "terms-run", 0),
+    ("7bf0d584", "trace-run", 1),
+    ("7bf0d584", LOST_WRITE_RUN, 1),
 ];
 
 /// A scratch copy of the originals.
@@ -63,6 +82,26 @@ impl Originals {
 
     fn read(&self, file: &str) -> String {
         read(self.0.at(file))
+    }
+
+    /// Returns the verdict that the release gave `run`.
+    fn stored_verdict(&self, run: &str) -> Value {
+        serde_json::from_str(&self.read(&format!("{run}/verdict.json"))).unwrap()
+    }
+
+    /// Runs `ordeal check` with `args`, asserts its exit code, and returns the verdict.
+    #[track_caller]
+    fn check(&self, args: &[&str], exit_code: i32) -> Value {
+        let printed = self.ordeal(&[&["check", "--json"], args].concat(), exit_code);
+        let results: Value = serde_json::from_str(&printed).unwrap();
+        results[0]["verdict"].clone()
+    }
+
+    /// Moves `campaign` to where `ordeal campaign nightly.toml` looks for earlier results.
+    fn install_campaign(&self) {
+        let campaigns = self.0.at("results/campaigns");
+        fs::create_dir_all(&campaigns).unwrap();
+        fs::rename(self.0.at("campaign"), campaigns.join("nightly")).unwrap();
     }
 }
 
@@ -96,15 +135,15 @@ fn assert_extends(new: &Value, old: &Value, path: &str) {
 fn stored_runs_keep_their_verdicts_and_can_be_reported() {
     for (release, run, exit_code) in RUNS {
         let originals = Originals::copy(release);
-        let stored = originals.read(&format!("{run}/verdict.json"));
-        let checked = originals.ordeal(&["check", "--json", run], exit_code);
-        let checked: Value = serde_json::from_str(&checked).unwrap();
-        let mut stored: Value = serde_json::from_str(&stored).unwrap();
+        let mut stored = originals.stored_verdict(run);
+        let checked = originals.check(&[run], exit_code);
+        // This names the ordeal that checks, and is absent if it was built outside a repository.
+        stored.as_object_mut().unwrap().remove("ordeal_commit");
         // Anomalies are now grouped by finer kinds, so only the presence of groups is compared.
         if stored.as_object_mut().unwrap().remove("groups").is_some() {
-            assert!(checked[0]["verdict"]["groups"][0]["kind"].is_string());
+            assert!(checked["groups"][0]["kind"].is_string());
         }
-        assert_extends(&checked[0]["verdict"], &stored, run);
+        assert_extends(&checked, &stored, run);
 
         originals.ordeal(&["report", run], 0);
         for report in ["report.html", "summary.md", "junit.xml"] {
@@ -155,10 +194,8 @@ fn theme_file_gives_the_same_rounds() {
 
 fn stored_campaign_is_kept_and_compared_with_the_next() {
     let originals = Originals::copy("e5442589");
-    let (stored, results) = (originals.read("campaign/cases.jsonl"), originals.0.path());
-    fs::create_dir_all(results.join("results/campaigns")).unwrap();
-    let moved = results.join("results/campaigns/nightly");
-    fs::rename(results.join("campaign"), moved).unwrap();
+    let stored = originals.read("campaign/cases.jsonl");
+    originals.install_campaign();
     // The release recorded no build, so its verdicts cannot stand for this one.
     let printed = originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 2);
     assert!(printed.contains("compared with 2 runs"), "{printed}");
@@ -173,6 +210,62 @@ fn stored_campaign_merges_and_can_be_accepted() {
     originals.ordeal(&["merge", "campaign"], 1);
     let page = originals.read("merged/index.html");
     assert!(page.contains("raft-register-kill-cas_result_guessed-1"));
+}
+
+fn stored_campaign_keeps_its_build_and_findings() {
+    const BUILD: &str = "commit 7bf0d584, digest 7c46b99002f3";
+    let originals = Originals::copy("7bf0d584");
+    let journal = originals.read("campaign/journal.jsonl");
+
+    let merged = originals.ordeal(&["merge", "campaign"], 1);
+    assert_contains(&merged, &["1 violated, 1 valid", "lost write", BUILD]);
+
+    originals.install_campaign();
+    let next = originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 2);
+    assert_contains(&next, &["compared with 2 runs", BUILD]);
+    let kept = originals.read("results/campaigns/nightly/earlier/1/journal.jsonl");
+    assert_eq!(kept, journal);
+}
+
+fn session_file_gives_the_same_scenario() {
+    const FILE: &str = "session-run/session.toml";
+    let originals = Originals::copy("7bf0d584");
+    let stored: toml::Table = originals.read(FILE).parse().unwrap();
+
+    let written = originals.ordeal(&["scenario", FILE, "--dry-run"], 0);
+    assert_eq!(written.parse::<toml::Table>().unwrap(), stored);
+}
+
+fn known_files_cover_the_same_findings() {
+    let originals = Originals::copy("7bf0d584");
+    for (run, file, other_file) in [
+        (LOST_WRITE_RUN, "known.toml", "trace-known.toml"),
+        ("trace-run", "trace-known.toml", "known.toml"),
+    ] {
+        let stored = originals.stored_verdict(run);
+        let checked = originals.check(&[run, "--known", file], 0);
+        assert_eq!(checked["with_known"], "passed", "{run}");
+        assert_extends(&checked["findings"], &stored["findings"], run);
+
+        // Each entry of the file is read whole, and covers a finding.
+        let known: Value = toml::from_str(&originals.read(file)).unwrap();
+        let findings = checked["findings"].items();
+        for entry in known["finding"].items() {
+            let is_applied = findings.iter().any(|finding| finding["known"] == *entry);
+            assert!(is_applied, "{file}: {entry} is not in {findings:?}");
+        }
+
+        originals.check(&[run, "--known", other_file], 1);
+    }
+}
+
+fn trace_violations_keep_their_groups() {
+    let originals = Originals::copy("7bf0d584");
+    let stored = originals.stored_verdict("trace-run");
+
+    let checked = originals.check(&["trace-run"], 1);
+    assert_eq!(checked["trace"]["validity"], "invalid");
+    assert_extends(&checked["groups"], &stored["groups"], "groups");
 }
 
 fn targets_with_roles_and_images_give_the_same_plans() {
