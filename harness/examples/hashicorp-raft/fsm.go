@@ -145,6 +145,12 @@ func (f *fsm) summary() (index uint64, digest uint32, restores int) {
 	return f.state.Index, digest, f.restores
 }
 
+// OrdealStateHash lets ordeal compare the members' states at equal indexes.
+func (f *fsm) OrdealStateHash() uint64 {
+	_, digest, _ := f.summary()
+	return uint64(digest)
+}
+
 // snapshot is an encoded state. It implements raft.FSMSnapshot.
 type snapshot []byte
 

@@ -113,7 +113,7 @@ func runServer(args []string) error {
 	if stored, _ := snapshots.List(); len(stored) > 0 {
 		s.startupRestores = 1
 	}
-	if s.raft, err = raft.NewRaft(config, s.fsm, s.store, s.store, snapshots, transport); err != nil {
+	if s.raft, err = ordealNewRaft(config, s.fsm, s.store, s.store, snapshots, transport); err != nil {
 		return err
 	}
 	go s.confirmReads()

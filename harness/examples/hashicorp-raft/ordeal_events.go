@@ -1,0 +1,1 @@
+../../adapters/hashicorp-raft/ordeal_events.go
