@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"testing"
+
+	"go.etcd.io/etcd/raft"
+	"go.etcd.io/etcd/raft/raftpb"
+)
+
+func addVoter(id uint64) raftpb.ConfChange {
+	return raftpb.ConfChange{Type: raftpb.ConfChangeAddNode, NodeID: id}
+}
+
+func TestDerivedVotersEqualThoseOfTheLibrary(t *testing.T) {
+	f := newFollower(t)
+	swap, err := raftpb.ConfChangesFromString("v5 l2 r3")
+	f.must(err)
+
+	f.replicate(7,
+		f.entryOf(raftpb.ConfChange{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 4}),
+		f.entryOf(addVoter(4)),
+		f.entryOf(raftpb.ConfChangeV2{Changes: swap}),
+		f.entryOf(raftpb.ConfChangeV2{}),
+		f.entryOf(raftpb.ConfChange{Type: raftpb.ConfChangeUpdateNode, NodeID: 4}),
+		f.entryOf(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: addVoter(2).AsV2().Changes}),
+	)
+	f.handle()
+	f.heartbeat()
+
+	f.expectOnly("log|members",
+		"log term:2,from:2,entries:[{log_term:2,voters:[1,2,3]},{log_term:2,voters:[1,2,3,4]},"+
+			"{log_term:2,voters:[[1,2,3,4],[1,4,5]]},{log_term:2,voters:[1,4,5]},{log_term:2,voters:[1,4,5]},"+
+			"{log_term:2,voters:[[1,4,5],[1,2,4,5]]}]",
+		"members voters:[1,2,3]", "members voters:[1,2,3,4]", "members voters:[[1,2,3,4],[1,4,5]]",
+		"members voters:[1,4,5]", "members voters:[1,4,5]", "members voters:[[1,4,5],[1,2,4,5]]",
+	)
+}
+
+func TestCommitByTheOldVotersPrecedesTheNewOnes(t *testing.T) {
+	f := newLeader(t)
+	f.must(f.node.ProposeConfChange(context.Background(), addVoter(4)))
+	f.handle()
+	f.must(f.node.Propose(context.Background(), []byte("x")))
+	f.handle()
+
+	// Two of three commit index 4, while the application has yet to apply the change at index 3.
+	f.acknowledge(2, 3)
+	ready := f.receive()
+	f.acknowledge(2, 4)
+	f.finish(ready)
+	f.handle()
+
+	f.expectOnly("commit|members|applied",
+		"commit index:3,term:2", "commit index:4,term:2",
+		"members voters:[1,2,3,4]", "applied index:3,log_term:2", "applied index:4,log_term:2",
+	)
+}
+
+func TestAppliedWaitsForAChangeThatFollowsAdvance(t *testing.T) {
+	f := newFollower(t)
+	f.apply = func(raftpb.ConfChangeI) {}
+
+	f.replicate(3, f.entryOf(addVoter(4)), raftpb.Entry{})
+	f.handle()
+	f.heartbeat()
+	f.heartbeat()
+	f.expectOnly("members|applied")
+
+	f.node.ApplyConfChange(addVoter(4))
+	f.heartbeat()
+	f.heartbeat()
+	f.expect("members voters:[1,2,3,4]", "applied index:2,log_term:2", "applied index:3,log_term:2")
+}
+
+func TestCancelledChangeCorrectsTheLaterVoters(t *testing.T) {
+	cancellations := map[string]func(raft.Node){
+		"zeroed":  func(node raft.Node) { node.ApplyConfChange(addVoter(raft.None)) },
+		"skipped": func(raft.Node) {},
+	}
+
+	for name, cancel := range cancellations {
+		t.Run(name, func(t *testing.T) {
+			f := newFollower(t)
+			f.apply = func(change raftpb.ConfChangeI) {
+				if change.AsV2().Changes[0].NodeID == 4 {
+					cancel(f.node)
+				} else {
+					f.node.ApplyConfChange(change)
+				}
+			}
+
+			f.replicate(3, f.entryOf(addVoter(4)), f.entryOf(addVoter(5)), raftpb.Entry{})
+			f.handle()
+			f.heartbeat()
+
+			f.expectOnly("log|applied",
+				"log term:2,from:2,entries:[{log_term:2,voters:[1,2,3,4]},{log_term:2,voters:[1,2,3,4,5]},{log_term:2}]",
+				"log term:2,from:2,entries:[{log_term:2,voters:[1,2,3]},{log_term:2,voters:[1,2,3,5]},{log_term:2}]",
+				"applied index:2,log_term:2", "applied index:3,log_term:2",
+			)
+		})
+	}
+}
+
+func TestSnapshotAfterASkippedChangeCancelsIt(t *testing.T) {
+	f := newFollower(t)
+	f.apply = func(raftpb.ConfChangeI) {}
+	f.replicate(2, f.entryOf(addVoter(4)))
+	f.handle()
+	f.skip()
+
+	_, err := f.storage.CreateSnapshot(2, nil, nil)
+	f.must(err)
+	f.must(f.storage.Compact(2))
+	f.heartbeat()
+
+	f.expect(
+		"log term:2,from:2,entries:[{log_term:2,voters:[1,2,3]}]",
+		"applied index:2,log_term:2", "snapshot index:2,log_term:2,voters:[1,2,3]", "compact index:2",
+	)
+}
+
+func TestVotersOfARestoredSnapshotFollowItsLog(t *testing.T) {
+	f := newFollower(t)
+	snapshot := raftpb.Message{Type: raftpb.MsgSnap, From: 2, Term: 2}
+	setSnapshot(&snapshot.Snapshot, snapshotAt(9, 2, 1, 2, 4))
+	f.replicate(2, f.entryOf(addVoter(4)))
+	ready := f.receive()
+	f.skip()
+
+	// The library restores the snapshot before the application applies the older change.
+	f.step(snapshot)
+	f.finish(ready)
+	f.handle()
+
+	f.expectOnly("log|members|applied",
+		"applied index:2,log_term:2", "log term:2,snapshot:{index:9,log_term:2,voters:[1,2,4]},from:10",
+		"applied index:9,log_term:2,restored:true", "members voters:[1,2,4]", "members voters:[1,2,4]",
+	)
+}

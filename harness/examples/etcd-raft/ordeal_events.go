@@ -1,0 +1,1 @@
+../../adapters/etcd-raft/ordeal_events.go
