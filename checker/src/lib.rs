@@ -34,6 +34,7 @@
 //! | [`sequential`] | Checks a history for sequential consistency. |
 //! | [`transaction`] | Checks isolation levels by analyzing dependencies between transactions. |
 //! | [`anomaly`] | Checks for specific anomalies, such as lost writes, without a search. |
+//! | [`protocol`] | Checks Raft's invariants on the events that nodes report. |
 //! | [`finding`], [`verdict`] | Results as typed data, and the evidence for them. |
 //! | [`budget`] | Limits on the states, memory and time of a search. |
 //! | [`format`](mod@format) | Reads the history formats of ordeal, Jepsen and porcupine. |
@@ -61,6 +62,7 @@ mod indirect;
 pub mod internal;
 pub mod linearizability;
 pub mod model;
+pub mod protocol;
 pub mod render;
 pub mod sequential;
 mod session;

@@ -11,6 +11,7 @@ mod linearizability;
 mod log;
 mod lost_write;
 mod model;
+mod protocol;
 mod transaction;
 
 use std::fmt::Display;

@@ -1,0 +1,307 @@
+//! The facts on which all members of a group must agree. Each is compared with those that arrived
+//! before it, so the order of the members does not matter.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::breach::{Breach, TermRange};
+use super::claims::{At, Claim, Claims};
+use super::log::{StoredEntry, Terms};
+use super::report::Fact;
+use super::value::{Digest, EntryId, Index, Term};
+
+/// The number of neighboring terms with which a leader's log is compared, and whose entries are
+/// remembered for that. Without a bound, the cost would be quadratic in the number of terms.
+const NEIGHBORS_MAX: usize = 32;
+
+/// The facts about one term.
+#[derive(Debug, Default)]
+struct TermFacts {
+    leader: Option<Leadership>,
+    /// The highest index that its leader committed in it.
+    committed: Option<(Index, At)>,
+    /// The first acknowledgment to each member.
+    followed: BTreeMap<String, At>,
+    /// The highest acknowledged entry of each earlier term.
+    acknowledged: BTreeMap<Term, (Index, At)>,
+    /// The index of its first entry, and the term of the entry before that.
+    start: Option<((Index, Term), At)>,
+    digests: Claims,
+}
+
+#[derive(Debug)]
+struct Leadership {
+    at: At,
+    /// The leader's log at its election, if that is known.
+    log: Option<Terms>,
+}
+
+/// Indexes that a member did not apply.
+#[derive(Debug)]
+struct Skip {
+    last: Index,
+    term: Term,
+    before: At,
+    after: At,
+}
+
+/// The facts that the members of one group have reported.
+#[derive(Debug, Default)]
+pub(super) struct Agreement {
+    /// The names of the members, by their numbers.
+    pub(super) names: Vec<String>,
+    /// The contradictions that were found and not yet collected.
+    pub(super) breaches: Vec<Breach>,
+    terms: BTreeMap<Term, TermFacts>,
+    /// The terms of committed entries, by the numbers that `committed` has for them.
+    entry_terms: Vec<Term>,
+    entry_term_numbers: BTreeMap<Term, NonZeroU32>,
+    committed: Claims,
+    applied: Claims,
+    states: Claims,
+    /// The skipped ranges, by their first index.
+    skips: BTreeMap<Index, Skip>,
+}
+
+impl Agreement {
+    pub(super) fn name(&self, at: At) -> &str {
+        &self.names[at.member as usize]
+    }
+
+    /// Records that a member leads `term` with `log`.
+    pub(super) fn lead(&mut self, term: Term, log: Option<&Terms>, at: At) {
+        let facts = self.terms.entry(term).or_default();
+        if let Some(first) = facts.leader.as_ref().map(|leader| leader.at) {
+            if first.member != at.member {
+                let other = self.name(first).to_owned();
+                let breach = Breach::new(Fact::SecondLeader { term, other }, at, term);
+                self.breaches.push(breach.proven_by([first]));
+            }
+            return;
+        }
+
+        let log = log.map(|log| log.tail(NEIGHBORS_MAX));
+        facts.leader = Some(Leadership { at, log });
+
+        let mut breaches = self.misdirected_acks(term);
+        let earlier = self.terms.range(..term).rev();
+        let committing = earlier.filter(|(_, facts)| facts.committed.is_some());
+        for (&earlier, _) in committing.take(NEIGHBORS_MAX) {
+            breaches.extend(self.missing_commit(earlier, term));
+        }
+        self.breaches.extend(breaches);
+    }
+
+    /// Records that the leader of the term of `entry` has committed it.
+    pub(super) fn commit_as_leader(&mut self, entry: EntryId, at: At) {
+        let committed = &mut self.terms.entry(entry.term).or_default().committed;
+        if committed.is_some_and(|(index, _)| index >= entry.index) {
+            return;
+        }
+        *committed = Some((entry.index, at));
+
+        let later = self.terms.range((Excluded(entry.term), Unbounded));
+        let led = later.filter(|(_, facts)| facts.leader.is_some());
+        let missing = led
+            .take(NEIGHBORS_MAX)
+            .filter_map(|(&later, _)| self.missing_commit(entry.term, later));
+        let breaches = Vec::from_iter(missing);
+        self.breaches.extend(breaches);
+    }
+
+    /// Returns the breach if the leader of `term` lacks an entry that `earlier` committed.
+    fn missing_commit(&self, earlier: Term, term: Term) -> Option<Breach> {
+        let (index, commit_at) = self.terms[&earlier].committed?;
+        let leader = self.terms[&term].leader.as_ref()?;
+        let entry = EntryId {
+            term: earlier,
+            index,
+        };
+
+        let log = leader.log.as_ref().filter(|log| log.lacks(entry))?;
+        let fact = Fact::LeaderIncomplete { term, entry };
+        let breach = Breach::new(fact, leader.at, TermRange::between(earlier, term));
+        Some(breach.proven_by([commit_at]).showing(log))
+    }
+
+    /// Records that a member in `term` has acknowledged `entry` to `leader`, as far as those are
+    /// known.
+    pub(super) fn acknowledge(
+        &mut self,
+        term: Term,
+        leader: Option<String>,
+        entry: Option<EntryId>,
+        at: At,
+    ) {
+        let facts = self.terms.entry(term).or_default();
+        let mut is_new = false;
+
+        if let Some(leader) = leader {
+            is_new |= *facts.followed.entry(leader).or_insert(at) == at;
+        }
+        // Log Matching covers the entries of the term itself.
+        if let Some(entry) = entry.filter(|entry| entry.term < term) {
+            let highest = facts.acknowledged.entry(entry.term).or_insert((0, at));
+            if highest.0 < entry.index {
+                *highest = (entry.index, at);
+                is_new = true;
+            }
+        }
+
+        if is_new {
+            let breaches = self.misdirected_acks(term);
+            self.breaches.extend(breaches);
+        }
+    }
+
+    /// Returns the acknowledgments in `term` that are not for its leader or that leader's log.
+    fn misdirected_acks(&self, term: Term) -> Vec<Breach> {
+        let facts = &self.terms[&term];
+        let Some(leader) = &facts.leader else {
+            return Vec::new();
+        };
+        let name = self.name(leader.at);
+        let mut wrong = Vec::new();
+
+        for (to, &at) in facts.followed.iter().filter(|(to, _)| *to != name) {
+            let (to, leader) = (to.clone(), name.to_owned());
+            wrong.push((Fact::AckToStaleLeader { term, to, leader }, at));
+        }
+        for (&log_term, &(index, at)) in &facts.acknowledged {
+            let entry = EntryId {
+                term: log_term,
+                index,
+            };
+            if leader.log.as_ref().is_some_and(|log| log.lacks(entry)) {
+                let leader = name.to_owned();
+                let fact = Fact::AckOfOtherEntry {
+                    term,
+                    entry,
+                    leader,
+                };
+                wrong.push((fact, at));
+            }
+        }
+
+        let breach = |(fact, at)| Breach::new(fact, at, term).proven_by([leader.at]);
+        wrong.into_iter().map(breach).collect()
+    }
+
+    /// Records that a member has `stored` an entry durably. An entry that its leader never synced
+    /// or sent may be replaced by another with the same identity.
+    pub(super) fn store(&mut self, stored: StoredEntry) {
+        let StoredEntry { id: entry, at, .. } = stored;
+        let facts = self.terms.entry(entry.term).or_default();
+
+        let claim = Claim {
+            value: stored.digest,
+            at,
+        };
+        let other_content = facts.digests.add(entry.index, claim);
+
+        let previous = stored.previous.filter(|&previous| previous != entry.term);
+        let other_start = previous.and_then(|previous| {
+            let start = (entry.index, previous);
+            let (first, first_at) = *facts.start.get_or_insert((start, at));
+            (first != start).then_some(first_at)
+        });
+
+        let (fact, other_at) = match (other_start, other_content) {
+            (Some(other_at), _) => {
+                let other = self.name(other_at).to_owned();
+                (Fact::PrefixDiffers { entry, other }, other_at)
+            }
+            (None, Some(first)) => {
+                let other = self.name(first.at).to_owned();
+                (Fact::ContentDiffers { entry, other }, first.at)
+            }
+            (None, None) => return,
+        };
+        let breach = Breach::new(fact, at, entry.term).proven_by([other_at]);
+        self.breaches.push(breach);
+    }
+
+    /// Records that a member knows `entry` to be committed. Returns false if another member knows
+    /// otherwise.
+    pub(super) fn commit(&mut self, entry: EntryId, at: At) -> bool {
+        if entry.index == 0 {
+            return true;
+        }
+
+        let value = Some(self.number_of(entry.term));
+        let Some(first) = self.committed.add(entry.index, Claim { value, at }) else {
+            return true;
+        };
+
+        let number = first.value.expect("only values contradict each other");
+        let other_term = self.entry_terms[number.get() as usize - 1];
+        let fact = Fact::CommitDiffers {
+            entry,
+            other: self.name(first.at).to_owned(),
+            other_term,
+        };
+        let breach = Breach::new(fact, at, TermRange::between(entry.term, other_term));
+        self.breaches.push(breach.proven_by([first.at]));
+        false
+    }
+
+    fn number_of(&mut self, term: Term) -> NonZeroU32 {
+        *self.entry_term_numbers.entry(term).or_insert_with(|| {
+            self.entry_terms.push(term);
+            let count = u32::try_from(self.entry_terms.len()).ok();
+            count
+                .and_then(NonZeroU32::new)
+                .expect("terms fit in memory")
+        })
+    }
+
+    /// Records that a member in `term` has applied an entry with `digest` at `index`.
+    pub(super) fn apply(&mut self, index: Index, digest: Option<Digest>, term: Term, at: At) {
+        if let Some(first) = self.applied.add(index, Claim { value: digest, at }) {
+            let other = self.name(first.at).to_owned();
+            let breach = Breach::new(Fact::AppliedDiffers { index, other }, at, term);
+            self.breaches.push(breach.proven_by([first.at]));
+        }
+
+        if let Some((_, skip)) = self.skips.range(..=index).next_back()
+            && index <= skip.last
+        {
+            self.breaches.push(self.skipped(skip, index, at));
+        }
+    }
+
+    /// Records that a member in `term` has applied nothing between the indexes `before` and
+    /// `after`.
+    pub(super) fn skip(&mut self, before: (Index, At), after: (Index, At), term: Term) {
+        let first = before.0 + 1;
+        let skip = Skip {
+            last: after.0 - 1,
+            term,
+            before: before.1,
+            after: after.1,
+        };
+
+        if let Some((index, at)) = self.applied.first_in(first..=skip.last) {
+            self.breaches.push(self.skipped(&skip, index, at));
+        } else if (self.skips.get(&first)).is_none_or(|known| known.last < skip.last) {
+            self.skips.insert(first, skip);
+        }
+    }
+
+    fn skipped(&self, skip: &Skip, index: Index, applied_at: At) -> Breach {
+        let other = self.name(applied_at).to_owned();
+        let breach = Breach::new(Fact::Skipped { index, other }, skip.after, skip.term);
+        breach.proven_by([skip.before, applied_at])
+    }
+
+    /// Records that a member in `term` has `state` after `index`.
+    pub(super) fn reach(&mut self, index: Index, state: Digest, term: Term, at: At) {
+        let value = Some(state);
+        if let Some(first) = self.states.add(index, Claim { value, at }) {
+            let other = self.name(first.at).to_owned();
+            let breach = Breach::new(Fact::StateDiffers { index, other }, at, term);
+            self.breaches.push(breach.proven_by([first.at]));
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Collects the steps that broke an invariant, and separates causes from their consequences.
+
+use std::collections::BTreeMap;
+
+use super::claims::At;
+use super::invariant::{Invariant, Scope};
+use super::log::Terms;
+use super::report::{Fact, LogView};
+use super::value::Term;
+
+/// The number of breaches that are kept for one invariant and member.
+const KEPT_MAX: usize = 256;
+
+/// A range of terms, including both ends. Terms are the only clock that members share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct TermRange {
+    pub(super) first: Term,
+    pub(super) last: Term,
+}
+
+impl TermRange {
+    pub(super) fn between(one: Term, other: Term) -> Self {
+        TermRange {
+            first: one.min(other),
+            last: one.max(other),
+        }
+    }
+
+    fn overlaps(self, other: TermRange) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+}
+
+impl From<Term> for TermRange {
+    fn from(term: Term) -> Self {
+        TermRange::between(term, term)
+    }
+}
+
+/// A step that broke an invariant, provided that its member reports the events that this needs.
+#[derive(Clone, Debug)]
+pub(super) struct Breach {
+    pub(super) fact: Fact,
+    pub(super) at: At,
+    pub(super) proof: Vec<At>,
+    /// The terms that it involves.
+    pub(super) terms: TermRange,
+    /// The member's log, if the wrong one is no longer its current one.
+    pub(super) log: Option<Terms>,
+}
+
+impl Breach {
+    pub(super) fn new(fact: Fact, at: At, terms: impl Into<TermRange>) -> Self {
+        Breach {
+            fact,
+            at,
+            proof: Vec::new(),
+            terms: terms.into(),
+            log: None,
+        }
+    }
+
+    pub(super) fn proven_by(mut self, events: impl IntoIterator<Item = At>) -> Self {
+        for event in events {
+            if event != self.at && !self.proof.contains(&event) {
+                self.proof.push(event);
+            }
+        }
+        self
+    }
+
+    pub(super) fn showing(self, log: &Terms) -> Self {
+        let log = Some(log.tail(KEPT_MAX));
+        Breach { log, ..self }
+    }
+
+    pub(super) fn invariant(&self) -> Invariant {
+        self.fact.invariant()
+    }
+
+    /// Returns a key that orders breaches by logical time.
+    pub(super) fn order(&self) -> impl Ord + use<> {
+        (
+            self.terms.last,
+            self.invariant(),
+            self.fact.index(),
+            self.at,
+        )
+    }
+
+    /// Returns true if this breach, which comes earlier in the order of invariants, makes `effect`
+    /// possible without a second bug.
+    fn explains(&self, effect: &Breach) -> bool {
+        if self.invariant() >= effect.invariant() {
+            return false;
+        }
+
+        // Once the members have applied different entries, their states differ in every term.
+        let has_diverged = matches!(
+            self.invariant(),
+            Invariant::ApplyInOrder | Invariant::StateMachineSafety
+        );
+        if has_diverged && effect.invariant() == Invariant::SameState {
+            return self.fact.index() <= effect.fact.index();
+        }
+
+        let can_reach =
+            effect.invariant().scope() == Scope::Group || self.at.member == effect.at.member;
+        can_reach && self.terms.overlaps(effect.terms)
+    }
+
+    /// Returns true if the breach may result from a promise in `void` that destroyed data broke.
+    fn is_excused_by(&self, void: TermRange) -> bool {
+        match self.invariant() {
+            Invariant::SameState => void.first <= self.terms.last,
+            invariant => invariant.scope() == Scope::Group && void.overlaps(self.terms),
+        }
+    }
+}
+
+/// A breach, and the members' logs when it was found.
+#[derive(Debug)]
+pub(super) struct Kept {
+    pub(super) breach: Breach,
+    pub(super) logs: Vec<LogView>,
+}
+
+/// The breaches of one group.
+#[derive(Debug, Default)]
+pub(super) struct Breaches {
+    by_invariant_and_member: BTreeMap<(Invariant, u32), Vec<Kept>>,
+}
+
+/// The breaches that a report has.
+#[derive(Default)]
+pub(super) struct Selection<'a> {
+    /// The first breach of each invariant, with the invariant of its cause if it has one.
+    pub(super) first: Vec<(&'a Kept, Option<Invariant>)>,
+    pub(super) excused: Vec<Invariant>,
+}
+
+impl Breaches {
+    /// Keeps `breach`, unless it only repeats an earlier one. `draw` returns the members' logs.
+    pub(super) fn add(&mut self, breach: Breach, draw: impl FnOnce(&Breach) -> Vec<LogView>) {
+        let key = (breach.invariant(), breach.at.member);
+        let kept = self.by_invariant_and_member.entry(key).or_default();
+
+        let is_repeated = |earlier: &Kept| earlier.breach.terms == breach.terms;
+        if kept.len() < KEPT_MAX && !kept.iter().rev().any(is_repeated) {
+            let logs = draw(&breach);
+            kept.push(Kept { breach, logs });
+        }
+    }
+
+    /// Selects the breaches to report among those that `apply`. In the terms `void`, a member
+    /// acted on destroyed data.
+    pub(super) fn select(
+        &self,
+        applies: impl Fn(&Breach) -> bool,
+        void: &[TermRange],
+    ) -> Selection<'_> {
+        let all = self.by_invariant_and_member.values().flatten();
+        let mut all = Vec::from_iter(all.filter(|kept| applies(&kept.breach)));
+        all.sort_by_key(|kept| kept.breach.order());
+        keep_first_divergence(&mut all);
+
+        let is_excused = |kept: &&Kept| void.iter().any(|&void| kept.breach.is_excused_by(void));
+        let (excused, real): (Vec<&Kept>, Vec<&Kept>) = all.into_iter().partition(is_excused);
+        let cause_of = |effect: &Kept| {
+            let causes = real
+                .iter()
+                .filter(|cause| cause.breach.explains(&effect.breach));
+            causes.map(|cause| cause.breach.invariant()).min()
+        };
+
+        let mut selection = Selection::default();
+        for &invariant in Invariant::ALL {
+            let is_of_invariant = |kept: &&&Kept| kept.breach.invariant() == invariant;
+            let breaches = real.iter().filter(is_of_invariant);
+            let mut explained = breaches.map(|&kept| (kept, cause_of(kept)));
+            let unexplained = explained.clone().find(|(_, cause)| cause.is_none());
+
+            match unexplained.or_else(|| explained.next()) {
+                Some(first) => selection.first.push(first),
+                None if excused.iter().any(|kept| is_of_invariant(&kept)) => {
+                    selection.excused.push(invariant);
+                }
+                None => {}
+            }
+        }
+        selection
+    }
+}
+
+/// Removes all differences of states but that at the lowest index, from which they follow.
+fn keep_first_divergence(all: &mut Vec<&Kept>) {
+    let is_divergence = |kept: &Kept| kept.breach.invariant() == Invariant::SameState;
+    let divergences = all.iter().filter(|kept| is_divergence(kept));
+    let lowest = divergences.map(|kept| kept.breach.fact.index()).min();
+    all.retain(|kept| !is_divergence(kept) || Some(kept.breach.fact.index()) == lowest);
+}

@@ -1,0 +1,127 @@
+//! The rules for one member's term and votes.
+
+use std::collections::BTreeMap;
+
+use super::breach::{Breach, TermRange};
+use super::claims::At;
+use super::event::HardState;
+use super::report::Fact;
+use super::value::Term;
+
+/// A member's term and vote on its disk, and the votes that it has granted.
+#[derive(Debug, Default)]
+pub(super) struct Elector {
+    /// The state that the member last saved or recovered, if it is known.
+    saved: Option<(HardState, At)>,
+    /// The state that must survive a restart. A recovered state need not, because it may exist only
+    /// in the page cache.
+    promised: Option<(HardState, At)>,
+    /// The highest `seq` of a save in this process.
+    seq: Option<u64>,
+    votes: BTreeMap<Term, (String, At)>,
+}
+
+impl Elector {
+    /// Checks the state that a new process has `recovered`.
+    pub(super) fn start(&mut self, recovered: Option<HardState>, at: At) -> Option<Breach> {
+        self.seq = None;
+        self.saved = recovered.map(|state| (state, at));
+
+        let (recovered, _) = self.saved.as_ref()?;
+        let breach = regression(self.promised.as_ref()?, recovered, at, true)?;
+        self.promised = None;
+        Some(breach)
+    }
+
+    pub(super) fn save(&mut self, state: HardState, seq: Option<u64>, at: At) -> Option<Breach> {
+        if seq.is_some() && seq < self.seq {
+            return None;
+        }
+        self.seq = seq;
+
+        let earlier = self.saved.replace((state.clone(), at));
+        let breach = earlier.and_then(|earlier| regression(&earlier, &state, at, false));
+        if breach.is_some() {
+            self.promised = None;
+        }
+        self.bind(state, at);
+        breach
+    }
+
+    /// Checks that the member has saved `term` before it responds in it, and also its vote if the
+    /// response grants that to `candidate`.
+    pub(super) fn promise(
+        &mut self,
+        term: Term,
+        candidate: Option<&str>,
+        at: At,
+    ) -> Option<Breach> {
+        let vote = candidate.map(str::to_owned);
+        self.bind(HardState { term, vote }, at);
+
+        let (saved, saved_at) = self.saved.as_ref()?;
+        let has_vote = candidate.is_none() || saved.vote.as_deref() == candidate;
+        if saved.term > term || saved.term == term && has_vote {
+            return None;
+        }
+
+        let candidate = candidate.map(str::to_owned);
+        let fact = Fact::UnsavedPromise { term, candidate };
+        Some(Breach::new(fact, at, term).proven_by([*saved_at]))
+    }
+
+    /// Checks that the member's vote for `candidate` is its only one in `term`.
+    pub(super) fn vote(&mut self, term: Term, candidate: &str, at: At) -> Option<Breach> {
+        let first = || (candidate.to_owned(), at);
+        let (earlier, earlier_at) = self.votes.entry(term).or_insert_with(first);
+        if earlier == candidate {
+            return None;
+        }
+
+        let fact = Fact::SecondVote {
+            term,
+            candidate: candidate.to_owned(),
+            earlier: earlier.clone(),
+        };
+        Some(Breach::new(fact, at, term).proven_by([*earlier_at]))
+    }
+
+    /// Records that `state`, or a later one, must survive a restart.
+    fn bind(&mut self, state: HardState, at: At) {
+        let is_new = self.promised.as_ref().is_none_or(|(promised, _)| {
+            let adds_vote = promised.vote.is_none() && state.vote.is_some();
+            state.term > promised.term || state.term == promised.term && adds_vote
+        });
+        if is_new {
+            self.promised = Some((state, at));
+        }
+    }
+}
+
+/// Returns the breach if `state` has forgotten a part of the `earlier` one.
+fn regression(
+    (earlier, earlier_at): &(HardState, At),
+    state: &HardState,
+    at: At,
+    at_start: bool,
+) -> Option<Breach> {
+    let term = state.term;
+    let fact = match &earlier.vote {
+        _ if term < earlier.term => Fact::TermFell {
+            term,
+            earlier: earlier.term,
+            at_start,
+        },
+        Some(candidate) if term == earlier.term && state.vote != earlier.vote => {
+            Fact::VoteForgotten {
+                term,
+                candidate: candidate.clone(),
+                at_start,
+            }
+        }
+        _ => return None,
+    };
+
+    let terms = TermRange::between(term, earlier.term);
+    Some(Breach::new(fact, at, terms).proven_by([*earlier_at]))
+}

@@ -1,0 +1,354 @@
+//! Parses one line of JSON into an event.
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use super::value::{Digest, EntryId, Index, Name, ReportedHash, Term, Voters};
+
+/// The version of the format.
+pub(crate) const VERSION: u64 = 1;
+
+/// The highest index. It leaves room for arithmetic on indexes.
+pub(crate) const INDEX_MAX: Index = i64::MAX.cast_unsigned();
+
+/// Declares [`Kind`] from rows of variant, name and description.
+macro_rules! kinds {
+    ($($variant:ident $name:literal $description:literal)*) => {
+        /// The kind of an event.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[non_exhaustive]
+        pub enum Kind {
+            $(#[doc = $description] #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Kind {
+            /// All kinds.
+            pub const ALL: &[Kind] = &[$(Kind::$variant,)*];
+
+            /// Returns the value of the field `event`.
+            pub const fn name(self) -> &'static str {
+                match self { $(Kind::$variant => $name,)* }
+            }
+        }
+    };
+}
+
+kinds! {
+    Start "start" "A process has started, and recovered its state."
+    Save "save" "A term and a vote are durable."
+    Log "log" "The log changes."
+    Synced "synced" "The log is durable up to an entry."
+    Vote "vote" "The member grants its vote."
+    Ack "ack" "The member acknowledges entries."
+    GotVote "got_vote" "The member has received a vote."
+    GotAck "got_ack" "The member has received an acknowledgment."
+    Leader "leader" "The member has become the leader."
+    Commit "commit" "The commit index has advanced."
+    Applied "applied" "The state machine has applied an entry, or loaded a snapshot."
+    Snapshot "snapshot" "A snapshot is durable."
+    Compact "compact" "The member discards the start of its log."
+    Members "members" "The member uses a configuration."
+    Wiped "wiped" "The tester has erased the member's storage."
+    Damaged "damaged" "The tester may have destroyed durable data."
+}
+
+/// The reason why a line is not an event.
+#[derive(Debug)]
+pub(crate) enum ParseError {
+    Json(serde_json::Error),
+    Version(u64),
+    MissingField { kind: Kind, field: &'static str },
+    IndexTooLarge(Index),
+    EntryAtZero,
+}
+
+/// One step of one member.
+#[derive(Debug)]
+pub(crate) struct Event {
+    pub(super) kind: Kind,
+    pub(super) group: Option<String>,
+    /// The member. Only the tester's events may apply to all members of a file.
+    pub(super) member: Option<String>,
+    pub(super) step: Step,
+}
+
+/// The content of an event; see `docs/reference/events.md`.
+#[derive(Debug)]
+pub(super) enum Step {
+    Start {
+        saved: Option<HardState>,
+        log: Option<LogChange>,
+    },
+    Save {
+        state: HardState,
+        seq: Option<u64>,
+    },
+    Log {
+        term: Term,
+        change: LogChange,
+    },
+    Synced(EntryId),
+    Vote {
+        term: Term,
+        candidate: String,
+        candidate_end: Option<EntryId>,
+    },
+    Ack {
+        term: Term,
+        index: Index,
+        leader: Option<String>,
+    },
+    GotVote {
+        term: Term,
+        peer: String,
+    },
+    GotAck {
+        term: Term,
+        peer: String,
+        index: Index,
+    },
+    Leader(Term),
+    Commit {
+        index: Index,
+        led_term: Option<Term>,
+    },
+    Applied(Applied),
+    Snapshot {
+        snapshot: Snapshot,
+        state: Option<Digest>,
+    },
+    Compact(Index),
+    Members(Voters),
+    Wiped,
+    Damaged,
+}
+
+/// A term, and the vote in it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct HardState {
+    pub(super) term: Term,
+    pub(super) vote: Option<String>,
+}
+
+/// A change of a log, or a whole log.
+#[derive(Debug)]
+pub(super) struct LogChange {
+    pub(super) snapshot: Option<Snapshot>,
+    /// The index from which `entries` replace the log. `None` if only the snapshot changes.
+    pub(super) from: Option<Index>,
+    pub(super) entries: Vec<Entry>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Entry {
+    pub(super) log_term: Term,
+    pub(super) digest: Option<ReportedHash>,
+    pub(super) voters: Option<Voters>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Snapshot {
+    pub(super) index: Index,
+    pub(super) log_term: Term,
+    pub(super) voters: Option<Voters>,
+}
+
+impl Snapshot {
+    pub(super) fn last(&self) -> EntryId {
+        EntryId {
+            term: self.log_term,
+            index: self.index,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Applied {
+    pub(super) index: Index,
+    pub(super) log_term: Option<Term>,
+    pub(super) digest: Option<Digest>,
+    pub(super) state: Option<Digest>,
+    pub(super) is_restored: bool,
+}
+
+/// The fields of all kinds. A tagged enum would make serde buffer each line.
+#[derive(Deserialize)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "a JSON object with the field `event`"
+)]
+struct Fields {
+    event: Kind,
+    member: Option<Name>,
+    group: Option<Name>,
+    version: Option<u64>,
+    #[serde(rename = "note")]
+    _note: Option<IgnoredAny>,
+    term: Option<Term>,
+    vote: Option<Name>,
+    seq: Option<u64>,
+    to: Option<Name>,
+    peer: Option<Name>,
+    index: Option<Index>,
+    log_term: Option<Term>,
+    from: Option<Index>,
+    entries: Option<Vec<Entry>>,
+    snapshot: Option<Snapshot>,
+    voters: Option<Voters>,
+    digest: Option<ReportedHash>,
+    state: Option<ReportedHash>,
+    restored: Option<bool>,
+}
+
+impl Event {
+    pub(crate) fn parse(line: &[u8]) -> Result<Event, ParseError> {
+        let mut fields: Fields = serde_json::from_slice(line).map_err(|error| {
+            // Another version explains any other error.
+            other_version(line).map_or(ParseError::Json(error), ParseError::Version)
+        })?;
+        fields.validate()?;
+
+        let kind = fields.event;
+        let group = fields.group.take().map(|name| name.0);
+        let member = fields.member.take().map(|name| name.0);
+        if member.is_none() && !matches!(kind, Kind::Wiped | Kind::Damaged) {
+            let field = "member";
+            return Err(ParseError::MissingField { kind, field });
+        }
+
+        let step = fields.into_step();
+        Ok(Event {
+            kind,
+            group,
+            member,
+            step: step.map_err(|field| ParseError::MissingField { kind, field })?,
+        })
+    }
+}
+
+fn other_version(line: &[u8]) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        version: u64,
+    }
+
+    let Versioned { version } = serde_json::from_slice(line).ok()?;
+    (version != VERSION).then_some(version)
+}
+
+impl Fields {
+    fn validate(&self) -> Result<(), ParseError> {
+        if let Some(version) = self.version.filter(|version| *version != VERSION) {
+            return Err(ParseError::Version(version));
+        }
+        if self.from == Some(0) {
+            return Err(ParseError::EntryAtZero);
+        }
+
+        let snapshot_index = self.snapshot.as_ref().map(|snapshot| snapshot.index);
+        match self.index.max(self.from).max(snapshot_index) {
+            Some(index) if index > INDEX_MAX => Err(ParseError::IndexTooLarge(index)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the step, or the name of a field that it lacks.
+    fn into_step(self) -> Result<Step, &'static str> {
+        let term = self.term.ok_or("term");
+        let index = self.index.ok_or("index");
+        let log_term = self.log_term.ok_or("log_term");
+        let entry = index.and_then(|index| log_term.map(|term| EntryId { term, index }));
+        let to = self.to.map(|name| name.0);
+        let peer = self.peer.map(|name| name.0).ok_or("peer");
+        let state = self.state.map(|hash| hash.0);
+        let vote = self.vote.map(|name| name.0);
+        let hard_state = term.map(|term| HardState { term, vote });
+
+        Ok(match self.event {
+            Kind::Start => Step::Start {
+                saved: hard_state.ok(),
+                log: (self.entries).map(|entries| whole_log(self.snapshot, self.from, entries)),
+            },
+            Kind::Save => Step::Save {
+                state: hard_state?,
+                seq: self.seq,
+            },
+            Kind::Log => Step::Log {
+                term: term?,
+                change: log_change(self.snapshot, self.from, self.entries)?,
+            },
+            Kind::Synced => Step::Synced(entry?),
+            Kind::Vote => Step::Vote {
+                term: term?,
+                candidate: to.ok_or("to")?,
+                candidate_end: entry.ok(),
+            },
+            Kind::Ack => Step::Ack {
+                term: term?,
+                index: index?,
+                leader: to,
+            },
+            Kind::GotVote => Step::GotVote {
+                term: term?,
+                peer: peer?,
+            },
+            Kind::GotAck => Step::GotAck {
+                term: term?,
+                peer: peer?,
+                index: index?,
+            },
+            Kind::Leader => Step::Leader(term?),
+            Kind::Commit => Step::Commit {
+                index: index?,
+                led_term: self.term,
+            },
+            Kind::Applied => Step::Applied(Applied {
+                index: index?,
+                log_term: self.log_term,
+                digest: self.digest.map(|hash| hash.0),
+                state,
+                is_restored: self.restored == Some(true),
+            }),
+            Kind::Snapshot => Step::Snapshot {
+                snapshot: Snapshot {
+                    index: index?,
+                    log_term: log_term?,
+                    voters: self.voters,
+                },
+                state,
+            },
+            Kind::Compact => Step::Compact(index?),
+            Kind::Members => Step::Members(self.voters.ok_or("voters")?),
+            Kind::Wiped => Step::Wiped,
+            Kind::Damaged => Step::Damaged,
+        })
+    }
+}
+
+fn whole_log(snapshot: Option<Snapshot>, from: Option<Index>, entries: Vec<Entry>) -> LogChange {
+    let after_snapshot = snapshot.as_ref().map_or(0, |snapshot| snapshot.index) + 1;
+    LogChange {
+        snapshot,
+        from: from.or(Some(after_snapshot)),
+        entries,
+    }
+}
+
+fn log_change(
+    snapshot: Option<Snapshot>,
+    from: Option<Index>,
+    entries: Option<Vec<Entry>>,
+) -> Result<LogChange, &'static str> {
+    let entries = entries.unwrap_or_default();
+    let is_only_snapshot = snapshot.is_some() && entries.is_empty();
+    if from.is_none() && !is_only_snapshot {
+        return Err("from");
+    }
+    Ok(LogChange {
+        snapshot,
+        from,
+        entries,
+    })
+}

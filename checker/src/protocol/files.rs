@@ -1,0 +1,111 @@
+//! Checks files of events, and quotes the lines that prove a violation.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read as _};
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+
+use super::checker::Checker;
+use super::lines::MalformedEvent;
+use super::report::{Place, Report, Violation};
+
+/// The number of bytes of a line that are quoted.
+const QUOTED_BYTES: u64 = 240;
+
+/// The reason why files of events cannot be checked.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum FileError {
+    /// A file cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Unreadable {
+        /// The path of the file.
+        path: PathBuf,
+        /// The I/O error.
+        source: io::Error,
+    },
+    /// A line is not an event.
+    #[error(transparent)]
+    Malformed(#[from] MalformedEvent),
+}
+
+/// Checks the events in `paths`, which together describe one cluster. Each member's events must be
+/// in one file.
+///
+/// # Errors
+/// If a file cannot be read, or has a malformed line.
+pub fn check_files(paths: &[impl AsRef<Path>]) -> Result<Report, FileError> {
+    let name = |path: &Path| path.display().to_string();
+    let unreadable = |path: &Path| {
+        let path = path.to_owned();
+        move |source| FileError::Unreadable { path, source }
+    };
+
+    let mut checker = Checker::new();
+    for path in paths.iter().map(AsRef::as_ref) {
+        let source = checker.add_source(&name(path));
+        let file = File::open(path).map_err(unreadable(path))?;
+        let mut reader = BufReader::with_capacity(1 << 16, file);
+        while let bytes @ [_, ..] = reader.fill_buf().map_err(unreadable(path))? {
+            let length = bytes.len();
+            checker.push(source, bytes)?;
+            reader.consume(length);
+        }
+    }
+    let mut report = checker.finish()?;
+
+    // The files were read one after another, so the logs are not those of one moment.
+    if paths.len() > 1 {
+        for violation in &mut report.violations {
+            violation.logs.retain(|log| log.member == violation.member);
+        }
+    }
+
+    // A pipe cannot be read again, and the result is valid without quotes.
+    for path in paths.iter().map(AsRef::as_ref).filter(|it| it.is_file()) {
+        let file = BufReader::new(File::open(path).map_err(unreadable(path))?);
+        quote(&mut report.violations, &name(path), file).map_err(unreadable(path))?;
+    }
+    Ok(report)
+}
+
+/// Fills in the [text](Place::text) of the events of `violations` that are in the source with the
+/// name `source`, whose bytes `reader` has.
+///
+/// # Errors
+/// If reading fails.
+pub fn quote(
+    violations: &mut [Violation],
+    source: &str,
+    mut reader: impl BufRead,
+) -> io::Result<()> {
+    let places = violations.iter_mut().flat_map(|violation| {
+        let proof = violation.proof.iter_mut();
+        proof.chain([&mut violation.step])
+    });
+    let mut places: Vec<&mut Place> = places.filter(|place| place.source == source).collect();
+    places.sort_by_key(|place| place.line);
+
+    let (mut line, mut text) = (0, String::new());
+    for place in places {
+        if line < place.line {
+            for _ in line + 1..place.line {
+                reader.skip_until(b'\n')?;
+            }
+            (line, text) = (place.line, start_of_line(&mut reader)?);
+        }
+        place.text = Some(text.clone());
+    }
+    Ok(())
+}
+
+/// Reads a line, and returns its start.
+fn start_of_line(reader: &mut impl BufRead) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    (reader.by_ref().take(QUOTED_BYTES)).read_until(b'\n', &mut bytes)?;
+
+    let is_cut = !bytes.ends_with(b"\n") && reader.skip_until(b'\n')? > 1;
+    let text = String::from_utf8_lossy(&bytes);
+    Ok(format!("{}{}", text.trim(), if is_cut { "…" } else { "" }))
+}

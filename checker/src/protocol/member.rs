@@ -1,0 +1,858 @@
+//! The rules that one member must keep, checked against its own earlier events.
+//!
+//! Threads report concurrently, so a promise may be reported after steps of later terms. Such an
+//! event still binds the member, but is not compared with a log that may have changed since.
+
+use std::collections::BTreeMap;
+use std::slice;
+
+use super::agreement::Agreement;
+use super::breach::{Breach, TermRange};
+use super::claims::At;
+use super::elector::Elector;
+use super::event::{Applied, Entry, HardState, Kind, LogChange, Snapshot, Step};
+use super::invariant::{Kinds, Scope, Situation};
+use super::log::{Configuration, Log, Terms};
+use super::report::{Fact, LogView};
+use super::tally::Tally;
+use super::value::{Digest, EntryId, Index, Term, Voters};
+
+/// The state of a group that its members' events change.
+#[derive(Debug, Default)]
+pub(super) struct Shared {
+    pub(super) agreement: Agreement,
+    pub(super) situations: BTreeMap<Situation, u64>,
+    /// The terms in which a member acted although it had lost data that would have stopped it.
+    pub(super) void: Vec<TermRange>,
+}
+
+impl Shared {
+    fn report(&mut self, breach: Breach) {
+        self.agreement.breaches.push(breach);
+    }
+
+    fn count(&mut self, situation: Situation) {
+        *self.situations.entry(situation).or_default() += 1;
+    }
+}
+
+/// The state of a member that a restart resets.
+#[derive(Debug, Default)]
+struct Process {
+    /// The highest term in any of its events.
+    term: Term,
+    /// The lowest durable end of its log in that term. It was no lower when the member voted.
+    least_end: EntryId,
+    leads: Option<(Term, At)>,
+    /// Whether it has granted a vote and acknowledged nothing since.
+    awaits_leader: bool,
+    /// The commit index, as far as the log has those entries.
+    commit: Option<(Index, At)>,
+    applied: Option<(Index, At)>,
+    /// The member uses no configuration older than the one at this index.
+    configured: Index,
+    /// The index of its latest durable snapshot.
+    snapshot: Option<(Index, At)>,
+}
+
+/// What a member had promised before its data was destroyed.
+#[derive(Clone, Copy, Debug, Default)]
+struct Forgotten {
+    term: Term,
+    end: EntryId,
+}
+
+/// A member of a group.
+#[derive(Debug)]
+pub(super) struct Member {
+    name: String,
+    /// The kinds of events that it has reported.
+    pub(super) reported: Kinds,
+    /// The term in which its durable data may have been destroyed.
+    pub(super) damaged_in: Option<Term>,
+    forgotten: Forgotten,
+    process: Process,
+    elector: Elector,
+    log: Log,
+    tally: Tally,
+    /// The term of its latest acknowledgment, and the highest index in that term.
+    acknowledged: Option<(Term, Index, At)>,
+    /// The highest commit index that it has ever reported.
+    highest_commit: Index,
+    /// The highest index that it has reason to consider committed.
+    justified: Index,
+}
+
+impl Member {
+    pub(super) fn new(name: String) -> Self {
+        Member {
+            name,
+            reported: Kinds::default(),
+            damaged_in: None,
+            forgotten: Forgotten::default(),
+            process: Process::default(),
+            elector: Elector::default(),
+            log: Log::unknown(),
+            tally: Tally::default(),
+            acknowledged: None,
+            highest_commit: 0,
+            justified: 0,
+        }
+    }
+
+    /// Checks `step`, and then takes it.
+    pub(super) fn take(&mut self, step: Step, at: At, shared: &mut Shared) {
+        match step {
+            Step::Start { saved, log } => self.start(saved, log, at, shared),
+            Step::Save { state, seq } => {
+                let term = state.term;
+                let breach = self.elector.save(state, seq, at);
+                self.report_unless_damaged(breach, shared);
+                self.enter(term);
+            }
+            Step::Log { term, change } => {
+                self.enter(term);
+                self.change_log(term, change, at, shared);
+                self.process.least_end = self.process.least_end.min(self.log.synced_end());
+            }
+            Step::Synced(entry) => {
+                self.log.sync(entry, at);
+                self.share_synced_entries(shared);
+            }
+            Step::Vote {
+                term,
+                candidate,
+                candidate_end,
+            } => self.vote(term, candidate, candidate_end, at, shared),
+            Step::Ack {
+                term,
+                index,
+                leader,
+            } => self.acknowledge(term, index, leader, at, shared),
+            Step::GotVote { term, peer } => self.tally.add_vote(term, peer, at),
+            Step::GotAck { term, peer, index } => self.tally.add_ack(term, peer, index, at),
+            Step::Leader(term) => self.lead(term, at, shared),
+            Step::Commit { index, led_term } => self.commit(index, led_term, at, shared),
+            Step::Applied(applied) => self.apply(&applied, at, shared),
+            Step::Snapshot { snapshot, state } => self.snapshot(snapshot, state, at, shared),
+            Step::Compact(index) => self.compact(index, at, shared),
+            Step::Members(voters) => self.use_members(voters, at, shared),
+            Step::Wiped => {
+                self.remember_promises();
+                *self = Member {
+                    reported: self.reported,
+                    forgotten: self.forgotten,
+                    ..Member::new(self.name.clone())
+                };
+            }
+            Step::Damaged => _ = self.damaged_in.get_or_insert(self.process.term),
+        }
+    }
+
+    /// Returns the member's log from `first` to `last`, or `replaced` instead of it.
+    pub(super) fn view(&self, first: Index, last: Index, replaced: Option<&Terms>) -> LogView {
+        let terms = replaced.unwrap_or(&self.log.terms);
+        let indexes = first..=last.min(terms.last());
+        LogView {
+            member: self.name.clone(),
+            term: self.process.term,
+            is_leader: self.leadership(self.process.term).is_some(),
+            commit: self.commit_index(),
+            synced: self.log.synced().min(terms.last()),
+            last: terms.last(),
+            first,
+            entries: Vec::from_iter(indexes.map(|index| Some(terms.entry(index)?.term))),
+        }
+    }
+
+    /// Returns the log if the member's events describe it.
+    pub(super) fn known_log(&self) -> Option<&Terms> {
+        let is_reported = self.reported.has_all(&[Kind::Start, Kind::Log]);
+        (is_reported && self.log.is_known).then_some(&self.log.terms)
+    }
+
+    /// Records that the member has reached `term`. Returns false if it is already in a later one.
+    fn enter(&mut self, term: Term) -> bool {
+        if term > self.process.term {
+            self.process.term = term;
+            self.process.least_end = self.log.synced_end();
+        }
+        term == self.process.term
+    }
+
+    /// Returns the `leader` event for `term`, if the member is still in that term.
+    fn leadership(&self, term: Term) -> Option<At> {
+        let (led, at) = self.process.leads?;
+        (led == term && term == self.process.term).then_some(at)
+    }
+
+    fn commit_index(&self) -> Index {
+        self.process.commit.map_or(0, |(index, _)| index)
+    }
+
+    // Restarts and destroyed data.
+
+    fn start(
+        &mut self,
+        saved: Option<HardState>,
+        listed: Option<LogChange>,
+        at: At,
+        shared: &mut Shared,
+    ) {
+        if self.process.awaits_leader {
+            shared.count(Situation::RestartAfterVote);
+        }
+        if self.log.terms.last() > self.log.synced() {
+            shared.count(Situation::RestartBeforeSync);
+        }
+
+        let term = saved.as_ref().map_or(self.process.term, |saved| saved.term);
+        let breach = self.elector.start(saved, at);
+        self.report_unless_damaged(breach, shared);
+
+        let promised = self.log.promised();
+        let recovered = listed.map_or_else(Log::unknown, |listed| recover(listed, at, shared));
+        let loss = self.loss(&recovered, at);
+        self.report_unless_damaged(loss, shared);
+
+        self.log = recovered;
+        if let Some((entry, at)) = promised.filter(|(entry, _)| !self.log.terms.lacks(*entry)) {
+            self.log.promise(entry.index, at);
+        }
+        self.acknowledged = (self.acknowledged).filter(|(_, index, _)| {
+            (self.log.promised()).is_some_and(|(entry, _)| entry.index >= *index)
+        });
+        self.share_synced_entries(shared);
+
+        // Without the recovered log, any snapshot may exist.
+        let base = self.log.base();
+        let snapshot = if self.log.is_known { base } else { Index::MAX };
+        self.justified = self.justified.max(base);
+        self.process = Process {
+            term,
+            least_end: self.log.synced_end(),
+            snapshot: Some((snapshot, at)),
+            ..Process::default()
+        };
+    }
+
+    /// Returns the breach if `recovered` lacks an entry that had to survive.
+    fn loss(&self, recovered: &Log, at: At) -> Option<Breach> {
+        let (entry, promised_at) = self.log.promised().filter(|_| recovered.is_known)?;
+
+        // A kill can come between storing a snapshot and reporting it.
+        let base = recovered.terms.entry(recovered.base());
+        let is_replaced = base.is_some_and(|base| self.log.terms.lacks(base));
+        if is_replaced || !recovered.terms.lacks(entry) {
+            return None;
+        }
+
+        let terms = TermRange::between(entry.term, self.process.term);
+        let breach = Breach::new(Fact::EntryLost { entry }, at, terms);
+        Some(breach.proven_by([promised_at]))
+    }
+
+    /// Reports `breach`, unless it only shows that the tester destroyed the member's data.
+    fn report_unless_damaged(&mut self, breach: Option<Breach>, shared: &mut Shared) {
+        let Some(breach) = breach else {
+            return;
+        };
+        if self.damaged_in.is_some() && breach.invariant().scope() == Scope::Disk {
+            self.remember_promises();
+        } else {
+            shared.report(breach);
+        }
+    }
+
+    fn remember_promises(&mut self) {
+        let end = self.log.promised().map(|(entry, _)| entry);
+        self.forgotten = Forgotten {
+            term: self.forgotten.term.max(self.process.term),
+            end: self.forgotten.end.max(end.unwrap_or_default()),
+        };
+    }
+
+    /// Voids `term` if the member takes part in its election, but has forgotten an earlier vote or
+    /// entries that might have forbidden that.
+    fn void_if_forgetful(&self, term: Term, shared: &mut Shared) {
+        let has_entries = self.process.least_end >= self.forgotten.end;
+        if term <= self.forgotten.term || !has_entries {
+            shared.void.push(term.into());
+        }
+    }
+
+    // The log.
+
+    fn change_log(&mut self, term: Term, change: LogChange, at: At, shared: &mut Shared) {
+        if let Some(snapshot) = change.snapshot {
+            self.install(term, snapshot, at, shared);
+        }
+        let Some(from) = change.from else {
+            return;
+        };
+
+        let last = self.log.terms.last();
+        if !self.log.is_known {
+            self.log.skip_to(from - 1);
+        } else if from > last + 1 {
+            // Removing entries that the log does not have changes nothing.
+            if change.entries.is_empty() {
+                return;
+            }
+            let breach = Breach::new(Fact::Gap { from, last }, at, term);
+            shared.report(breach.showing(&self.log.terms));
+            self.log.skip_to(from - 1);
+        } else if let Some(first) = self.log.first_removed(from, &change.entries) {
+            shared.count(Situation::Truncation);
+            self.remove(term, first, at, shared);
+        }
+
+        let first = from.max(self.log.base() + 1);
+        self.log.forget_configurations(first);
+        for (index, entry) in (from..).zip(change.entries) {
+            let is_new = index > self.log.terms.last();
+            if is_new {
+                append(&mut self.log, &entry, at, shared);
+            }
+
+            // A change that affects only learners leaves the quorums as they are.
+            let latest = self.log.latest_configuration().voters();
+            let changed = entry.voters.filter(|voters| Some(voters) != latest);
+            if let Some(voters) = changed.filter(|_| index >= first) {
+                if is_new && entry.log_term == term && self.leadership(term).is_some() {
+                    self.check_change(index, &voters, at, shared);
+                }
+                self.log.configure(index, voters, at);
+            }
+        }
+    }
+
+    fn install(&mut self, term: Term, snapshot: Snapshot, at: At, shared: &mut Shared) {
+        let last = snapshot.last();
+        if last.index > 0 {
+            shared.count(Situation::SnapshotInstalled);
+            shared.agreement.commit(last, at);
+        }
+
+        let own = self.log.terms.entry(last.index);
+        if last.index > self.log.base() && own.is_some_and(|own| own != last) {
+            shared.count(Situation::SnapshotOverConflict);
+            self.remove(term, last.index, at, shared);
+        }
+
+        self.justified = self.justified.max(last.index);
+        self.log.install(snapshot, at);
+    }
+
+    /// Checks that the member may remove its entries `from` an index in `term`, and removes them.
+    fn remove(&mut self, term: Term, from: Index, at: At, shared: &mut Shared) {
+        let removed_term = self.log.terms.entry(from).map_or(term, |entry| entry.term);
+        let mut report = |fact, proof, first_term| {
+            let breach = Breach::new(fact, at, TermRange::between(first_term, term));
+            shared.report(breach.proven_by([proof]).showing(&self.log.terms));
+        };
+
+        // A leader may drop the entries of a write that failed.
+        if let Some(elected) = self.leadership(term).filter(|_| from <= self.log.synced()) {
+            report(Fact::LeaderTruncated { term, from }, elected, term);
+        }
+        if let Some((_, acknowledged, ack)) = self
+            .acknowledged
+            .take_if(|(ack_term, index, _)| from <= *index && *ack_term <= term)
+            .filter(|(ack_term, ..)| *ack_term == term)
+        {
+            let fact = Fact::AcknowledgedTruncated {
+                term,
+                from,
+                acknowledged,
+            };
+            report(fact, ack, term);
+        }
+        if let Some((commit, commit_at)) = self.process.commit.filter(|(index, _)| from <= *index) {
+            report(
+                Fact::CommittedTruncated { from, commit },
+                commit_at,
+                removed_term,
+            );
+            self.process.commit = Some((from - 1, commit_at));
+        }
+
+        if self.log.latest_configuration().index >= from {
+            shared.count(Situation::ChangeRolledBack);
+        }
+        self.process.configured = self.process.configured.min(from - 1);
+        self.log.truncate(from);
+    }
+
+    fn share_synced_entries(&mut self, shared: &mut Shared) {
+        let is_known = self.known_log().is_some();
+        while let Some(entry) = self.log.next_synced() {
+            if is_known {
+                shared.agreement.store(entry);
+            }
+        }
+    }
+
+    // Promises.
+
+    fn vote(
+        &mut self,
+        term: Term,
+        candidate: String,
+        candidate_end: Option<EntryId>,
+        at: At,
+        shared: &mut Shared,
+    ) {
+        let is_current = self.enter(term);
+        self.process.awaits_leader = true;
+
+        if let Some(breach) = self.elector.promise(term, Some(&candidate), at) {
+            shared.report(breach);
+        }
+        let second_vote = self.elector.vote(term, &candidate, at);
+        self.report_unless_damaged(second_vote, shared);
+        self.void_if_forgetful(term, shared);
+
+        let own = self.process.least_end;
+        if let Some(behind) = candidate_end.filter(|&end| is_current && end < own) {
+            let fact = Fact::VoteForStaleLog {
+                term,
+                candidate,
+                behind,
+                own,
+            };
+            shared.report(Breach::new(fact, at, term).proven_by(self.log.synced_at));
+        }
+    }
+
+    fn acknowledge(
+        &mut self,
+        term: Term,
+        index: Index,
+        leader: Option<String>,
+        at: At,
+        shared: &mut Shared,
+    ) {
+        let is_current = self.enter(term);
+        self.process.awaits_leader = false;
+
+        // A response that covers no entry counts toward no commit.
+        if index == 0 {
+            return;
+        }
+        if let Some(breach) = self.elector.promise(term, None, at) {
+            shared.report(breach);
+        }
+        if term < self.forgotten.term && shared.void.last() != Some(&term.into()) {
+            shared.void.push(term.into());
+        }
+
+        let log = self.known_log().filter(|_| is_current);
+        let entry = log.and_then(|log| log.entry(index));
+        shared.agreement.acknowledge(term, leader, entry, at);
+
+        // A quorum already has the committed entries, so nothing relies on this copy.
+        if !is_current || index <= self.commit_index() {
+            return;
+        }
+        let synced = self.log.synced();
+        if index > synced {
+            let breach = Breach::new(Fact::UnsyncedAck { index, synced }, at, term);
+            shared.report(breach.proven_by(self.log.synced_at));
+        }
+
+        self.log.promise(index, at);
+        if (self.acknowledged).is_none_or(|earlier| (earlier.0, earlier.1) < (term, index)) {
+            self.acknowledged = Some((term, index, at));
+        }
+    }
+
+    // Quorums.
+
+    fn lead(&mut self, term: Term, at: At, shared: &mut Shared) {
+        let is_current = self.enter(term);
+        let log = self.known_log().filter(|_| is_current);
+        shared.agreement.lead(term, log, at);
+        if !is_current || self.leadership(term).is_some() {
+            return;
+        }
+
+        self.process.leads = Some((term, at));
+        self.tally.forget_before(term);
+        let second_vote = self.elector.vote(term, &self.name, at);
+        self.report_unless_damaged(second_vote, shared);
+        self.void_if_forgetful(term, shared);
+
+        // A member campaigns with the last configuration that it knows to be committed, or with a
+        // later one.
+        let commit = self.commit_index();
+        let own_entries = self.log.terms.start_of_last_term(term);
+        let inherited = own_entries.map_or(Index::MAX, |first| first - 1);
+        let oldest = self.process.configured.max(commit).min(inherited);
+        let configurations = self.log.configurations_from(oldest);
+        let count = configurations.partition_point(|known| known.index <= inherited);
+        let configurations = &configurations[..count];
+
+        if self.log.latest_configuration().index > self.justified.max(1) {
+            shared.count(Situation::ElectionDuringChange);
+        }
+        if let Some(breach) = self.lack_of_votes(term, configurations, at) {
+            shared.report(breach);
+        }
+    }
+
+    /// Returns the breach if the votes of `term` are a quorum in none of `configurations`.
+    fn lack_of_votes(
+        &self,
+        term: Term,
+        configurations: &[Configuration],
+        at: At,
+    ) -> Option<Breach> {
+        let received = &self.tally.of(term).votes;
+        let has_voted = |voter: &str| voter == self.name || received.contains_key(voter);
+        for configuration in configurations {
+            let voters = configuration.voters()?;
+            if voters.quorum_index(|voter| has_voted(voter).into()) > 0 {
+                return None;
+            }
+        }
+
+        let (voters, voters_at) = configurations.last()?.known.clone()?;
+        let votes = received.keys().chain([&self.name]);
+        let fact = Fact::TooFewVotes {
+            term,
+            votes: sorted(votes.filter(|voter| voters.contains(voter))),
+            voters,
+        };
+        let proof = [voters_at].into_iter().chain(received.values().copied());
+        Some(Breach::new(fact, at, term).proven_by(proof))
+    }
+
+    /// Returns the index up to which `voter` has the member's log, as far as the member knows.
+    fn replicated(&self, voter: &str) -> Index {
+        if voter == self.name {
+            self.log.synced()
+        } else {
+            self.tally.of(self.process.term).acknowledged(voter)
+        }
+    }
+
+    /// Raises `justified` to what the acknowledgments so far allow the member to commit.
+    ///
+    /// Libraries differ in when a configuration takes effect, so any one that the member may still
+    /// use suffices. Call this before such a one is ruled out.
+    fn justify(&mut self) {
+        let own_entries = self.log.terms.start_of_last_term(self.process.term);
+        let reached = |voter: &str| self.replicated(voter);
+        let committable = |configuration: &Configuration| {
+            let Some(voters) = configuration.voters() else {
+                return self.log.terms.last();
+            };
+            match voters.quorum_index(reached) {
+                index if own_entries.is_some_and(|first| index >= first) => index,
+                // No election can remove an entry that every voter has (paper, section 5.4.2).
+                _ => voters.unanimous_index(reached),
+            }
+        };
+
+        let configurations = self.log.configurations_from(self.process.configured);
+        let highest = configurations.iter().map(committable).max().unwrap_or(0);
+        self.justified = self.justified.max(highest.min(self.log.terms.last()));
+    }
+
+    /// Records that the member uses no configuration older than the one at `index`.
+    fn configure_from(&mut self, index: Index) {
+        let configurations = self.log.configurations_from(self.process.configured);
+        if configurations
+            .get(1)
+            .is_some_and(|next| next.index <= index)
+        {
+            self.justify();
+        }
+        self.process.configured = self.process.configured.max(index);
+    }
+
+    fn commit(&mut self, index: Index, led_term: Option<Term>, at: At, shared: &mut Shared) {
+        if let Some(term) = led_term.filter(|&term| self.leadership(term).is_some()) {
+            self.commit_as_leader(term, index, at, shared);
+        }
+        self.justified = self.justified.max(index);
+        self.highest_commit = self.highest_commit.max(index);
+
+        let Some(log) = self.known_log() else {
+            return;
+        };
+        let (earlier, last) = (self.commit_index(), index.min(log.last()));
+        let first = log.first_known().max(earlier + 1);
+        for entry in (first..=last).filter_map(|index| log.entry(index)) {
+            if !shared.agreement.commit(entry, at) {
+                break;
+            }
+        }
+        if last > earlier {
+            self.process.commit = Some((last, at));
+        }
+    }
+
+    fn commit_as_leader(&mut self, term: Term, index: Index, at: At, shared: &mut Shared) {
+        let Some(log) = self.known_log() else {
+            return;
+        };
+        let entry = log.entry(index);
+        let oldest = log.entry(self.highest_commit + 1);
+        if index > self.highest_commit && oldest.is_some_and(|oldest| oldest.term < term) {
+            shared.count(Situation::CommitOfOlderTerms);
+        }
+        if let Some(entry) = entry.filter(|entry| entry.term == term) {
+            shared.agreement.commit_as_leader(entry, at);
+        }
+
+        if index > self.justified {
+            self.justify();
+        }
+        if index > self.justified
+            && let Some(breach) = self.lack_of_acks(term, index, at)
+        {
+            shared.report(breach);
+        }
+    }
+
+    /// Returns the breach of a leader that has committed `index` without justification.
+    fn lack_of_acks(&self, term: Term, index: Index, at: At) -> Option<Breach> {
+        let configurations = self.log.configurations_from(self.process.configured);
+        let (voters, voters_at) = configurations.last()?.known.clone()?;
+        let has_quorum = voters.quorum_index(|voter| self.replicated(voter)) >= index;
+
+        let fact = match self.log.terms.entry(index) {
+            Some(entry) if has_quorum && entry.term < term => {
+                Fact::OldTermCommitted { term, entry }
+            }
+            _ => {
+                let all = voters.sets().iter().flatten();
+                Fact::TooFewAcks {
+                    term,
+                    index,
+                    holders: sorted(all.filter(|voter| self.replicated(voter) >= index)),
+                    voters,
+                }
+            }
+        };
+
+        let acks = self.tally.of(term).acks.values().map(|(_, at)| *at);
+        let proof = [Some(voters_at), self.leadership(term), self.log.synced_at];
+        Some(Breach::new(fact, at, term).proven_by(proof.into_iter().flatten().chain(acks)))
+    }
+
+    // Membership changes.
+
+    /// Checks that a leader may append an entry with `voters` at `index`.
+    fn check_change(&mut self, index: Index, voters: &Voters, at: At, shared: &mut Shared) {
+        let term = self.process.term;
+        self.justify();
+
+        let previous = self.log.latest_configuration();
+        let Some((previous_voters, previous_at)) = &previous.known else {
+            return;
+        };
+        if previous_voters.sets().is_empty() {
+            return;
+        }
+
+        if voters.sets().len() == 1 {
+            shared.count(Situation::MembershipChange);
+        }
+        if previous_voters.contains(&self.name) && !voters.contains(&self.name) {
+            shared.count(Situation::LeaderRemoved);
+        }
+
+        let mut report =
+            |fact| shared.report(Breach::new(fact, at, term).proven_by([*previous_at]));
+        if !previous_voters.overlaps(voters) {
+            let (from, to) = (previous_voters.clone(), voters.clone());
+            report(Fact::DisjointQuorums { from, to });
+        }
+        if previous.index > self.justified {
+            let previous = previous.index;
+            report(Fact::OverlappingChange { index, previous });
+        }
+    }
+
+    fn use_members(&mut self, voters: Voters, at: At, shared: &mut Shared) {
+        let usable = self.log.configurations_from(self.process.configured);
+        let position = usable.iter().position(|it| it.voters() == Some(&voters));
+        let Some(position) = position else {
+            let in_log = self.log.configurations_from(self.log.base());
+            return self.check_origin(voters, in_log, None, at, shared);
+        };
+
+        let is_single = |it: &Configuration| it.voters().is_some_and(|it| it.sets().len() == 1);
+        let is_single_step = position > 0 && usable[position - 1..=position].iter().all(is_single);
+        let (index, known) = (usable[position].index, usable[position].known.clone());
+        self.configure_from(index);
+
+        // Until then, a change of an earlier leader may compete with this one. Joint consensus does
+        // not have that problem.
+        let term = self.process.term;
+        if let Some(elected) = self.leadership(term).filter(|_| is_single_step)
+            && let Some(first) = self.log.terms.start_of_last_term(term)
+            && first <= index
+            && self.justified < first
+        {
+            let breach = Breach::new(Fact::ChangeBeforeCommit { index, term }, at, term);
+            let proof = [elected].into_iter().chain(known.map(|(_, at)| at));
+            shared.report(breach.proven_by(proof));
+        }
+    }
+
+    /// Checks that `voters`, which the member or its `snapshot` has, are among those `in_log`.
+    fn check_origin(
+        &self,
+        voters: Voters,
+        in_log: &[Configuration],
+        snapshot: Option<Index>,
+        at: At,
+        shared: &mut Shared,
+    ) {
+        let may_match = |it: &Configuration| it.voters().is_none_or(|own| *own == voters);
+        if in_log.iter().any(may_match) {
+            return;
+        }
+
+        if let Some((in_log, log_at)) = in_log.last().and_then(|it| it.known.clone()) {
+            let fact = Fact::ForeignMembers {
+                voters,
+                in_log,
+                snapshot,
+            };
+            shared.report(Breach::new(fact, at, self.process.term).proven_by([log_at]));
+        }
+    }
+
+    // The state machine and its snapshots.
+
+    fn apply(&mut self, applied: &Applied, at: At, shared: &mut Shared) {
+        let index = applied.index;
+        let term = applied.log_term.unwrap_or(self.process.term);
+        if let Some(term) = applied.log_term {
+            shared.agreement.commit(EntryId { term, index }, at);
+        }
+        if let Some(state) = applied.state {
+            shared.agreement.reach(index, state, term, at);
+        }
+
+        let previous = self.process.applied.replace((index, at));
+        if applied.is_restored {
+            self.highest_commit = self.highest_commit.max(index);
+        } else {
+            self.check_order(previous, (index, at), term, shared);
+            shared.agreement.apply(index, applied.digest, term, at);
+        }
+
+        if self.log.terms.last() >= index {
+            self.configure_from(index);
+        }
+        self.justified = self.justified.max(index);
+    }
+
+    /// Checks that the entry of `term` at `index` may be applied after the `previous` one.
+    fn check_order(
+        &self,
+        previous: Option<(Index, At)>,
+        (index, at): (Index, At),
+        term: Term,
+        shared: &mut Shared,
+    ) {
+        if index > self.highest_commit {
+            let commit = self.highest_commit;
+            let breach = Breach::new(Fact::UncommittedApplied { index, commit }, at, term);
+            shared.report(breach.proven_by(self.process.commit.map(|(_, at)| at)));
+        }
+
+        // Without `start`, a restart looks like a jump.
+        let Some(before) = previous.filter(|_| self.reported.has_all(&[Kind::Start])) else {
+            return;
+        };
+        let (previous, previous_at) = before;
+        if index <= previous {
+            let breach = Breach::new(Fact::AppliedAgain { index, previous }, at, term);
+            shared.report(breach.proven_by([previous_at]));
+        } else if index > previous + 1 {
+            shared.agreement.skip(before, (index, at), term);
+        }
+    }
+
+    fn snapshot(&mut self, snapshot: Snapshot, state: Option<Digest>, at: At, shared: &mut Shared) {
+        let last = snapshot.last();
+        shared.agreement.commit(last, at);
+        if let Some(state) = state {
+            shared.agreement.reach(last.index, state, last.term, at);
+        }
+
+        if (self.process.snapshot).is_none_or(|(earlier, _)| earlier < last.index) {
+            self.process.snapshot = Some((last.index, at));
+        }
+
+        // A snapshot that was taken in the background may be older than one that has arrived since.
+        let is_of_log =
+            last.index >= self.log.base() && self.log.terms.entry(last.index) == Some(last);
+        if let Some(voters) = snapshot.voters.filter(|_| is_of_log) {
+            let in_log = slice::from_ref(&self.log.configurations_from(last.index)[0]);
+            self.check_origin(voters, in_log, Some(last.index), at, shared);
+        }
+    }
+
+    fn compact(&self, index: Index, at: At, shared: &mut Shared) {
+        if let Some((snapshot, snapshot_at)) = self.process.snapshot.filter(|it| it.0 < index) {
+            let fact = Fact::EarlyCompaction { index, snapshot };
+            shared.report(Breach::new(fact, at, self.process.term).proven_by([snapshot_at]));
+        }
+    }
+}
+
+/// Appends `entry` to `log`, and checks its term.
+fn append(log: &mut Log, entry: &Entry, at: At, shared: &mut Shared) {
+    let digest = entry.digest.as_ref().map(|hash| hash.0);
+    let stored = log.push(entry.log_term, digest, at);
+
+    if let Some(previous) = stored.previous.filter(|&term| term > entry.log_term) {
+        let entry = stored.id;
+        let terms = TermRange::between(entry.term, previous);
+        shared.report(Breach::new(Fact::TermsFall { entry, previous }, at, terms));
+    }
+}
+
+/// Returns the log that a `start` lists.
+fn recover(listed: LogChange, at: At, shared: &mut Shared) -> Log {
+    let mut log = Log::empty();
+    if let Some(snapshot) = listed.snapshot {
+        if snapshot.index > 0 {
+            shared.count(Situation::RestartFromSnapshot);
+        }
+        shared.agreement.commit(snapshot.last(), at);
+        log.install(snapshot, at);
+    }
+
+    let from = listed.from.unwrap_or(1);
+    if from > log.terms.last() + 1 {
+        log.skip_to(from - 1);
+    }
+    for (index, entry) in (from..).zip(listed.entries) {
+        if index > log.base() {
+            append(&mut log, &entry, at, shared);
+            if let Some(voters) = entry.voters {
+                log.configure(index, voters, at);
+            }
+        }
+    }
+
+    log.mark_recovered(at);
+    log
+}
+
+/// Returns `names` in order, without repetitions.
+fn sorted<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+    let mut names = Vec::from_iter(names.cloned());
+    names.sort_unstable();
+    names.dedup();
+    names
+}
