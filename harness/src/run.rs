@@ -31,6 +31,7 @@ mod cluster_view;
 mod deployed_cluster;
 mod deployment;
 mod disks;
+mod event_files;
 mod events;
 mod load_monitor;
 mod log_times;

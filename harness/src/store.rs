@@ -39,6 +39,9 @@ use std::time::SystemTime;
 /// evidence.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
+/// The subdirectory of a node's directory that holds what the node reports about itself.
+pub(crate) const TRACE_DIR: &str = "trace";
+
 /// The directory of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunDirectory {
@@ -181,6 +184,26 @@ impl RunDirectory {
         Ok(path)
     }
 
+    /// Returns the path of the file with the protocol events of all incarnations of `node`.
+    pub(crate) fn protocol_events(&self, node: Node) -> PathBuf {
+        self.path
+            .join(format!("nodes/{node}/{TRACE_DIR}/events.jsonl"))
+    }
+
+    /// Creates the empty file for the protocol events of `node`, and returns its path.
+    ///
+    /// # Errors
+    /// If it cannot be created.
+    pub(crate) fn create_protocol_events(&self, node: Node) -> Result<PathBuf, StoreError> {
+        let directory = self.node(node)?.join(TRACE_DIR);
+        fs::create_dir_all(&directory)
+            .map_err(self.error_context("create the directory", &directory))?;
+
+        let path = self.protocol_events(node);
+        File::create(&path).map_err(self.error_context("create", &path))?;
+        Ok(path)
+    }
+
     /// Writes and syncs the file `name` atomically, by renaming a temporary file.
     ///
     /// # Errors
@@ -269,7 +292,7 @@ fn node_log(node: Node) -> String {
 }
 
 /// The subdirectories of a node's directory that the node itself writes.
-const NODE_OWNED: [&str; 3] = ["data", "trace", "tmp"];
+const NODE_OWNED: [&str; 3] = ["data", TRACE_DIR, "tmp"];
 
 /// Returns the directories that the nodes write in `run`. Symbolic links are skipped,
 /// because the run did not create their targets.

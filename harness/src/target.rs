@@ -46,6 +46,8 @@ use std::time::Duration;
 
 /// The variable that holds a node's address in a run without namespaces, where it is not fixed.
 pub(crate) const NODE_IP_VARIABLE: &str = "ORDEAL_NODE_IP";
+/// The variable that names the file to which a node appends its protocol events.
+pub(crate) const EVENTS_VARIABLE: &str = "ORDEAL_EVENTS";
 
 /// A boxed future, as returned by the methods of this module's traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -60,7 +60,6 @@ impl Plan {
         let is_described = system.is_some();
         let is_external = self.external().is_some();
         let is_maelstrom = self.clients.maelstrom.is_some();
-        let has_bundled_api = !is_described && self.cluster.target == Raft.name();
         let lacks_cas = |system: &Description| {
             system
                 .client
@@ -87,7 +86,7 @@ impl Plan {
             reports_leader: system.is_none_or(Description::reports_leader),
             needs_polls_for_admin: is_described,
             declares_admin_commands: is_described,
-            needs_promotion: has_bundled_api && replaces_raft(&self.cluster.node_flags),
+            needs_promotion: self.is_bundled() && replaces_raft(&self.cluster.node_flags),
         }
     }
 
@@ -143,6 +142,37 @@ impl Plan {
             containers.extend(nodes.map(|node| (node, role.clone())));
         }
         containers
+    }
+
+    /// Returns the nodes that are declared to report protocol events, including spares.
+    pub(crate) fn reporting_nodes(&self) -> Vec<Node> {
+        let nodes = Node::first(self.processes());
+        if self.is_bundled() {
+            // Another build of the node may not report.
+            let reports = self.cluster.node_binary.is_none() && !self.withholds_event_file();
+            return nodes.filter(|_| reports).collect();
+        }
+
+        let topology = self.topology();
+        let mut roles = self.declared_roles();
+        roles.retain(Role::reports_events);
+        let reports = |node: &Node| {
+            let name = &topology.role_of(*node).name;
+            roles.iter().any(|role| role.name == *name)
+        };
+        nodes.filter(reports).collect()
+    }
+
+    /// Returns true if the nodes get no file for protocol events. That is the case for the bundled
+    /// node if it does not run Raft, or if the user has redirected its trace.
+    pub(crate) fn withholds_event_file(&self) -> bool {
+        let flags = &self.cluster.node_flags;
+        let has_own_trace = flags.iter().any(|flag| flag.starts_with("--trace"));
+        self.is_bundled() && (has_own_trace || replaces_raft(flags))
+    }
+
+    fn is_bundled(&self) -> bool {
+        self.cluster.system.is_none() && self.cluster.target == Raft.name()
     }
 
     /// Returns the workloads that the target serves, if the plan records them.
@@ -204,6 +234,35 @@ mod tests {
             (name, _) => format!("!{name}"),
         });
         changed.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn bundled_node_reports_events_unless_it_is_replaced() {
+        let of = |text: &str| {
+            let plan = plan(&format!("nodes = 3; fault = []; {text}")).unwrap();
+            (plan.reporting_nodes().len(), plan.withholds_event_file())
+        };
+        assert_eq!(of(""), (3, false));
+        assert_eq!(of("node_binary = '/bin/sh'"), (0, false));
+        assert_eq!(of("node_flags = ['--trace=/dev/null']"), (0, true));
+        assert_eq!(of("node_flags = ['--replication=async']"), (0, true));
+    }
+
+    #[test]
+    fn roles_inherit_or_override_protocol_events() {
+        let of = |top: &str, db: &str| {
+            let text = format!(
+                "[system]; name = 'kv'; workloads = ['register']; port = 1; {top}; \
+                 client = {{ command = ['c'] }}; \
+                 [system.roles.api]; count = 1; command = ['api']; \
+                 [system.roles.db]; count = 2; command = ['db']; {db}"
+            );
+            plan(&text).unwrap().reporting_nodes()
+        };
+        assert_eq!(of("", ""), []);
+        assert_eq!(of("", "protocol_events = true"), [Node(2), Node(3)]);
+        let overridden = of("protocol_events = true", "protocol_events = false");
+        assert_eq!(overridden, [Node(1)]);
     }
 
     #[test]

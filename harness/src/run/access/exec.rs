@@ -104,6 +104,7 @@ impl Access {
         let mut command = launcher.unwrap_or_else(|| {
             let mut plain = Command::new(&arguments[0]);
             plain.args(&arguments[1..]);
+            plain.env_remove(crate::target::EVENTS_VARIABLE);
             plain
         });
         if let Some(node) = node {

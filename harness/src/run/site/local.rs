@@ -7,6 +7,7 @@ use crate::run::backoff;
 use crate::run::deployment::{Backends, Deployment, Fact, addresses};
 use crate::run::disks::{DiskKind, seccomp_disks};
 use crate::run::error::RunError;
+use crate::run::event_files;
 use crate::run::guard::disk_full_error;
 use crate::run::load_monitor::{CpuMeter, meter_of};
 use crate::run::reboot::machines;
@@ -87,6 +88,7 @@ impl Site for LocalSite {
         };
         let addresses = addresses(&*network);
         prepare_files(plan, setting, &addresses)?;
+        event_files::create(plan, &directory)?;
         let mut commands = commands(plan, setting, &addresses)?;
         let mut shared_memory = None;
         if let Isolation::Namespaces(sandbox, _) = &self.isolation {
@@ -96,12 +98,14 @@ impl Site for LocalSite {
         } else {
             for (command, ip) in commands.values_mut().zip(addresses) {
                 check_port(setting.parts.driver.address(ip)).map_err(RunError::Unfit)?;
-                command.env = vec![(NODE_IP_VARIABLE.into(), ip.to_string().into())];
+                let variable = (NODE_IP_VARIABLE.into(), ip.to_string().into());
+                command.env.push(variable);
             }
         }
         let machines = machines(plan, &commands);
+        let prepare = backoff::with_backoff_hook(plan, &network, prepare.flatten());
         let options = SpawnOptions {
-            prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
+            prepare: Some(event_files::with_variable(plan, &directory, prepare)),
             clocks: clocks.clone(),
         };
         let exit_relay = relay.clone();

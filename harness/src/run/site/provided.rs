@@ -98,6 +98,7 @@ impl Site for ProvidedSite {
         let mut logs = Vec::new();
         for node in Node::first(plan.processes()) {
             setting.directory.node_data(node)?;
+            setting.directory.create_protocol_events(node)?;
             logs.push(setting.directory.node_log(node));
         }
         Ok(self.0.deploy(DeploymentRequest {

@@ -2,7 +2,7 @@
 
 use super::description::{Placeholders, SHARED};
 use super::{ASSERTIONS_DIR, System};
-use crate::store::add_host_names;
+use crate::store::{TRACE_DIR, add_host_names};
 use crate::target::image::{self, Container, Running, TMPFS};
 use crate::target::{BoxFuture, NodeReport, Probe};
 use ordeal_nemesis::Node;
@@ -22,7 +22,12 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let role = site.role(values.node);
     let image = values.description.unpacked_image(role)?.to_owned();
     let shared = site.run_dir.join(SHARED);
-    let run_directories = [site.dir.clone(), shared.clone(), home.join(ASSERTIONS_DIR)];
+    let run_directories = [
+        site.dir.clone(),
+        shared.clone(),
+        home.join(ASSERTIONS_DIR),
+        home.join(TRACE_DIR),
+    ];
     let (tmpfs, declared): (Vec<_>, Vec<_>) =
         role.mounts.iter().partition(|(_, source)| *source == TMPFS);
     let declared = declared.into_iter();

@@ -161,6 +161,9 @@ pub(crate) struct Description {
     /// Whether the system checksums its files and syncs their directories.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) detects_corruption: bool,
+    /// Whether the nodes report protocol events, unless their role says otherwise.
+    #[serde(default, skip_serializing_if = "is_default")]
+    protocol_events: bool,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     roles: BTreeMap<String, Role>,
     /// The nodes, if they already run elsewhere.

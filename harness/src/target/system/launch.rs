@@ -17,6 +17,7 @@ use super::description::{Placeholders, StopSignal};
 use super::host::{self, Host};
 use super::installation::search_path;
 use super::reporting::{ASSERTIONS_DIR, Reporting};
+use crate::target::EVENTS_VARIABLE;
 use crate::target::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
 use crate::target::parts::Start;
 use children::supervised_signals;
@@ -161,6 +162,11 @@ impl Launch {
             command.env_remove("TMPDIR");
         }
         command.args(&args[1..]).envs(&self.env);
+        // The run names the file in the launcher's environment. It is for the node alone.
+        match std::env::var_os(EVENTS_VARIABLE).filter(|_| self.kind != Kind::Task) {
+            Some(file) => command.env(EVENTS_VARIABLE, file),
+            None => command.env_remove(EVENTS_VARIABLE),
+        };
         if self.inside.is_some() {
             link_voidstar(&mut command);
         }

@@ -229,7 +229,7 @@ fn mount_directory(
         if source != path {
             fill_if_empty(source, initial)?;
         }
-        // The directory for assertions contains a mount.
+        // The directories for assertions and for protocol events may contain mounts.
         return bind_with(source, &target, MsFlags::MS_REC);
     }
     if container.tmpfs.contains(path) {

@@ -372,6 +372,7 @@ impl Description {
         let general = [
             ("own_host", self.has_own_hosts()),
             ("random_flags", !self.random_flags.is_empty()),
+            ("protocol_events", self.protocol_events),
             ("logs", !super::is_default(&self.logs)),
             ("admin.add_member", has_members),
         ];

@@ -33,6 +33,7 @@ pub(crate) struct Role {
     pub(crate) group: Option<String>,
     reports_leader: Option<bool>,
     pub(crate) has_status: Option<bool>,
+    protocol_events: Option<bool>,
     pub(crate) image: Option<String>,
     pub(crate) entrypoint: Option<Vec<String>>,
     pub(crate) workdir: Option<String>,
@@ -137,6 +138,11 @@ impl Role {
         self.reports_leader == Some(true)
     }
 
+    /// Returns true if the role's nodes are declared to report protocol events.
+    pub(crate) fn reports_events(&self) -> bool {
+        self.protocol_events == Some(true)
+    }
+
     /// Returns the keys that the role sets.
     pub(super) fn keys(&self) -> impl Iterator<Item = String> + use<> {
         let mut table = toml::Table::try_from(self).unwrap_or_default();
@@ -196,6 +202,8 @@ impl Description {
             role.has_status = Some(reports_leader || has_status);
             role.port = if role.port == 0 { self.port } else { role.port };
             role.user = role.user.take().or_else(|| self.user.clone());
+            let inherited = self.protocol_events.then_some(true);
+            role.protocol_events = role.protocol_events.or(inherited);
             let role_env = std::mem::replace(&mut role.env, self.env.clone());
             role.env.extend(role_env);
         }

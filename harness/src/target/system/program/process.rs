@@ -54,6 +54,7 @@ impl Process {
             ));
         };
         let mut program = Command::new(executable);
+        program.env_remove(crate::target::EVENTS_VARIABLE);
         log.connect(program.args(arguments).env("PATH", search_path()), node)?;
         let mut child = program
             .stdin(Stdio::piped())
