@@ -8,9 +8,10 @@ import (
 	"errors"
 
 	"go.etcd.io/etcd/raft"
+	"go.etcd.io/etcd/raft/raftpb"
 )
 
-// write executes a command through the log. The library forwards it to the leader.
+// write executes a command through the log.
 func (s *server) write(ctx context.Context, c command) (any, error) {
 	return s.submit(ctx, func(id []byte) error {
 		c.Request = decodeRequestID(id)
@@ -18,7 +19,15 @@ func (s *server) write(ctx context.Context, c command) (any, error) {
 		if err != nil {
 			return rejected{err}
 		}
-		return s.node.Propose(ctx, data)
+
+		leader := s.currentView().leader
+		if leader == s.id || leader == raft.None {
+			return s.node.Propose(ctx, data)
+		}
+
+		// Propose would forward it too, but blocks on a node that was removed and added again under one leader.
+		s.transport.send([]raftpb.Message{{Type: raftpb.MsgProp, From: s.id, To: leader, Entries: []raftpb.Entry{{Data: data}}}})
+		return nil
 	})
 }
 
