@@ -311,7 +311,6 @@ type ordealMember struct {
 	// These belong to the library's main thread, and before that to the caller of NewRaft.
 	restoredAtStart bool
 	reportedVoters  string
-	proposedChange  uint64 // the index of the last configuration entry that it appended as a leader
 
 	// The mutex guards the fields below. It is held only to read or assign them.
 	mutex      sync.Mutex
@@ -436,7 +435,6 @@ func (m *ordealMember) enter(state raft.RaftState) {
 		m.reportMembersIfChanged()
 	case raft.Leader:
 		term := m.campaignTerm.get()
-		m.proposedChange = 0
 		m.sampleCommit()
 		m.reportLeader(term)
 		m.leadingTerm.set(term)
@@ -484,16 +482,8 @@ func (m *ordealMember) reportCommit(index uint64) {
 }
 
 // reportMembers reports the configuration in use. Only the main thread, which changes it, may call this.
-//
-// A leader's own change is reported once it is committed. Until then, the library may still adopt a
-// commit index that it computed with the previous configuration.
 func (m *ordealMember) reportMembers() {
-	if m.leadingTerm.get() != 0 && m.committed.get() < m.proposedChange {
-		return
-	}
-
 	if voters := m.currentVoters(); voters != "" {
-		m.sampleCommit()
 		m.report(m.event("members").key("voters").raw(voters))
 		m.reportedVoters = voters
 	}
@@ -574,7 +564,6 @@ func (s *ordealStable) Set(key, value []byte) error {
 	})
 	if candidate == string(s.m.id) {
 		s.m.campaignTerm.raise(s.voteTerm)
-		s.m.reportGotVote(s.voteTerm, s.m.id)
 	}
 	return nil
 }
@@ -680,8 +669,7 @@ func (m *ordealMember) store(entries []*raft.Log, write func() error) error {
 
 	m.reportMembersIfChanged()
 	if last.Type == raft.LogConfiguration && m.leadingTerm.get() != 0 {
-		m.sampleCommit()
-		m.proposedChange = last.Index
+		m.sampleCommit() // The previous change must be committed.
 	}
 
 	// The store keeps and accepts entries that a loaded snapshot has replaced. They are not in the log.
@@ -1208,13 +1196,9 @@ func (t ordealTransport) RequestVote(
 
 	err := t.Transport.RequestVote(peer, address, request, response)
 	if err == nil && response.Granted {
-		t.m.reportGotVote(request.Term, peer)
+		t.m.report(t.m.event("got_vote").number("term", request.Term).text("peer", string(peer)))
 	}
 	return err
-}
-
-func (m *ordealMember) reportGotVote(term uint64, peer raft.ServerID) {
-	m.report(m.event("got_vote").number("term", term).text("peer", string(peer)))
 }
 
 // reportSending reports what a request claims. Its sender acts as the leader of the request's term,
