@@ -1,6 +1,7 @@
 //! A key-value store on openraft. Every operation, including a read, goes through the log.
 
 mod network;
+mod ordeal_events;
 mod server;
 mod storage;
 
@@ -38,9 +39,11 @@ struct Request {
     seconds: f64,
 }
 
+/// The adapter's digest of an entry covers this text. It omits `seconds`, whose last digit may
+/// change on the way through JSON.
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.f, self.key)
+        write!(f, "{} {} {}", self.f, self.key, self.value)
     }
 }
 

@@ -1,6 +1,7 @@
 //! A node: it responds to its peers, and passes the requests of clients to the leader's log.
 
 use crate::network::{Connection, Message, Network, PORT};
+use crate::ordeal_events::{self, Options};
 use crate::{Fallible, Request, Snapshot, Types, USAGE, storage::Store};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{BasicNode, ChangeMembers, Config, RaftMetrics, SnapshotPolicy};
@@ -10,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-type Raft = openraft::Raft<Types, Store>;
+type Raft = ordeal_events::Raft<Types, Store>;
 
 /// Runs a node until it fails. With `voters`, a new node first initializes a cluster of them.
 pub async fn run(id: u64, ip: &str, directory: &str, voters: Option<&str>) -> Fallible<()> {
@@ -25,14 +26,12 @@ pub async fn run(id: u64, ip: &str, directory: &str, voters: Option<&str>) -> Fa
         ..Config::default()
     };
     let store = Store::open(directory.as_ref())?;
-    let raft = Raft::new(
-        id,
-        Arc::new(config.validate()?),
-        Network,
-        store.clone(),
-        store,
-    )
-    .await?;
+    let options = Options {
+        state: Some(Store::hash),
+        ..Options::default()
+    };
+    let config = Arc::new(config.validate()?);
+    let raft = Raft::with_options(options, id, config, Network, store.clone(), store).await?;
     if let Some(voters) = voters
         && !raft.is_initialized().await?
     {

@@ -1,7 +1,7 @@
 //! The log and the state machine. Both are in memory, and one file records the changes to the log,
 //! the vote and the snapshot, in their order. Only a restart compacts that file.
 
-use crate::{Request, Snapshot, Types, Values};
+use crate::{Request, Snapshot, Types, Values, ordeal_events};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};
@@ -98,6 +98,11 @@ impl Store {
             file: Arc::new(Mutex::new(file)),
             state: Arc::new(Mutex::new(State { durable, machine })),
         })
+    }
+
+    /// Returns a hash of the state machine, which ordeal compares between members.
+    pub fn hash(&self) -> u64 {
+        ordeal_events::hash(&format_args!("{:?}", self.state().machine.1))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -1,0 +1,1 @@
+../../../../harness/adapters/openraft/ordeal_events.rs
