@@ -14,8 +14,8 @@
 //! openraft's log starts with a configuration at index 0, which is reported as a snapshot at that
 //! index. [`AsTerm`] describes how its votes become terms.
 //!
-//! For a prerelease, give your crate the feature `openraft-alpha`. 0.10.0-alpha.20 also needs the
-//! feature `openraft-alpha-20`.
+//! For a prerelease, give your crate the feature `openraft-alpha`. 0.10.0-alpha.24 also needs
+//! `openraft-alpha-24`, and 0.10.0-alpha.20 needs both and `openraft-alpha-20`.
 
 // A crate uses only a part of this interface, and need not declare those features.
 #![allow(dead_code, unexpected_cfgs)]
@@ -1618,9 +1618,9 @@ mod version {
     pub(super) type NewError<C> = Fatal<C>;
     pub(super) type Snapshot<C, D> =
         openraft::Snapshot<CommittedLeaderIdOf<C>, NodeIdOf<C>, NodeOf<C>, D>;
-    #[cfg(not(feature = "openraft-alpha-20"))]
+    #[cfg(not(feature = "openraft-alpha-24"))]
     pub(super) type Transferred<C> = Result<openraft::raft::TransferLeaderResponse<C>, RPCError<C>>;
-    #[cfg(feature = "openraft-alpha-20")]
+    #[cfg(feature = "openraft-alpha-24")]
     pub(super) type Transferred<C> = Result<(), RPCError<C>>;
 
     macro_rules! snapshot_data {
