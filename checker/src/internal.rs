@@ -79,3 +79,9 @@ pub fn ignored_fields(reader: &EventReader) -> Vec<String> {
 pub fn contradicting_time(reader: &EventReader) -> Option<String> {
     reader.contradicting_time().map(|(field, _)| field)
 }
+
+/// Parses a protocol event without checking it, as the baseline of a benchmark. Returns false if
+/// `line` is not an event.
+pub fn parse_event(line: &str) -> bool {
+    std::hint::black_box(crate::protocol::event::Event::parse(line.as_bytes())).is_ok()
+}

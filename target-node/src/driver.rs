@@ -58,7 +58,7 @@ use crate::peer::PeerMessage;
 use crate::protocol::{
     Consistency, ErrorInfo, LogResponse, NetRuleState, NodeId, StateHash, Status,
 };
-use crate::raft::{BatchId, Forgot, Index, Raft};
+use crate::raft::{BatchId, Forgot, Index, Raft, Role};
 use defects::DefectState;
 use event_loop::EventLoop;
 use forward::Forwards;
@@ -170,6 +170,10 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Runs until `stop` becomes true or a fatal error occurs, such as a failed log write.
     pub(crate) async fn run(mut self, stop: watch::Receiver<bool>) -> Result<(), DriverError> {
         self.run_startup_defects();
+        if let Some(raft) = self.core.raft() {
+            self.parts.outbox.reporter.started(raft);
+            self.report_restored();
+        }
         self.trace_start();
         self.trace_recovered();
         self.start_monitor();
@@ -197,9 +201,26 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Delivers a peer message to the core.
     fn step(&mut self, message: PeerMessage) {
         self.observe();
-        if let Some(message) = C::message(message) {
-            self.core.step(message);
-            self.trace_changes();
+        let reporter = &mut self.parts.outbox.reporter;
+        if let PeerMessage::Raft(message) = &message {
+            reporter.receiving(message);
+        }
+        let Some(message) = C::message(message) else {
+            return;
+        };
+
+        let was_leader = self.core.role() == Role::Leader;
+        self.core.step(message);
+        if !was_leader {
+            reporter.followed(self.core.log().commit);
+        }
+        self.trace_changes();
+    }
+
+    /// Reports that the state machine was restored from the latest snapshot, if there is one.
+    fn report_restored(&self) {
+        if let Some(snapshot) = &self.core.log().snapshot {
+            (self.parts.outbox.reporter).restored(snapshot.last, self.machine.hash());
         }
     }
 }
@@ -278,6 +299,9 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
             return Err(DriverError::Breach(breach));
         }
         let output = self.core.take_output();
+        if let Some(raft) = self.core.raft() {
+            self.parts.outbox.reporter.advanced(raft, &output);
+        }
         self.trace_changes();
         self.trace_lapses();
         if output.is_empty() {
@@ -301,6 +325,7 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
             self.parts.pass(Site::BeforeInstall);
             self.restore()?;
             self.trace_restored();
+            self.report_restored();
             self.parts.pass(Site::AfterInstall);
         }
         for entry in &self.order_for_apply(output.committed) {

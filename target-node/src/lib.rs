@@ -14,6 +14,7 @@ mod invariant;
 mod machine;
 mod node;
 mod peer;
+mod reporter;
 mod server;
 mod storage;
 

@@ -31,6 +31,7 @@ use crate::peer::{self, Directory, Links, Membership, PeerContext};
 use crate::primary_backup;
 use crate::quorum;
 use crate::raft::{Config, ConfigError};
+use crate::reporter::EventFile;
 use crate::server::{self, Gateway};
 use crate::storage::StorageError;
 use crate::trace::Tracer;
@@ -222,12 +223,18 @@ impl NodeRun {
             Mode::Raft => restored.storage.founders().clone(),
             _ => settings.membership.founders.clone(),
         };
+        // The events describe Raft.
+        let open_events = || match settings.args.replication.mode {
+            Mode::Raft => EventFile::open(settings.membership.id),
+            _ => EventFile::default(),
+        };
         let (report, persisted) = mpsc::unbounded_channel();
-        let writer = restored
-            .storage
-            .into_writer(gateway.tracer.clone(), move |result| {
-                let _ = report.send(result);
-            });
+        let writer =
+            restored
+                .storage
+                .into_writer(gateway.tracer.clone(), open_events(), move |result| {
+                    let _ = report.send(result);
+                });
         let writer = writer.map_err(NodeError::io("start a thread"))?;
         let (events, event_queue) = mpsc::channel(QUEUE_MAX);
         let context = PeerContext {
@@ -250,7 +257,13 @@ impl NodeRun {
                 requests,
                 clock: Clock::new(settings.tick),
             },
-            outbox: Outbox::new(settings, gateway.tracer.clone(), writer, links),
+            outbox: Outbox::new(
+                settings,
+                gateway.tracer.clone(),
+                open_events(),
+                writer,
+                links,
+            ),
             beacon: Arc::clone(&gateway.beacon),
 
             tracer: gateway.tracer.clone(),

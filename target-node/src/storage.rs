@@ -61,6 +61,7 @@ pub(crate) use writer::Writer;
 use crate::defect::Defects;
 use crate::failpoint::Failpoints;
 use crate::raft::{NodeId, Recovered};
+use crate::reporter::EventFile;
 use crate::trace::Tracer;
 use segment::CAPACITY;
 use snapshot::SnapshotStore;
@@ -202,9 +203,10 @@ impl Storage {
     pub(crate) fn into_writer(
         self,
         tracer: Tracer,
+        events: EventFile,
         report: impl Fn(Result<u64, StorageError>) + Send + 'static,
     ) -> io::Result<Writer> {
-        Writer::start(self.wal, self.lock, tracer, report)
+        Writer::start(self.wal, self.lock, tracer, events, report)
     }
 }
 

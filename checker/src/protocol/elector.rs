@@ -35,7 +35,8 @@ impl Elector {
 
     pub(super) fn save(&mut self, state: HardState, seq: Option<u64>, at: At) -> Option<Breach> {
         if seq.is_some() && seq < self.seq {
-            return None;
+            let (later, later_at) = self.saved.as_ref()?;
+            return regression(&(state, at), later, *later_at, false);
         }
         self.seq = seq;
 

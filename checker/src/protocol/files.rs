@@ -7,11 +7,9 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::checker::Checker;
-use super::lines::MalformedEvent;
+use super::lines::{LINE_BYTES_MAX, MalformedEvent};
 use super::report::{Place, Report, Violation};
-
-/// The number of bytes of a line that are quoted.
-const QUOTED_BYTES: u64 = 240;
+use crate::render::protocol::short_form;
 
 /// The reason why files of events cannot be checked.
 #[derive(Debug, Error)]
@@ -93,19 +91,16 @@ pub fn quote(
             for _ in line + 1..place.line {
                 reader.skip_until(b'\n')?;
             }
-            (line, text) = (place.line, start_of_line(&mut reader)?);
+            (line, text) = (place.line, read_event(&mut reader)?);
         }
         place.text = Some(text.clone());
     }
     Ok(())
 }
 
-/// Reads a line, and returns its start.
-fn start_of_line(reader: &mut impl BufRead) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    (reader.by_ref().take(QUOTED_BYTES)).read_until(b'\n', &mut bytes)?;
-
-    let is_cut = !bytes.ends_with(b"\n") && reader.skip_until(b'\n')? > 1;
-    let text = String::from_utf8_lossy(&bytes);
-    Ok(format!("{}{}", text.trim(), if is_cut { "…" } else { "" }))
+/// Reads a line, and returns its event in short form.
+fn read_event(reader: &mut impl BufRead) -> io::Result<String> {
+    let mut line = Vec::new();
+    (reader.take(LINE_BYTES_MAX as u64)).read_until(b'\n', &mut line)?;
+    Ok(short_form(&String::from_utf8_lossy(&line)))
 }

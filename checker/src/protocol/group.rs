@@ -22,6 +22,8 @@ const SHOWN_MEMBERS: usize = 12;
 struct Reporter {
     member: Member,
     source: usize,
+    /// The lines of its `start` events.
+    starts: Vec<NonZeroU32>,
 }
 
 #[derive(Debug, Default)]
@@ -41,7 +43,11 @@ impl Group {
         let number = *self.numbers.entry(name).or_insert_with_key(|name| {
             let number = u32::try_from(self.reporters.len()).expect("members fit in memory");
             let member = Member::new(name.clone());
-            self.reporters.push(Reporter { member, source });
+            self.reporters.push(Reporter {
+                member,
+                source,
+                starts: Vec::new(),
+            });
             self.shared.agreement.names.push(name.clone());
             number
         });
@@ -67,7 +73,8 @@ impl Group {
             line: line.unwrap_or(NonZeroU32::MAX),
         };
 
-        let member = &mut self.reporters[member as usize].member;
+        let Reporter { member, starts, .. } = &mut self.reporters[member as usize];
+        starts.extend((kind == Kind::Start).then_some(at.line));
         member.reported.insert(kind);
         member.take(step, at, &mut self.shared);
 
@@ -105,10 +112,13 @@ impl Group {
             let breach = &kept.breach;
             let mut proof = breach.proof.clone();
             proof.sort_by_key(|at| (at.member == breach.at.member, *at));
+            let starts = &self.reporters[breach.at.member as usize].starts;
+
             let violation = Violation {
                 invariant: breach.invariant(),
                 member: self.shared.agreement.name(breach.at).to_owned(),
                 group: name.map(str::to_owned),
+                incarnation: starts.partition_point(|line| *line <= breach.at.line),
                 fact: breach.fact.clone(),
                 step: place(&breach.at),
                 proof: proof.iter().map(place).collect(),

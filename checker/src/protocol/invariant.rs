@@ -62,12 +62,12 @@ macro_rules! invariants {
 }
 
 invariants! {
-    SaveBeforePromise "promised_before_it_was_durable" Member [Start Save]
-        "Raft paper, figure 2"
-        "A member saves its term and vote before it responds"
     SyncBeforeAck "acknowledged_before_it_was_durable" Member [Start Log Synced Ack]
         "Raft paper, figure 2"
         "A member syncs entries before it acknowledges them"
+    SaveBeforePromise "promised_before_it_was_durable" Member [Start Save]
+        "Raft paper, figure 2"
+        "A member saves its term and vote before it responds"
     TermRises "term_fell" Disk []
         "Raft paper, figure 2"
         "A member's term never decreases, even across restarts"

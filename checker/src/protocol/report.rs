@@ -56,6 +56,8 @@ pub struct Violation {
     /// Its replication group, if events name one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// The number of `start` events that it had reported by then.
+    pub incarnation: usize,
     /// What the member did.
     pub fact: Fact,
     /// The event of the step.
@@ -80,7 +82,7 @@ pub struct Place {
     pub source: String,
     /// The number of its line, starting at 1.
     pub line: u64,
-    /// The start of the line, once [`quote`](super::quote) has read it.
+    /// The event in short form, once [`quote`](super::quote) has read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
 }

@@ -8,7 +8,7 @@ const LAYERS: &[(&str, &str, &[&str])] = &[
     ("checker", "ordeal-checker", &[]),
     ("workloads", "ordeal-workloads", &["ordeal-checker"]),
     ("nemesis", "ordeal-nemesis", &[]),
-    ("target-node", "target-node", &[]),
+    ("target-node", "target-node", &["ordeal-checker"]),
     ("harness", "ordeal", EVERY_OTHER),
 ];
 const EVERY_OTHER: &[&str] = &[
@@ -17,8 +17,6 @@ const EVERY_OTHER: &[&str] = &[
     "ordeal-nemesis",
     "target-node",
 ];
-/// Dependencies that are allowed only in a crate's tests, as (directory, package).
-const FOR_TESTS: &[(&str, &str)] = &[("target-node", "ordeal-checker")];
 /// Crates whose results must depend only on their input.
 const PURE: &[&str] = &["checker", "workloads"];
 /// Packages that the [`PURE`] crates must not depend on.
@@ -226,9 +224,6 @@ fn manifest(source: &Source) -> Vec<Offense> {
             }
             _ => continue,
         };
-        if section.starts_with("dev-dependencies") && FOR_TESTS.contains(&(directory, package)) {
-            continue;
-        }
         offenses.extend(forbidden(directory, package).map(|rule| source.offense(at + 1, rule)));
     }
     if !lints {
@@ -251,10 +246,6 @@ fn layering(source: &Source) -> Vec<Offense> {
         let root = path.trim_start_matches(':').split("::").next();
         let package = root.unwrap_or_default().replace('_', "-");
         let directory = source.directory();
-        let is_test = source.path.starts_with(&format!("{directory}/tests/"));
-        if is_test && FOR_TESTS.contains(&(directory, &package)) {
-            continue;
-        }
         let rule = forbidden(directory, &package);
         offenses.extend(rule.map(|rule| source.offense(line, rule)));
     }

@@ -9,6 +9,7 @@ use crate::failpoint::{Failpoints, Site};
 use crate::peer::{AddressedMessage, Envelope, Links, PeerMessage, RuleError, Rules};
 use crate::protocol::{NetRuleState, NetSide};
 use crate::raft::{Batch, BatchId, NodeId};
+use crate::reporter::{EventFile, Reporter};
 use crate::storage::Writer;
 use crate::trace::{Event, Tracer};
 
@@ -26,13 +27,20 @@ pub(crate) struct Outbox {
     rules: Rules,
     failpoints: Failpoints,
     tracer: Tracer,
+    pub(super) reporter: Reporter,
     /// Messages that are waiting for an fsync, grouped by the batch that must be durable first.
     held: VecDeque<(BatchId, Vec<(NodeId, PeerMessage)>)>,
     durable: BatchId,
 }
 
 impl Outbox {
-    pub(crate) fn new(settings: &Settings, tracer: Tracer, writer: Writer, links: Links) -> Self {
+    pub(crate) fn new(
+        settings: &Settings,
+        tracer: Tracer,
+        events: EventFile,
+        writer: Writer,
+        links: Links,
+    ) -> Self {
         Self {
             node: settings.membership.id,
             writer,
@@ -40,6 +48,7 @@ impl Outbox {
             rules: Rules::default(),
             failpoints: settings.failpoints.clone(),
             tracer,
+            reporter: Reporter::new(events),
             held: VecDeque::new(),
             durable: 0,
         }
@@ -112,6 +121,9 @@ impl Outbox {
     /// Sends a message, subject to the message rules. Returns false only if it was definitely not
     /// sent.
     pub(super) fn post(&mut self, to: NodeId, message: PeerMessage) -> bool {
+        if let PeerMessage::Raft(message) = &message {
+            self.reporter.sending(message);
+        }
         if self.rules.is_empty() {
             return self.links.send(to, message);
         }

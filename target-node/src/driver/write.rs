@@ -116,6 +116,7 @@ impl<C: ReplicatedLog> Driver<C> {
         self.parts.pass(Site::BeforeApply);
         let applied = self.perform(entry);
         self.trace_applied(entry);
+        (self.parts.outbox.reporter).applied(entry, || self.machine.hash());
         self.parts.pass(Site::AfterApply);
         let ignore_term = applied.is_some() && self.has_defect(SeededDefect::WaiterByIndexOnly);
         match (

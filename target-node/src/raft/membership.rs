@@ -156,6 +156,11 @@ impl Raft {
         self.membership.current().1
     }
 
+    /// Returns the last configuration at or before `index`, or the oldest one that is still known.
+    pub(crate) fn members_at(&self, index: Index) -> &Members {
+        self.membership.at(index)
+    }
+
     /// Returns the log index of the configuration in effect, or 0 for the initial configuration.
     #[must_use]
     pub fn members_index(&self) -> Index {

@@ -8,6 +8,7 @@ use std::thread::{self, JoinHandle};
 use super::StorageError;
 use super::wal::Wal;
 use crate::raft::{Batch, BatchId};
+use crate::reporter::EventFile;
 use crate::trace::{Event, HardStateView, Tracer};
 
 /// The payload size in bytes at which a group commit stops taking more batches.
@@ -27,13 +28,14 @@ impl Writer {
         wal: Wal,
         lock: Option<File>,
         tracer: Tracer,
+        events: EventFile,
         report: impl Fn(Result<BatchId, StorageError>) + Send + 'static,
     ) -> io::Result<Self> {
         let (batches, queue) = mpsc::channel();
         let thread = thread::Builder::new()
             .name("wal".to_owned())
             .spawn(move || {
-                if let Err(error) = write_all(wal, &queue, &tracer, &report) {
+                if let Err(error) = write_all(wal, &queue, &tracer, &events, &report) {
                     report(Err(error));
                 }
                 drop(lock);
@@ -58,6 +60,7 @@ fn write_all(
     mut wal: Wal,
     queue: &Receiver<Batch>,
     tracer: &Tracer,
+    events: &EventFile,
     report: &impl Fn(Result<BatchId, StorageError>),
 ) -> Result<(), StorageError> {
     while let Ok(first) = queue.recv() {
@@ -72,6 +75,7 @@ fn write_all(
         let batch = wal.write(&group)?;
         for batch in &group {
             tracer.emit(|| persisted(batch));
+            events.persisted(batch);
         }
         report(Ok(batch));
     }
@@ -131,7 +135,8 @@ mod tests {
         let (wal, ..) = Wal::open(Path::new("/wal"), store, 1, true, 4096).unwrap();
         let (report, reports) = mpsc::channel();
         let send = move |result| report.send(result).unwrap();
-        let writer = Writer::start(wal, None, Tracer::new(1, 1), send).unwrap();
+        let writer =
+            Writer::start(wal, None, Tracer::new(1, 1), EventFile::default(), send).unwrap();
         writer.submit(batch(1));
         assert_eq!(reports.recv().unwrap().unwrap(), 1);
         // Let the batch's write succeed and its sync fail.

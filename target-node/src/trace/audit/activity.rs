@@ -1,6 +1,6 @@
 //! Counts of snapshots and membership changes, which show whether a run exercised them.
 
-use super::node::NodeTrace;
+use super::translation::NodeTrace;
 use crate::trace::event::{Event, SnapshotSource};
 
 /// The snapshot and membership events in the traces, summed over all nodes.

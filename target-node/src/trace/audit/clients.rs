@@ -1,7 +1,8 @@
 //! Audits the responses to clients' reads and writes.
 
-use super::{Auditor, Invariant, describe};
+use super::Invariant;
 use crate::raft::{Index, LogId, NodeId};
+use crate::trace::event::{Event, Record};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The record kind for the start of a read. `to` is the read's ID on the node.
@@ -14,13 +15,9 @@ pub(crate) const ACKNOWLEDGEMENT: &str = "acknowledgement";
 /// client's entry, which must never be committed.
 pub(crate) const DENIAL: &str = "denial";
 
-/// The kinds of [`Promise`](crate::trace::Event::Promise) records that concern clients, not peers.
-pub(super) const KINDS: [&str; 4] = [QUESTION, ANSWER, ACKNOWLEDGEMENT, DENIAL];
-
-/// The maximum number of pending reads that are tracked. Some reads never get a response.
-const PENDING_READS_MAX: usize = 10_000;
-/// The maximum number of definitely failed writes that are tracked.
-const DENIED_MAX: usize = 10_000;
+/// The maximum number of pending reads, of definitely failed writes and of applied entries that are
+/// tracked. Some reads never get a response.
+const TRACKED_MAX: usize = 20_000;
 
 /// The state needed to audit responses to clients.
 #[derive(Debug, Default)]
@@ -30,89 +27,106 @@ pub(super) struct ClientAudit {
     /// The value of `committed` when each pending read started, by node, incarnation and read ID.
     pending_reads: BTreeMap<(NodeId, u64, u64), Index>,
     denied: BTreeSet<LogId>,
+    /// The entry that was first applied at each index.
+    applied: BTreeMap<Index, LogId>,
 }
 
 impl ClientAudit {
-    /// Discards the pending reads of `node` after it restarts.
-    pub(super) fn discard_reads(&mut self, node: NodeId) {
-        self.pending_reads.retain(|(of, _, _), _| *of != node);
+    /// Returns the violation that `record` shows, if any.
+    pub(super) fn take(&mut self, record: &Record) -> Option<(Invariant, String)> {
+        self.forget_oldest();
+        match &record.event {
+            Event::Commit { index } => {
+                self.committed = self.committed.max(*index);
+                None
+            }
+            Event::Apply { id, .. } => {
+                self.applied.entry(id.index).or_insert(*id);
+                self.check_denied(*id)
+            }
+            Event::Promise {
+                to,
+                kind,
+                term,
+                matched,
+            } => {
+                let read = (record.node, record.boot, *to);
+                self.respond(kind, read, LogId::new(*term, matched.unwrap_or(0)))
+            }
+            _ => None,
+        }
     }
 
-    pub(super) fn commit(&mut self, index: Index) {
-        self.committed = self.committed.max(index);
+    fn forget_oldest(&mut self) {
+        if self.pending_reads.len() > TRACKED_MAX {
+            self.pending_reads.pop_first();
+        }
+        if self.denied.len() > TRACKED_MAX {
+            self.denied.pop_first();
+        }
+        if self.applied.len() > TRACKED_MAX {
+            self.applied.pop_first();
+        }
+    }
+
+    fn respond(
+        &mut self,
+        kind: &str,
+        read: (NodeId, u64, u64),
+        entry: LogId,
+    ) -> Option<(Invariant, String)> {
+        match kind {
+            QUESTION => {
+                self.pending_reads.insert(read, self.committed);
+                None
+            }
+            ANSWER => {
+                let floor = self.pending_reads.remove(&read);
+                let committed = floor.filter(|committed| entry.index < *committed)?;
+                let detail = format!(
+                    "serves a stale read at index {}, although index {committed} was committed \
+                     before the read started",
+                    entry.index
+                );
+                Some((Invariant::FreshRead, detail))
+            }
+            ACKNOWLEDGEMENT => self.check_acknowledged(entry),
+            DENIAL => {
+                self.denied.insert(entry);
+                self.check_denied(entry)
+            }
+            _ => None,
+        }
+    }
+
+    fn check_acknowledged(&self, entry: LogId) -> Option<(Invariant, String)> {
+        let oldest = self.applied.keys().next().copied().unwrap_or(0);
+        let write = describe(entry);
+        let detail = match self.applied.get(&entry.index) {
+            Some(&applied) if applied == entry => return None,
+            Some(&applied) => format!(
+                "responds to the write in {write} with the result of {}",
+                describe(applied)
+            ),
+            // The audit has already discarded this entry.
+            None if entry.index < oldest => return None,
+            None => format!("acknowledges the write in {write}, which no node has applied"),
+        };
+        Some((Invariant::TrueAnswer, detail))
+    }
+
+    /// Checks that the entry `id` was not both applied and reported as definitely failed.
+    fn check_denied(&self, id: LogId) -> Option<(Invariant, String)> {
+        let is_both = self.denied.contains(&id) && self.applied.get(&id.index) == Some(&id);
+        is_both.then(|| {
+            let entry = describe(id);
+            let detail =
+                format!("shows that {entry} was both applied and reported to its client as failed");
+            (Invariant::TrueAnswer, detail)
+        })
     }
 }
 
-impl Auditor {
-    pub(super) fn check_client_record(&mut self, number: u64, kind: &str, entry: LogId) {
-        let (boot, _) = self.at;
-        let read = (self.node, boot, number);
-        match kind {
-            QUESTION => {
-                self.clients
-                    .pending_reads
-                    .insert(read, self.clients.committed);
-                if self.clients.pending_reads.len() > PENDING_READS_MAX {
-                    self.clients.pending_reads.pop_first();
-                }
-            }
-            ANSWER => {
-                let floor = self.clients.pending_reads.remove(&read);
-                if let Some(committed) = floor.filter(|committed| entry.index < *committed) {
-                    let detail = format!(
-                        "serves a stale read at index {}, although index {committed} was \
-                         committed before the read started",
-                        entry.index
-                    );
-                    self.report(Invariant::FreshRead, detail);
-                }
-            }
-            ACKNOWLEDGEMENT => self.acknowledge(entry),
-            _ => {
-                self.clients.denied.insert(entry);
-                if self.clients.denied.len() > DENIED_MAX {
-                    self.clients.denied.pop_first();
-                }
-                if self
-                    .applied
-                    .get(&entry.index)
-                    .is_some_and(|(id, ..)| *id == entry)
-                {
-                    self.check_denied(entry);
-                }
-            }
-        }
-    }
-
-    fn acknowledge(&mut self, entry: LogId) {
-        let oldest = self
-            .applied
-            .first_key_value()
-            .map_or(0, |(index, _)| *index);
-        if entry.index < oldest {
-            // The audit has already discarded this entry.
-            return;
-        }
-        let applied = self.applied.get(&entry.index).map(|(id, ..)| *id);
-        let write = describe::entry(entry);
-        let detail = match applied {
-            Some(id) if id == entry => return,
-            Some(id) => format!(
-                "responds to the write in {write} with the result of {}",
-                describe::entry(id)
-            ),
-            None => format!("acknowledges the write in {write}, which no node has applied"),
-        };
-        self.report(Invariant::TrueAnswer, detail);
-    }
-
-    /// Checks that the applied entry `id` was not reported to its client as definitely failed.
-    pub(super) fn check_denied(&mut self, id: LogId) {
-        if self.clients.denied.contains(&id) {
-            let entry = describe::entry(id);
-            let detail =
-                format!("shows that {entry} was both applied and reported to its client as failed");
-            self.report(Invariant::TrueAnswer, detail);
-        }
-    }
+fn describe(id: LogId) -> String {
+    format!("entry {} (term {})", id.index, id.term)
 }

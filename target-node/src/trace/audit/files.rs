@@ -56,6 +56,8 @@ pub enum TraceError {
 pub struct Traces {
     traces: Vec<Trace>,
     auditor: Auditor,
+    /// The violations as of the last read.
+    violations: Vec<Violation>,
     /// The time for which the audit waits for an idle node.
     idle_timeout: Duration,
 }
@@ -71,6 +73,7 @@ impl Traces {
                 .map(|path| Trace::new(path, KEPT_BYTES))
                 .collect(),
             auditor: Auditor::default(),
+            violations: Vec::new(),
             idle_timeout: IDLE_TIMEOUT,
         }
     }
@@ -89,7 +92,7 @@ impl Traces {
     /// the missing records could explain the violation.
     #[must_use]
     pub fn first_violation(&self) -> Option<&Violation> {
-        let violations = &self.auditor.violations;
+        let violations = &self.violations;
         let is_gap = |found: &Violation| found.invariant == Invariant::Complete;
         violations
             .first()
@@ -105,11 +108,12 @@ impl Traces {
         // Any record created after this point has a later timestamp.
         let now = monotonic_ns();
         self.audit_until(Some(now))?;
+        self.violations = self.auditor.violations();
         if self.idle_timeout < IDLE_TIMEOUT {
             // The final audit still needs to read these records.
             return Ok(());
         }
-        let is_found = !self.auditor.violations.is_empty();
+        let is_found = !self.violations.is_empty();
         for trace in &mut self.traces {
             trace.release(is_found);
         }

@@ -17,6 +17,9 @@
 //! | `voters` | the voters, optionally followed by `/` and the outgoing voters |
 
 use super::*;
+use crate::protocol::{Digest, StateHash};
+use crate::raft::{Index, LogId, Term};
+use crate::trace::{HardStateView, SnapshotSource, TracedEntry};
 
 /// Three nodes elect node 1, which then commits one entry.
 const VALID: &str = "
@@ -34,7 +37,7 @@ const CASES: &str = "
     # Elections and restarts.
     3 leader 1 => ElectionSafety
     2 leader 2 =>
-    3 leader 2 => LeaderCompleteness
+    1 term 1; 3 leader 2 => LeaderCompleteness
     2 send vote_response 3 1 => PersistBeforePromise OneVote
     1 persist 1 0 => Monotonic
     1 persist 1 2 => Monotonic
@@ -49,18 +52,17 @@ const CASES: &str = "
     3 term 2; 3 vote 2 3; 3 persist 2 3; 3 send vote 1 2; 2 vote 2 3; 2 persist 2 3
     3 candidate 2; 2 send vote_response 3 2 => VoteForComplete
     3 follower 2; 2 send vote_response 3 2 =>
-    3 leader 2; 2 send vote_response 3 2 => ElectedByMajority LeaderCompleteness VoteForComplete
+    2 send vote_response 3 2; 3 leader 2 => LeaderCompleteness
 
-    # A new leader acts before it has committed an entry of its term.
-    1 append 1@1 1 9; 1 term 2; 1 candidate 2; 1 leader 2; 1 append 2@1 2 9
-    1 commit 2 => CommitOwnTerm
-    1 voters 1,2 => ChangeAfterCommit
-    1 commit 1; 1 voters 1,4,5 => CommitOwnTerm ChangeAfterCommit MajoritiesOverlap
+    # Node 2 has the whole log, but becomes the leader without a vote.
+    2 voters 1,2,3; 2 term 2; 2 vote 2 2; 2 persist 2 2; 1 persist 2 2
+    2 leader 2; 1 send vote_response 2 2 => ElectedByMajority
+    1 send vote_response 2 2; 2 leader 2 =>
 
-    # Changing several voters requires a joint configuration.
-    1 voters 1,2 =>
-    1 voters 1,2,4 => MajoritiesOverlap
-    1 voters 1,2,4/1,2,3 =>
+    # A new leader counts the replicas of an entry of its last term. Node 3 lacks that entry.
+    1 append 1@1 1 9; 1 persist 1 1 2@1; 2 append 1@1 1 9; 2 persist 2 1 2@1
+    1 term 2; 1 candidate 2; 1 leader 2; 1 append 2@1 2 9; 2 term 2; 2 send append_response 1 2 2
+    1 commit 2; 1 term 2 => CommitOwnTerm
 
     # Only the leader has persisted an entry. It may commit under a configuration that the commit
     # activates.
@@ -69,24 +71,16 @@ const CASES: &str = "
     1 voters 1/1,2,3; 1 commit 2; 1 voters 1 =>
     1 voters 1,2/1,2,3; 1 commit 2; 1 voters 1,2 => CommitOnQuorum
 
-    # Changes of a log. An acknowledgement does not bind a follower in a later term.
-    3 append 0@0 1 8 => LogMatching
-    1 truncate 1 => LeaderAppendOnly
-    2 truncate 1 => KeepAcknowledged
-    2 receive 0@0 => KeepAcknowledged
-    2 term 2; 2 truncate 1 =>
+    # Changes of a log.
+    3 append 0@0 1 8; 3 persist 1 0 1@1 => LogMatching
+    1 truncate 1 => LeaderAppendOnly StateMachineSafety
+    3 append 0@0 3 9; 3 append 1@3 2 9 => TermsRise
 
-    # Node 3 acts on an entry that it may not have persisted.
-    3 term 1; 3 append 0@0 1 7
-    3 send append_response 1 1 1 => PersistBeforePromise
-    3 apply 1@1 7 5 => PersistBeforeApply
-    3 append 0@0 0 7; 3 append 0@0 1 7; 3 persist 1 1 1@1; 3 send append_response 1 1 1 =>
-
-    # The logs diverge.
-    1 append 1@1 1 9; 2 append 1@1 2 9
-    2 send append_response 1 1 2 => PersistBeforePromise AcknowledgeTheSame
-    2 persist 1 1 2@2; 2 send append_response 1 1 2 => AcknowledgeTheSame
-    3 append 1@3 2 9 => LogMatching TermsRise
+    # An acknowledgement binds a follower only in its term.
+    3 term 1; 3 append 0@0 1 7; 3 persist 1 0 1@1; 3 send append_response 1 1 1
+    3 truncate 1 => KeepAcknowledged
+    3 receive 0@0 => KeepAcknowledged
+    3 term 2; 3 truncate 1 =>
 
     # An acknowledgement may be sent after a later leader has overwritten its entry.
     2 append 1@1 1 8; 2 term 2; 2 persist 2 0 2@1; 2 truncate 2; 2 persist-truncation 2
@@ -94,14 +88,11 @@ const CASES: &str = "
     2 send append_response 1 2 2 => PersistBeforePromise
 
     # Applied entries and snapshots differ from those of node 1, or are out of order.
-    2 persist 1 1 5@1; 3 persist 1 1 5@1
-    2 apply 3@1 7 5 => StateMachineSafety
-    2 apply 1@2 7 5 => StateMachineSafety StateMachineSafety
+    2 apply 1@1 7 5 => StateMachineSafety
     3 apply 1@2 7 5 => StateMachineSafety
     3 apply 1@1 8 5 => StateMachineSafety
     3 apply 1@1 7 6 => StateMachineSafety
     3 restore 1@1 => StateMachineSafety
-    3 restore 1@2 => StateMachineSafety
 
     # Responses to clients.
     3 send question 9 1; 3 send answer 9 1 1 =>
@@ -238,7 +229,7 @@ fn auditor(records: &[Record]) -> Auditor {
 
 /// Returns the invariants that `records` violate, in order.
 fn violated(records: &[Record]) -> Vec<Invariant> {
-    let violations = auditor(records).violations.into_iter();
+    let violations = auditor(records).violations().into_iter();
     violations.map(|violation| violation.invariant).collect()
 }
 
@@ -288,25 +279,4 @@ fn missing_records_and_extreme_numbers_are_reported_as_gaps() {
     ));
     records.iter_mut().nth_back(1).unwrap().seq = u64::MAX;
     assert!(violated(&records).contains(&Invariant::Complete));
-}
-
-#[test]
-fn audit_still_works_after_discarding_old_entries() {
-    let entries = 2 * ENTRIES_MAX + 10;
-    let mut text = String::new();
-    for (index, node) in (2..=entries).flat_map(|index| [(index, 1), (index, 2)]) {
-        text += &format!("{node} append {}@1 1 7;", index - 1);
-        text += &format!("{node} persist 1 1 {index}@1; {node} apply {index}@1 7 5;");
-    }
-    let auditor = auditor(&trace(&text));
-    let kept = (auditor.applied.len() as u64, auditor.entries.len() as u64);
-    assert!(kept.0 < entries && kept.1 < entries, "{kept:?}");
-
-    // A node with the full log can replay it from the start and become leader.
-    text += &format!("2 start 1 1 {entries}@1;");
-    text.extend((1..=entries).map(|index| format!("2 apply {index}@1 7 5;")));
-    let records = trace(&(text + "2 leader 2; 3 leader 3"));
-    assert_eq!(violated(&records[..records.len() - 1]), []);
-    // A node with an empty log cannot become leader.
-    assert_eq!(violated(&records), [Invariant::LeaderCompleteness]);
 }
