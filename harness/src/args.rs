@@ -30,7 +30,7 @@ pub(crate) use mutants::MutantsArgs;
 pub(crate) use replay::{ReplayArgs, RerunArgs, ShrinkArgs};
 pub(crate) use serve::ServeArgs;
 pub(crate) use session::SessionArgs;
-pub(crate) use target::{Language, NewArgs, TargetCheckArgs, TargetCommand};
+pub(crate) use target::{AdapterArgs, Language, Library, NewArgs, TargetCheckArgs, TargetCommand};
 
 use crate::config::names::{self, UnknownName};
 use crate::config::version;

@@ -20,6 +20,7 @@ mod episodes;
 mod excuse;
 mod exercised;
 mod history;
+pub(crate) mod invariants;
 mod list;
 pub(crate) mod operation_counts;
 mod page_cache;

@@ -166,11 +166,6 @@ pub(crate) fn invoke_request<'a>(
     })
 }
 
-/// Implements [`Auditor::conclude`] for an auditor that overrides [`Auditor::into_finding`].
-pub(crate) fn conclude(auditor: Box<impl Auditor>) -> Option<Finding> {
-    auditor.into_finding().map(Into::into)
-}
-
 /// Implements [`Auditor::into_finding`] for an auditor that overrides only [`Auditor::conclude`].
 pub(crate) fn into_finding(auditor: Box<impl Auditor + ?Sized>) -> Option<finding::Finding> {
     auditor.conclude().map(Into::into)

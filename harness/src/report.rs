@@ -27,6 +27,7 @@ mod lead;
 mod linearizable_prefix;
 mod logs;
 mod markdown;
+mod member_logs;
 mod messages;
 mod operation;
 mod operation_diagram;

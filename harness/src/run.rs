@@ -30,6 +30,7 @@ mod backward_step;
 mod cluster_view;
 mod deployed_cluster;
 mod deployment;
+mod destruction;
 mod disks;
 mod event_files;
 mod events;

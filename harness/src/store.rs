@@ -26,10 +26,14 @@ pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, lock_d
 pub(crate) use temporary::{TemporaryDirectory, abandoned};
 
 use crate::output::printable;
+use nix::libc::O_NOFOLLOW;
 use nix::sys::statvfs::statvfs;
+use ordeal_checker::protocol::Kind;
 use ordeal_nemesis::Node;
 use std::fs::{self, File};
 use std::io;
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -188,6 +192,23 @@ impl RunDirectory {
     pub(crate) fn protocol_events(&self, node: Node) -> PathBuf {
         self.path
             .join(format!("nodes/{node}/{TRACE_DIR}/events.jsonl"))
+    }
+
+    /// Appends an event of `kind`, `wiped` or `damaged`, to those of `node` if it has reported any.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub(crate) fn report_destruction(&self, node: Node, kind: Kind) -> Result<(), StoreError> {
+        let path = self.protocol_events(node);
+        if !path.symlink_metadata().is_ok_and(|file| file.len() > 0) {
+            return Ok(());
+        }
+
+        let line = format!("{{\"event\":\"{}\"}}\n", kind.name());
+        let mut options = File::options();
+        let file = options.append(true).custom_flags(O_NOFOLLOW).open(&path);
+        file.and_then(|mut file| file.write_all(line.as_bytes()))
+            .map_err(self.error_context("write", &path))
     }
 
     /// Creates the empty file for the protocol events of `node`, and returns its path.

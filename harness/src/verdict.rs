@@ -10,7 +10,9 @@ use crate::config::span::Span;
 use crate::config::version;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
-use crate::finding::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands};
+use crate::finding::facts::{
+    Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands, TraceGap,
+};
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::output::node_names::NodeNames;
@@ -58,8 +60,7 @@ pub(crate) struct Verdict {
     pub(crate) progress: AxisVerdict,
     /// Whether the planned faults were confirmed, and clients made progress while they were active.
     pub(crate) coverage: AxisVerdict,
-    /// Whether the nodes' internal traces satisfy their invariants, or `None` if the nodes record
-    /// no trace. An invalid trace fails the run, but an unknown one does not affect the exit code.
+    /// Whether the nodes' protocol events satisfy Raft's invariants, or `None` if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<AxisVerdict>,
     /// Whether the nodes' logs, SDK assertions and state digests show a violation, or `None` if the
@@ -339,11 +340,18 @@ impl Verdict {
             Exit::Violated
         } else if invalid(&self.progress) || trace_explains_stall {
             Exit::NoProgress
-        } else if self.axes().iter().all(|(_, axis)| valid(axis)) {
+        } else if self.axes().iter().all(|(_, axis)| valid(axis)) && !self.lacks_events() {
             Exit::Valid
         } else {
             Exit::Undecided
         }
+    }
+
+    /// Returns true if protocol events are missing or malformed. The undecided result of an
+    /// auditor, which is all that older verdicts have, does not affect the exit code.
+    pub(crate) fn lacks_events(&self) -> bool {
+        let mut findings = self.trace.iter().flat_map(|trace| &trace.findings);
+        findings.any(|finding| finding.details.get::<TraceGap>().is_some())
     }
 }
 

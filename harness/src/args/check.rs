@@ -23,8 +23,8 @@ Exit codes (for a run directory, the same as `ordeal run`):
   64  no violation, but the arguments or a file are invalid
   70  no violation, but a program of the workload failed")]
 pub(crate) struct CheckArgs {
-    /// Run directories, Jepsen store directories or history files (plain, gzip or zstd); `-` reads
-    /// standard input
+    /// Run directories, Jepsen store directories or history files (plain, gzip or zstd); or the
+    /// files with one cluster's protocol events. `-` reads standard input
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
     /// Data type to check the history against; see `ordeal list` [default: inferred from the
@@ -68,6 +68,11 @@ pub(crate) struct CheckArgs {
     /// File format; see `ordeal list` [default: detected from the start of the file]
     #[arg(long, value_parser = NameParser("format", &Format::ALL))]
     pub(crate) format: Option<Format>,
+    /// Check the files as protocol events, for Raft's invariants [default: detected from the start
+    /// of a regular file]
+    #[arg(long)]
+    #[arg(conflicts_with_all = ["model", "initial", "workload", "format", "level", "loss_window"])]
+    pub(crate) events: bool,
     /// Search limit, beyond which the result is undecided: states per key (100000), time per key
     /// (30s), or memory in addition to the history (512MiB); repeatable
     #[arg(long = "budget", value_name = "LIMIT")]

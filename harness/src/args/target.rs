@@ -10,8 +10,33 @@ use std::path::PathBuf;
 pub(crate) enum TargetCommand {
     /// Create a directory with a working example: a target.toml, a client and a server
     New(NewArgs),
-    /// Test a target's client: run each operation once, then break its connections
+    /// Test a target's client: run each operation once, then break its connections. Also test its
+    /// protocol events
     Check(TargetCheckArgs),
+    /// Print a source file that reports the protocol events of a Raft library
+    Adapter(AdapterArgs),
+}
+
+/// Flags of `ordeal target adapter`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct AdapterArgs {
+    /// The library. The top of the file shows the line to change
+    #[arg(value_enum)]
+    pub(crate) library: Library,
+    /// For Go: the package that the file belongs to [default: main]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) package: Option<String>,
+}
+
+/// A Raft library that has an adapter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Library {
+    /// `ordeal_events.go`, for hashicorp/raft
+    HashicorpRaft,
+    /// `ordeal_events.go`, for etcd's raft
+    EtcdRaft,
+    /// `ordeal_events.rs`, for openraft
+    Openraft,
 }
 
 /// Flags of `ordeal target new`.
@@ -56,7 +81,7 @@ pub(crate) enum Language {
 #[command(after_help = "\
 Exit codes:
   0   all checks passed
-  1   the client reported a wrong result or outcome
+  1   the client reported a wrong result or outcome, or the protocol events are wrong
   64  invalid target.toml, or a missing executable
   70  the node did not serve requests, or the client violated the protocol")]
 pub(crate) struct TargetCheckArgs {

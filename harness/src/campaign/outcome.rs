@@ -6,7 +6,7 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{EpisodeCoverage, ReachedEvents};
+use crate::finding::facts::{EpisodeCoverage, ReachedEvents, ReachedSituations};
 use crate::finding::signature::{Signature, masked};
 use crate::plan::SandboxSetting;
 use crate::verdict::{AxisVerdict, DistinctFinding, Exit, Verdict, WithKnown};
@@ -46,6 +46,9 @@ pub(crate) struct CaseOutcome {
     /// Whether the run reached each of the target's log events and coverage assertions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) events: BTreeMap<String, bool>,
+    /// How often it reached each dangerous situation that its protocol events can show.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) situations: BTreeMap<String, u64>,
     /// The themes of which a round counted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) themes: BTreeSet<String>,
@@ -179,6 +182,7 @@ impl CaseOutcome {
             took_ms: verdict.timing.main_ms,
             kept: self.kept.clone(),
             events: reached_events(verdict),
+            situations: reached_situations(verdict),
             themes: counted_themes(verdict),
             unprivileged: opened.evidence.plan.backends.sandbox == SandboxSetting::Unprivileged,
         }
@@ -258,6 +262,15 @@ fn reached_events(verdict: &Verdict) -> BTreeMap<String, bool> {
     let facts = finding.and_then(|finding| finding.details.get::<ReachedEvents>());
     let counts = facts.unwrap_or_default().counts.into_iter();
     counts.map(|(name, count)| (name, count > 0)).collect()
+}
+
+fn reached_situations(verdict: &Verdict) -> BTreeMap<String, u64> {
+    let finding = verdict
+        .trace
+        .as_ref()
+        .and_then(|axis| axis.finding(Check::Trace));
+    let facts = finding.and_then(|finding| finding.details.get::<ReachedSituations>());
+    facts.unwrap_or_default().situations
 }
 
 #[cfg(test)]

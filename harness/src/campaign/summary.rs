@@ -8,6 +8,7 @@ use crate::finding::axis::Axis;
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit};
+use ordeal_checker::protocol::Situation;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,6 +121,21 @@ impl Summary {
             *counts.entry(name.as_str()).or_default() += usize::from(*is_reached);
         }
         counts
+    }
+
+    /// Returns the dangerous situations that the runs' protocol events could have shown, but that
+    /// no run reached.
+    pub(crate) fn unreached_situations(&self) -> Vec<Situation> {
+        let is_unreached = |situation: &Situation| {
+            let runs = self.runs.iter();
+            let counts = runs.filter_map(|run| run.situations.get(situation.name()));
+            counts.max() == Some(&0)
+        };
+        Situation::ALL
+            .iter()
+            .copied()
+            .filter(is_unreached)
+            .collect()
     }
 
     /// Returns the exit status of each finished run.

@@ -22,8 +22,10 @@ use crate::evidence::fault_view::FaultView;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
+use crate::finding::details;
 use crate::finding::facts::Group;
 use crate::verdict::{Exit, Verdict};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
 use scene::Scene;
 use std::cmp::Reverse;
@@ -40,8 +42,9 @@ pub(crate) struct Course<'a> {
 /// Returns the groups of the anomalies of `verdict`, given their `diagnoses`, in reporting order.
 ///
 /// Violations precede undecided results, and those that decide the exit code precede their
-/// consequences. The first group of each kind precedes the others, so that a hundred stale reads do
-/// not hide one lost write. Otherwise, the groups are in order of time.
+/// consequences. A wrong step precedes all that was noticed after it. The first group of each kind
+/// precedes the others, so that a hundred stale reads do not hide one lost write. Otherwise, the
+/// groups are in order of time.
 pub(crate) fn groups(
     verdict: &Verdict,
     diagnoses: &[Diagnosis<'_>],
@@ -50,10 +53,23 @@ pub(crate) fn groups(
 ) -> Vec<Group> {
     let mut groups = BTreeMap::new();
     let is_violated = verdict.exit() == Exit::Violated;
-    for (position, diagnosis) in diagnoses.iter().enumerate() {
-        // A consequence has the kind, the time and the cause of the anomaly that it follows from.
-        let root = diagnosis.root.map_or(diagnosis, |index| &diagnoses[index]);
-        let scene = Scene::of(root, witnesses, course, verdict.knows_responders());
+
+    // A consequence has the kind, the time and the cause of the anomaly that it follows from.
+    let root_of = |position: usize| &diagnoses[diagnoses[position].root.unwrap_or(position)];
+    let scene_of = |position| {
+        let knows_responders = verdict.knows_responders();
+        Scene::of(root_of(position), witnesses, course, knows_responders)
+    };
+    let scenes = Vec::from_iter((0..diagnoses.len()).map(scene_of));
+    let violations = diagnoses.iter().zip(&scenes);
+    let violations = violations.filter(|(it, _)| it.finding.validity == Validity::Invalid);
+    let first_noticed = violations
+        .filter_map(|(_, scene)| Some(scene.as_ref()?.to))
+        .min();
+
+    for (position, (diagnosis, scene)) in diagnoses.iter().zip(scenes).enumerate() {
+        let root = root_of(position);
+        let step_time = details::time(diagnosis.anomaly).filter(|_| diagnosis.axis == Axis::Trace);
         let cause = scene
             .as_ref()
             .and_then(|scene| evidence::cause(scene, course));
@@ -61,6 +77,7 @@ pub(crate) fn groups(
             Some((_, began)) => began.max(scene.from),
             None => scene.time,
         });
+        let time = time.or(step_time);
         let axis = diagnosis.axis;
         let finding = diagnosis.finding;
         let group = Group {
@@ -80,7 +97,13 @@ pub(crate) fn groups(
         let is_weak = group.is_consequence
             || Check::Recovery.produced(finding)
             || root.kind == AnomalyKind::UnseenMessage;
-        let rank = (Reverse(finding.validity), is_secondary, is_weak);
+        let is_first_step = step_time.is_some_and(|step| first_noticed.is_none_or(|it| step <= it));
+        let rank = (
+            Reverse(finding.validity),
+            !is_first_step,
+            is_secondary,
+            is_weak,
+        );
         let order = (rank, time.unwrap_or(Time(u64::MAX)), position);
         let fault = group.cause.map(|cause| cause.fault);
         let key = (rank, axis, diagnosis.position.0, &root.kind, fault);

@@ -119,7 +119,7 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let has_begun = evidence.plan.possible_faults().faults.is_empty()
         || faults.iter().any(|fault| fault.effect.is_installed());
     let is_explained = verdict.progress.validity == Validity::Invalid && has_begun;
-    if is_decided || is_explained {
+    if (is_decided || is_explained) && !verdict.lacks_events() {
         WithKnown::Passed
     } else {
         WithKnown::Undecided

@@ -181,7 +181,7 @@ fn stability(survey: &Survey<'_>) -> Option<Finding> {
     survey.measurements.as_ref()?.stability()
 }
 
-/// Returns the result that the target's auditor recorded during the run.
+/// Returns the result of checking the nodes' protocol events during the run.
 fn trace(survey: &Survey<'_>) -> Option<Finding> {
     survey.evidence.record.trace.clone()
 }

@@ -1,9 +1,11 @@
 //! `ordeal check`: checks stored runs and history files, including histories from other tools.
 //!
 //! A run directory gets a full verdict. The history file of a run gets only the checks of its
-//! workload. Any other file is checked against a model by the file checker.
+//! workload. Files of protocol events are checked together, for Raft's invariants. Any other file
+//! is checked against a model by the file checker.
 
 mod custom;
+mod events;
 mod run;
 mod text;
 mod workload;
@@ -125,11 +127,22 @@ impl CheckedFile {
 pub(crate) fn check(args: &CheckArgs) -> Exit {
     let mut outcomes = Vec::new();
     let mut printed = Ok(());
-    for path in &args.files {
+    let are_events = events::are_events(args);
+    let subjects = if are_events {
+        &args.files[..1]
+    } else {
+        &args.files
+    };
+    for path in subjects {
         // The history reader has its own advice for Jepsen's results.
         let accepted = [FileKind::History, FileKind::JepsenResults];
         let explain = |failure| misplaced(path, &accepted).map_or(failure, Failure::usage);
-        let outcome = match check_path(path, args).map_err(explain) {
+        let checked = if are_events {
+            events::check(args)
+        } else {
+            check_path(path, args).map_err(explain)
+        };
+        let outcome = match checked {
             Ok(checked) => FileOutcome::Checked(Box::new(checked)),
             Err(failure) => FileOutcome::Rejected {
                 path: path.clone(),
@@ -138,7 +151,7 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
             },
         };
         if !args.json {
-            let text = outcome.to_text(args.explain, args.files.len() == 1);
+            let text = outcome.to_text(args.explain, subjects.len() == 1);
             printed = printed.and_then(|()| print(&text));
         }
         outcomes.push(outcome);

@@ -1,6 +1,6 @@
-//! `ordeal target new`, which creates a starter target, and `ordeal target check`, which tests a
-//! target's client.
+//! `ordeal target`: creates a starter target, prints an adapter, or tests a target.
 
+mod adapter;
 mod conversion;
 mod placeholders;
 
@@ -36,6 +36,10 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
     match command {
         TargetCommand::New(args) => match new(args) {
             Ok(message) => exit_after_printing(print(&message), Exit::Valid),
+            Err(failure) => failure.report(),
+        },
+        TargetCommand::Adapter(args) => match adapter::source(args) {
+            Ok(source) => exit_after_printing(print(&source), Exit::Valid),
             Err(failure) => failure.report(),
         },
         TargetCommand::Check(args) => match check(args, targets) {

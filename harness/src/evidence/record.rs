@@ -78,8 +78,7 @@ pub(crate) struct RunRecord {
     /// The number of the signal that interrupted the run, in any phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signal: Option<u8>,
-    /// The result of auditing the nodes' traces, if the target has an auditor and the plan permits
-    /// an audit.
+    /// The result of checking the nodes' protocol events, or that of the target's own auditor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<Finding>,
     /// Measurements of whether the harness and the nodes got enough CPU time.

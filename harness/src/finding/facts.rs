@@ -33,7 +33,9 @@ pub(crate) use progress::{
     NodeOutput, NodeReport, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,
     ReplicationLag, StalledGroup, StalledGroups,
 };
-pub(crate) use trace::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
+pub(crate) use trace::{
+    InvariantClass, ReachedSituations, TraceGap, TraceOutcome, TraceSummary, TraceViolation,
+};
 
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;

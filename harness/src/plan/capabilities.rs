@@ -171,7 +171,7 @@ impl Plan {
         self.is_bundled() && (has_own_trace || replaces_raft(flags))
     }
 
-    fn is_bundled(&self) -> bool {
+    pub(crate) fn is_bundled(&self) -> bool {
         self.cluster.system.is_none() && self.cluster.target == Raft.name()
     }
 

@@ -13,6 +13,7 @@ use super::term::{Statement, title};
 use crate::checks::diagnosis::Subject;
 use crate::evidence::fault_view::FaultView;
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
 use crate::finding::details;
 use crate::finding::facts::{Group, Link};
 use crate::verdict::Verdict;
@@ -212,8 +213,10 @@ impl<'a> ExplainedAnomaly<'a> {
         let kind = group.anomaly_kind();
         let name = title(self.text.axis, &kind);
         self.text.sequence = sequence(run, self.moments(&name, &kind), fault.as_ref(), self.write);
-        // Nothing is known about the circumstances of an anomaly without a time.
-        let cause = if group.time.is_some() && self.validity == Validity::Invalid {
+        // Nothing is known about the circumstances of an anomaly without a time, and a wrong step
+        // needs no other cause.
+        let has_circumstances = group.time.is_some() && group.axis != Axis::Trace;
+        let cause = if has_circumstances && self.validity == Validity::Invalid {
             format!(" {}", cause_sentence(run, group.cause.zip(fault.as_ref())))
         } else {
             String::new()

@@ -4,6 +4,7 @@ use super::anomaly::ExplainedAnomaly;
 use super::cycle::cycle;
 use super::figure::{at, millis};
 use super::logs::logs;
+use super::member_logs::member_logs;
 use super::messages::messages;
 use super::operation::{completion_text, end, invocation_text, key_text, known_term};
 use super::operation_diagram::{DiagramOperation, diagram};
@@ -11,6 +12,7 @@ use super::story::Entry;
 use super::table::{TableRow, cells, figure, table};
 use super::{Report, events_of};
 use crate::checks::diagnosis::Subject;
+use crate::finding::facts::TraceViolation;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
@@ -82,6 +84,7 @@ fn anomaly_box(
         .flat_map(|step| [Some(step.invoked()), step.completed()]);
     let mut moments: Vec<Time> = ends.flatten().collect();
     moments.extend(text.sequence.last().map(|entry| entry.time));
+    let wrong_step = explained.anomaly.details.get::<TraceViolation>();
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
             h3 {
@@ -89,7 +92,7 @@ fn anomaly_box(
                 @if text.count > 1 { " (first of " (grouped(text.count)) ")" }
                 " " span class={ "badge " (validity) } { (text.axis) }
             }
-            @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
+            @if !is_lead || witnesses.is_empty() && wrong_step.is_none() { p.cause { (text.sentence) } }
             @if !text.sequence.is_empty() {
                 dl.sequence {
                     @for entry in &text.sequence { dt { (at(entry.time)) } dd { (entry.text) } }
@@ -98,7 +101,11 @@ fn anomaly_box(
             @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause.as_ref(), subject)) }
             (timeline_buttons(explained))
             @if let Some(found) = &explained.cycle { (cycle(found, number)) }
-            @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
+            @if let Some(step) = &wrong_step {
+                (member_logs(&step.violation))
+            } @else if !text.details.is_empty() {
+                p.message { (text.details.join("\n")) }
+            }
             (logs(report, number, &text.sequence, events))
             @if number <= OPEN_MAX { (messages(run.logs, &nodes, &moments)) }
             @if let Some(prefix) = &explained.prefix {

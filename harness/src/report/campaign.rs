@@ -183,6 +183,12 @@ impl<'a> CampaignView<'a> {
             };
             lines.push((label, format!("{} ({entry})", entry.scope())));
         }
+
+        let unreached = self.summary.unreached_situations();
+        if !unreached.is_empty() {
+            let descriptions = Vec::from_iter(unreached.iter().map(|it| it.description()));
+            lines.push(("never reached", descriptions.join(", ")));
+        }
         lines
     }
 

@@ -47,8 +47,15 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         }
         Exit::Valid => NO_VIOLATIONS,
         Exit::Violated => {
-            return violations(&verdict.consistency, Some(&verdict.durability))
-                .unwrap_or_else(|| internal_violation(verdict).to_owned());
+            let first_axis = verdict.groups.first().map(|group| group.axis);
+            return match violations(&verdict.consistency, Some(&verdict.durability)) {
+                Some(seen) if first_axis == Some(Axis::Trace) => {
+                    format!("{WRONG_STEP}, and {seen}")
+                }
+                Some(seen) => seen,
+                None if first_axis == Some(Axis::Trace) => WRONG_STEP.to_owned(),
+                None => internal_violation(verdict).to_owned(),
+            };
         }
         // A node that has crashed cannot recover.
         Exit::NoProgress if has_failed(Check::UnplannedDeaths) => "a node exited unexpectedly",
@@ -82,7 +89,7 @@ fn internal_violation(verdict: &Verdict) -> &'static str {
         .next()
         .map(|anomaly| AnomalyKind::named(&anomaly.kind))
     {
-        None => "the nodes' traces violate an invariant",
+        None => WRONG_STEP,
         Some(AnomalyKind::FailedAssertion) => "an assertion inside a node failed",
         Some(AnomalyKind::FailedCommand) => "a test command failed",
         Some(AnomalyKind::DivergedState) => "the replicas diverged",
@@ -91,7 +98,8 @@ fn internal_violation(verdict: &Verdict) -> &'static str {
     }
 }
 
-const NO_VIOLATIONS: &str = "no violations found";
+pub(super) const NO_VIOLATIONS: &str = "no violations found";
+pub(super) const WRONG_STEP: &str = "a node broke an invariant";
 
 fn failed(axis: &AxisVerdict) -> impl Iterator<Item = &Finding> {
     let findings = axis.findings.iter();
@@ -130,6 +138,8 @@ fn undecided_reason(verdict: &Verdict) -> &'static str {
         |finding: &Finding| Check::Recovery.produced(finding) && details::is_skipped(finding);
     if verdict.progress.findings.iter().any(is_skipped) {
         "a fault could not be healed"
+    } else if verdict.lacks_events() {
+        "the nodes' protocol events could not be checked"
     } else if verdict.interrupted.is_some() {
         "the run stopped early"
     } else if verdict.coverage.validity != Validity::Valid {

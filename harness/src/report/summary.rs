@@ -6,7 +6,9 @@
 mod coverage;
 
 use super::anomaly_text::AnomalyText;
-use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
+use super::sentence::{
+    NO_VIOLATIONS, WRONG_STEP, anomalies, headline, history_headline, not_exercised, rank,
+};
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
@@ -118,6 +120,27 @@ impl Summary {
             rows: rows(name, consistency, durability),
             lines: Vec::from_iter(durability.and_then(|axis| durability_line(axis, consistency))),
             anomalies: texts.collect(),
+            anomaly_count: ranked.len(),
+        }
+    }
+
+    /// Summarizes the check of protocol events that are not from a run.
+    pub(crate) fn of_events(trace: &AxisVerdict) -> Self {
+        let (exit, headline) = match trace.validity {
+            Validity::Invalid => (Exit::Violated, WRONG_STEP),
+            _ => (Exit::Valid, NO_VIOLATIONS),
+        };
+        let ranked = rank([(Axis::Trace, trace)]);
+        let titled = |(axis, _, anomaly): &(Axis, _, &_)| AnomalyText::titled(*axis, anomaly);
+        Summary {
+            exit,
+            exit_code: Some(exit.code()),
+            headline: headline.to_owned(),
+            notes: Vec::new(),
+            subject: "",
+            rows: Vec::new(),
+            lines: vec![axis_line(Axis::Trace, trace)],
+            anomalies: ranked.iter().map(titled).collect(),
             anomaly_count: ranked.len(),
         }
     }

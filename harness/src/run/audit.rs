@@ -1,20 +1,33 @@
-//! Runs the target's auditor on the nodes' traces while the nodes write them.
+//! Checks the nodes' protocol events while the nodes write them, and runs the auditor of a target
+//! in Rust that has one.
 
+mod event_reader;
+
+use super::error::RunError;
 use super::events::EventStream;
 use super::setting::RunSetting;
+use crate::checks::invariants;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::NodeEventKind;
 use crate::finding::known::KnownEntry;
+use crate::finding::signature::Signature;
 use crate::plan::Plan;
+use crate::store::RunDirectory;
+use crate::target::{Auditor, Raft};
+use event_reader::EventReader;
 use ordeal_checker::finding::Finding;
+use ordeal_checker::protocol::Violation;
 use ordeal_nemesis::internal::ActionSpec;
 use ordeal_nemesis::{Damage, DiskFaultKind, Node};
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 
-/// The interval between reads of the traces.
-const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between reads of the events, which is the resolution of a violation's time.
+const EVENT_INTERVAL: Duration = Duration::from_millis(40);
+
+/// The interval between the calls of a target's auditor.
+const AUDITOR_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of flipped bits for which traces are still audited, because a node is
 /// expected to detect them. Two flips can hit both the last write and the 24 bytes that mark it as
@@ -22,56 +35,147 @@ const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// probability is about one in a million.
 const FLIPS_MAX: u16 = 3;
 
-/// A background task that reads the traces until all nodes have exited.
-pub(super) struct Audit {
+/// A background task that runs until all nodes have exited.
+struct Task {
     /// Dropping this sender stops the task.
     stop: Sender<()>,
-    task: JoinHandle<Option<Finding>>,
+    finding: JoinHandle<Option<Finding>>,
+}
+
+impl Task {
+    fn spawn(work: impl FnOnce(Receiver<()>) -> Option<Finding> + Send + 'static) -> Self {
+        let (stop, stopped) = mpsc::channel();
+        let finding = spawn_blocking(move || work(stopped));
+        Task { stop, finding }
+    }
+
+    async fn end(task: Option<Task>) -> Result<Option<Finding>, JoinError> {
+        let Some(Task { stop, finding }) = task else {
+            return Ok(None);
+        };
+        drop(stop);
+        finding.await
+    }
+}
+
+/// The checks of what the nodes report about their protocol.
+pub(super) struct Audit {
+    events: Option<Task>,
+    auditor: Option<Task>,
+    directory: RunDirectory,
 }
 
 impl Audit {
-    /// Starts the task. It does nothing if the target has no auditor.
-    pub(super) fn start(setting: &RunSetting, plan: &Plan, stream: EventStream) -> Self {
-        let auditor = setting.parts.target.auditor(setting.directory.path());
-        // A known finding must not stop the run. The auditor describes a violation only in words,
-        // which cannot be matched, so it never stops a run in which any invariant is a known
-        // finding.
-        let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
-        let may_be_known = setting.known.iter().any(is_invariant);
-        // An invariant often breaks before any fault, when a debugger would find nothing to see.
-        let wants_stop = plan.phases.stop_on_violation && !setting.is_pause_pending();
-        let mut should_stop_run = wants_stop && is_auditable(plan) && !may_be_known;
-        let (stop, stopped) = mpsc::channel();
-        let task = spawn_blocking(move || {
-            let mut auditor = auditor?;
-            while stopped.recv_timeout(READ_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                auditor.read_on();
-                if should_stop_run && let Some(description) = auditor.first_violation() {
-                    // An auditor does not say which node it was.
-                    stream.publish(Node(1), NodeEventKind::TraceViolation { description });
-                    should_stop_run = false;
-                }
-            }
-            auditor.into_finding()
-        });
-        Audit { stop, task }
-    }
-
-    /// Returns the auditor's finding. Call this after every node has exited. Returns `None` if the
-    /// plan can destroy durable data, because a node that lost data cannot honor its earlier trace.
+    /// Starts the checks. Each publishes its first new violation, if the plan looks for one.
     ///
     /// # Errors
-    /// If the task panicked.
+    /// If the nodes' files cannot be opened.
+    pub(super) fn start(
+        setting: &RunSetting,
+        plan: &Plan,
+        stream: &EventStream,
+    ) -> Result<Self, RunError> {
+        let directory = setting.directory.clone();
+        let alerts = plan.watches_for_violations().then(|| stream.clone());
+
+        let mut events = None;
+        if setting.site.has_local_nodes() {
+            let reader = EventReader::open(plan, &directory, setting.clock);
+            let reader =
+                reader.map_err(directory.error_context("read", &directory.file("nodes")))?;
+            let (alerts, known) = (alerts.clone(), setting.known.clone());
+            events = Some(Task::spawn(move |stopped| {
+                check_events(reader, alerts, &known, &stopped)
+            }));
+        }
+
+        // An auditor describes a violation only in words, which a known finding cannot match.
+        let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
+        let may_stop = is_auditable(plan) && !setting.known.iter().any(is_invariant);
+        let alerts = alerts.filter(|_| may_stop);
+        let auditor = setting.parts.target.auditor(directory.path());
+        let auditor =
+            auditor.map(|auditor| Task::spawn(move |stopped| audit(auditor, alerts, &stopped)));
+
+        Ok(Audit {
+            events,
+            auditor,
+            directory,
+        })
+    }
+
+    /// Returns the finding of the `trace` axis. Call this after every node has exited.
+    ///
+    /// # Errors
+    /// If a task panicked.
     pub(super) async fn end(self, plan: &Plan) -> Result<Option<Finding>, JoinError> {
-        drop(self.stop);
-        let finding = self.task.await?;
-        Ok(if is_auditable(plan) { finding } else { None })
+        let mut checked = Task::end(self.events).await?;
+        if let Some(finding) = checked.as_mut().filter(|_| plan.is_bundled()) {
+            let nodes = Node::first(plan.processes());
+            let rotations = nodes.filter_map(|node| Raft::log_rotations(&self.directory, node));
+            let statistics = &mut finding.statistics;
+            statistics.insert("log_turns".to_owned(), rotations.sum::<u64>().into());
+        }
+
+        let audited = Task::end(self.auditor).await?;
+        let audited = audited.filter(|_| is_auditable(plan));
+        let findings = checked.into_iter().chain(audited);
+        Ok(findings.max_by_key(|finding| finding.validity))
     }
 }
 
-/// Returns true if the plan destroys no durable data, so that the invariants must hold. Failed
-/// fsyncs and a few flipped bits do not count as destruction: a node that writes a trace must
-/// rewrite and verify the data that it reads back.
+/// Checks events until `stopped` is disconnected. Publishes the first violation that is not `known`
+/// to `alerts`.
+fn check_events(
+    mut reader: EventReader,
+    mut alerts: Option<EventStream>,
+    known: &[KnownEntry],
+    stopped: &Receiver<()>,
+) -> Option<Finding> {
+    let is_new = |violation: &Violation| {
+        let signature = Signature::of_kind(AnomalyKind::named(violation.invariant.name()));
+        violation.follows.is_none() && !known.iter().any(|entry| entry.has_symptom(&signature))
+    };
+
+    while stopped.recv_timeout(EVENT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        if reader.read_on()
+            && let Some(stream) = &alerts
+            && let Some(violation) = reader.report().violations.into_iter().find(is_new)
+        {
+            let node = violation.step.source.parse().expect("sources are nodes");
+            let description = format!("{} {}", violation.member, violation.fact);
+            stream.publish(node, NodeEventKind::TraceViolation { description });
+            alerts = None;
+        }
+    }
+
+    let (summary, violations) = reader.finish()?;
+    Some(invariants::finding(&summary, &violations))
+}
+
+/// Runs `auditor` until `stopped` is disconnected. Publishes its first violation to `alerts`.
+fn audit(
+    mut auditor: Box<dyn Auditor>,
+    mut alerts: Option<EventStream>,
+    stopped: &Receiver<()>,
+) -> Option<Finding> {
+    while stopped.recv_timeout(AUDITOR_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        auditor.read_on();
+        if let Some(stream) = &alerts
+            && let Some(description) = auditor.first_violation()
+        {
+            // An auditor does not say which node it was.
+            stream.publish(Node(1), NodeEventKind::TraceViolation { description });
+            alerts = None;
+        }
+    }
+    auditor.into_finding()
+}
+
+/// Returns true if the plan destroys no durable data, so that an auditor, which does not know
+/// whom a fault hit, may expect its invariants to hold. Failed fsyncs and a few flipped bits do not
+/// count as destruction: a node that writes a trace must rewrite and verify the data that it reads
+/// back.
 fn is_auditable(plan: &Plan) -> bool {
     let mut schedule = plan.possible_faults().into_owned();
     schedule

@@ -4,7 +4,7 @@
 //!   status polls ──▶ roles, digests ─┐               ┌─▶ cluster.jsonl, events.jsonl
 //!   node output ───▶ log patterns ───┼─▶ EventStream ┤
 //!   SDK files ─────▶ assertions ─────┤               └─▶ --stop-on-violation
-//!   traces ────────▶ auditor ────────┘
+//!   protocol events ▶ invariants ────┘
 //! ```
 
 mod assertions;

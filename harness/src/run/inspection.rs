@@ -5,6 +5,7 @@ mod attempt;
 mod broken;
 mod contradiction;
 mod declared;
+mod events;
 mod relay;
 
 pub(crate) use declared::schedule_declared;
@@ -102,6 +103,8 @@ pub(crate) async fn inspect(
         runner.check_no_exit()?;
     }
     let (plan, record) = runner.stop().await?;
+    let trace = record.trace.iter();
+    trace.flat_map(events::results).for_each(report);
     recordings.finish(plan, record)?;
     Ok(())
 }

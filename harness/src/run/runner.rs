@@ -115,7 +115,7 @@ impl<'a> Runner<'a> {
             .transpose()?;
         let log_times = LogTimes::start(&plan, setting)?;
         let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
-        let audit = Audit::start(setting, &plan, stream.clone());
+        let audit = Audit::start(setting, &plan, &stream)?;
         let record = initial_record(&plan, setting, &deployed);
         let observers =
             ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;

@@ -26,7 +26,7 @@ pub(crate) use container::{
 };
 pub(crate) use digest::is_digest;
 pub(crate) use engine::LOCAL;
-pub(crate) use outside::{Watched, WatchedDisks};
+pub(crate) use outside::{Watched, WatchedDisks, delegate_to_disks};
 pub(crate) use voidstar::{VOIDSTAR, link_voidstar};
 
 use archive::Archive;

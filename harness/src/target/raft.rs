@@ -6,16 +6,17 @@ mod queue;
 mod register;
 mod requests;
 mod session;
-mod trace;
 
 use super::http::{client as http, transport_error};
 use super::{
-    AdminClient, Auditor, BoxFuture, Client, ClientError, ClockOffset, DefectNotes, NodeProgram,
-    NodeReport, NodeSpec, Outcome, Probe, Reply, Target,
+    AdminClient, BoxFuture, Client, ClientError, ClockOffset, DefectNotes, NodeProgram, NodeReport,
+    NodeSpec, Outcome, Probe, Reply, Target,
 };
 use crate::compat;
+use crate::store::RunDirectory;
 use admin::RaftAdministrator;
 pub(crate) use admin::replaces_raft;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::internal::Demand;
 use ordeal_workloads::{Request, WorkloadName};
@@ -25,14 +26,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 use target_node::defect::SeededDefect;
 use target_node::protocol::admin::{PromoteRequest, PromoteResponse};
 use target_node::protocol::{ErrorBody, GetRequest, Meta, Role, Status};
-use trace::TraceAuditor;
 
 /// The port on which a node listens for its peers, inside its own network namespace.
 const PEER_PORT: u16 = 7000;
@@ -46,6 +45,17 @@ const SET: &str = "set";
 /// The bundled Raft node.
 #[derive(Clone, Copy, Debug)]
 pub struct Raft;
+
+impl Raft {
+    /// Returns the number of log rotations of `node`, whose log files are numbered from 1.
+    pub(crate) fn log_rotations(directory: &RunDirectory, node: Node) -> Option<u64> {
+        let log = directory.file(&format!("nodes/{node}/data/wal"));
+        let numbers = log.read_dir().ok()?.flatten().filter_map(|file| {
+            u64::from_str_radix(file.file_name().to_str()?.strip_suffix(".wal")?, 16).ok()
+        });
+        numbers.max()?.checked_sub(1)
+    }
+}
 
 impl Target for Raft {
     fn name(&self) -> &str {
@@ -108,7 +118,6 @@ impl Target for Raft {
             format!("--seed={}", node.seed),
             "--profile=fast".to_owned(),
         ];
-        args.extend(trace::flag(node));
         if usize::from(node.members) < node.addresses.len() {
             let voters: Vec<String> = (1..=node.members).map(|id| id.to_string()).collect();
             args.push(if node.id <= node.members {
@@ -134,17 +143,6 @@ impl Target for Raft {
 
     fn client_address(&self, node: Ipv4Addr) -> SocketAddr {
         SocketAddr::from((node, CLIENT_PORT))
-    }
-
-    fn begin(&self, directory: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
-        for id in 1..=addresses.len() {
-            fs::create_dir_all(trace::directory(directory, id))?;
-        }
-        Ok(())
-    }
-
-    fn auditor(&self, directory: &Path) -> Option<Box<dyn Auditor>> {
-        Some(Box::new(TraceAuditor::of(directory)?))
     }
 
     /// Implements the deprecated synchronous API. The default `connect` also calls this method.
@@ -411,6 +409,18 @@ fn get(key: impl Into<String>) -> GetRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::fuzz::fuzz;
+    use target_node::trace::audit::Traces;
+
+    #[test]
+    fn fuzzed_traces_are_audited_without_panicking() {
+        let follower = include_str!("../tests/fuzz/trace.ndjson");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fuzz("traces", [follower.to_owned()], move |text| {
+            std::fs::write(&file, text).unwrap();
+            Traces::new(vec![file.path().to_owned()]).finish().is_ok()
+        });
+    }
     use crate::plan::PlanError;
     use crate::tests::plan;
     use std::path::Path;

@@ -6,6 +6,7 @@
 use super::Course;
 use super::witnesses::{Witness, Witnesses};
 use crate::checks::diagnosis::Diagnosis;
+use crate::finding::axis::Axis;
 use crate::finding::details;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
@@ -51,13 +52,17 @@ pub(super) struct Scene<'a> {
 
 impl<'a> Scene<'a> {
     /// Returns the scene of an anomaly, or `None` if it has neither operations nor a time.
-    /// A violation in the bundled node's trace has no time on the run's clock, and so no cause.
+    /// A violated invariant has none either, because its step is the cause.
     pub(super) fn of(
         diagnosis: &Diagnosis<'a>,
         witnesses: &'a Witnesses,
         course: &Course<'a>,
         knows_responders: bool,
     ) -> Option<Self> {
+        if diagnosis.axis == Axis::Trace {
+            return None;
+        }
+
         let find = |index: &u64| witnesses.seen.get(index);
         let operations = Vec::from_iter(diagnosis.anomaly.events.iter().filter_map(find));
         let mut scene = match diagnosis.writes.first().and_then(find) {

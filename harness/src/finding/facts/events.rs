@@ -49,7 +49,7 @@ pub(crate) enum NodeEventKind {
     },
     /// The node leads with these committed `voters`, but no request added or removed `member`.
     UnrequestedMembership { member: Node, voters: Vec<Node> },
-    /// The target's auditor found a violation in the traces.
+    /// The nodes' protocol events violate an invariant.
     TraceViolation { description: String },
 }
 

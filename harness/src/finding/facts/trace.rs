@@ -1,61 +1,86 @@
-//! The facts of the trace check, which tests the bundled node's internal trace for violations of
-//! Raft invariants.
+//! The facts of the trace check, which tests the nodes' protocol events for violations of Raft's
+//! invariants.
 
-use serde::Serialize;
+use ordeal_checker::history::Time;
+use ordeal_checker::protocol::{Invariant, Kind, Situation, Violation};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The result of the `trace` check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct TraceSummary {
-    /// The number of nodes that wrote a trace.
+    /// The number of nodes, or of files, that have events.
     pub(crate) nodes: usize,
     pub(crate) elections: u64,
     /// The number of log entries applied, summed over all nodes.
     pub(crate) applied: u64,
     pub(crate) safety_violations: usize,
+    /// Always 0, since events show only safety. The key is released.
     pub(crate) liveness_violations: usize,
+    /// The number of events of each kind.
+    pub(crate) events: BTreeMap<Kind, u64>,
+    /// The invariants that were skipped, each with kinds of events that would enable it.
+    pub(crate) skipped: BTreeMap<Invariant, Vec<Kind>>,
+    /// How often each dangerous situation was reached, if the events can show it.
+    pub(crate) situations: BTreeMap<Situation, u64>,
+    /// The invariants that were violated only as a consequence of a reported violation.
+    pub(crate) consequences: Vec<Invariant>,
+    /// The invariants that were violated only after a member had acted on destroyed data.
+    pub(crate) excused: Vec<Invariant>,
     #[serde(flatten)]
     pub(crate) outcome: TraceOutcome,
 }
 
-/// Whether the traces violate an invariant.
+/// Whether the events violate an invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum TraceOutcome {
     Clean,
     Violated {
-        first: TraceViolation,
-        /// Whether the audit stopped counting because it reached its limit of violations.
+        first: Box<TraceViolation>,
+        /// Whether there are more violations than the finding lists.
         truncated: bool,
     },
-    /// Records are missing from a trace, and they could explain any apparent violation.
-    Incomplete {
-        gap: TraceViolation,
-    },
-    /// A trace could not be read or parsed.
-    Unreadable {
-        error: String,
-    },
+    #[serde(untagged)]
+    Unchecked(TraceGap),
+}
+
+/// The reason why some events were not checked. It makes a run undecided.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum TraceGap {
+    /// These nodes are declared to report events, but reported none.
+    Missing { silent: Vec<String> },
+    /// A file could not be read to its end.
+    Malformed { error: String },
 }
 
 /// One violation of an invariant.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TraceViolation {
+    /// The node or the file that reported the wrong step.
     pub(crate) node: String,
-    /// The name of the invariant, such as `two_votes_in_a_term`.
-    pub(crate) invariant: &'static str,
     pub(crate) class: InvariantClass,
-    /// The incarnation of the node's process that wrote the offending record.
-    pub(crate) incarnation: u64,
-    /// The number of that record within the incarnation's trace.
+    /// The line of that step.
     pub(crate) line: u64,
-    /// The audit's description of the violation, which is phrased to follow the node's name.
+    /// What its member did, phrased to follow the member's name.
     pub(crate) detail: String,
+    /// The time at which a run read that line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time: Option<Time>,
+    #[serde(flatten)]
+    pub(crate) violation: Violation,
 }
 
 /// The kind of property that an invariant expresses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum InvariantClass {
     Safety,
-    Liveness,
+}
+
+/// The part of a [`TraceSummary`] that campaigns add up.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct ReachedSituations {
+    pub(crate) situations: BTreeMap<String, u64>,
 }

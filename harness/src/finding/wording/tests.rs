@@ -355,38 +355,31 @@ fn node_anomalies() {
 
 #[test]
 fn trace_findings() {
+    use crate::checks::invariants::summarize;
+    use ordeal_checker::protocol::{Checker, quote};
+
     let mut cases = Cases::default();
-    let violation = |invariant, detail: &str| TraceViolation {
-        node: "n2".into(),
-        invariant,
-        class: InvariantClass::Safety,
-        incarnation: 3,
-        line: 17,
-        detail: detail.into(),
+    let mut add = |lines: &[&str], gap| {
+        let mut checker = Checker::new();
+        let source = checker.add_source("n2");
+        let text = lines.join("\n");
+        checker.push(source, text.as_bytes()).unwrap();
+
+        let mut report = checker.finish().unwrap();
+        quote(&mut report.violations, "n2", text.as_bytes()).unwrap();
+        let (summary, violations) = summarize(report, 1, gap, |_| None);
+        cases.add(&summary);
+        violations.iter().for_each(|violation| cases.add(violation));
     };
-    let first = || violation("two_votes_in_a_term", "voted for n1 and n3 in term 4");
-    let violated = |truncated| TraceOutcome::Violated {
-        first: first(),
-        truncated,
-    };
-    let gap = violation("gap", "skipped record 16");
-    let error = "cannot read trace.ndjson".into();
-    for (safety_violations, outcome) in [
-        (0, TraceOutcome::Clean),
-        (1, violated(false)),
-        (1000, violated(true)),
-        (1, TraceOutcome::Incomplete { gap }),
-        (0, TraceOutcome::Unreadable { error }),
-    ] {
-        cases.add(&TraceSummary {
-            nodes: 5,
-            elections: 15,
-            applied: 34_797,
-            safety_violations,
-            liveness_violations: 0,
-            outcome,
-        });
-    }
-    cases.add(&first());
+
+    let start = r#"{"event":"start","member":"b","term":4}"#;
+    let vote = r#"{"event":"vote","member":"b","term":4,"to":"a"}"#;
+    let ack = r#"{"event":"ack","member":"b","term":3,"index":0}"#;
+    let leaders = ["a", "b"].map(|it| format!(r#"{{"event":"leader","member":"{it}","term":4}}"#));
+    add(&[ack, vote, &start.replace('}', r#","vote":"a"}"#)], None);
+    add(&[vote, start, &leaders[0], &leaders[1]], None);
+
+    let silent = vec!["n1".to_owned(), "n3".to_owned()];
+    add(&[], Some(TraceGap::Missing { silent }));
     insta::assert_snapshot!(cases.0);
 }

@@ -1,6 +1,8 @@
 //! The wording of the trace finding.
 
-use crate::finding::facts::{TraceOutcome, TraceSummary, TraceViolation};
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::facts::{TraceGap, TraceOutcome, TraceSummary, TraceViolation};
+use ordeal_checker::protocol::Invariant;
 use ordeal_checker::render::{counted, grouped};
 use std::fmt::{self, Display};
 
@@ -8,40 +10,75 @@ impl Display for TraceSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.outcome {
             TraceOutcome::Clean => {
-                let elections = counted(self.elections, "election");
-                let applied = self.applied;
-                let entries = if applied == 1 { "entry" } else { "entries" };
-                let applied = grouped(applied);
-                write!(
-                    f,
-                    "no Raft invariant violated in {elections} and {applied} applied {entries}"
-                )
+                let all = Invariant::ALL.len();
+                let checked = all - self.skipped.len();
+                let events = counted(self.events.values().sum::<u64>(), "event");
+                write!(f, "{events} violate none of {checked} invariants")?;
+                if checked < all {
+                    write!(f, " ({} skipped for lack of events)", all - checked)?;
+                }
+                self.write_situations(f)?;
             }
             TraceOutcome::Violated { first, truncated } => {
-                write!(f, "{} {}", first.node, first.detail)?;
-                let at_least = if *truncated { "at least " } else { "" };
-                match self.safety_violations + self.liveness_violations {
-                    1 => Ok(()),
-                    count => write!(f, " (first of {at_least}{} violations)", grouped(count)),
+                write!(f, "{} {}", first.violation.member, first.detail)?;
+                if self.safety_violations > 1 {
+                    let at_least = if *truncated { "at least " } else { "" };
+                    let count = grouped(self.safety_violations);
+                    write!(f, " (first of {at_least}{count} violations)")?;
+                }
+                if !self.consequences.is_empty() {
+                    write!(f, "; in the same terms: {}", kinds(&self.consequences))?;
                 }
             }
-            TraceOutcome::Incomplete { gap } => {
-                write!(f, "the trace is incomplete: {} {}", gap.node, gap.detail)
-            }
-            TraceOutcome::Unreadable { error } => f.write_str(error),
+            TraceOutcome::Unchecked(gap) => gap.fmt(f)?,
+        }
+
+        if !self.excused.is_empty() {
+            let excused = kinds(&self.excused);
+            write!(f, "; excused, because a fault destroyed data: {excused}")?;
+        }
+        Ok(())
+    }
+}
+
+impl TraceSummary {
+    fn write_situations(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let reached = self.situations.iter().filter(|(_, count)| **count > 0);
+        for (position, (situation, count)) in reached.enumerate() {
+            f.write_str(if position == 0 { "; reached: " } else { ", " })?;
+            write!(f, "{} ({})", situation.description(), grouped(count))?;
+        }
+        Ok(())
+    }
+}
+
+/// Lists `invariants` by the kinds under which their violations are reported.
+fn kinds(invariants: &[Invariant]) -> String {
+    let kind = |invariant: &Invariant| AnomalyKind::named(invariant.name()).to_string();
+    Vec::from_iter(invariants.iter().map(kind)).join(", ")
+}
+
+impl Display for TraceGap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TraceGap::Missing { silent } => write!(
+                f,
+                "{} reported no events; append them to the file that ORDEAL_EVENTS names, or \
+                 remove `protocol_events` from the target",
+                silent.join(", ")
+            ),
+            TraceGap::Malformed { error } => f.write_str(error),
         }
     }
 }
 
+/// Displays the sentence, and then one line for each event that proves it.
 impl Display for TraceViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let node = &self.node;
-        let line = self.line;
-        let incarnation = self.incarnation;
-        writeln!(f, "{node} {}.", self.detail)?;
-        write!(
-            f,
-            "See record {line} of incarnation {incarnation} in the trace of {node}."
-        )
+        let violation = &self.violation;
+        write!(f, "{violation}.")?;
+
+        let mut events = violation.proof.iter().chain([&violation.step]);
+        events.try_for_each(|event| write!(f, "\n{event}"))
     }
 }

@@ -3,6 +3,8 @@
 use super::InspectionResult;
 use crate::plan::{Faults, Plan};
 use crate::target::parts::Status;
+use ordeal_nemesis::{FaultClass, Node};
+
 use ordeal_nemesis::internal::{FaultEffect, FaultReport, NOTHING_TO_SNAPSHOT};
 use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
@@ -13,9 +15,12 @@ const REMOVAL_SEED: u64 = 1;
 /// The duration of the crash of a group, and of the rest after it.
 const CRASH_MS: u64 = 100;
 const REST_MS: u64 = 500;
+/// The duration of a node's crash that should cause an election, and of the rest after it.
+const FAILOVER_MS: u64 = 2000;
 
 /// Makes the schedule of `plan` one fault for each admin operation, custom fault and upgrade step,
-/// and a crash of each group that has a recovery step.
+/// a crash of each group that has a recovery step, and a crash of each node that reports protocol
+/// events, so that it reports elections and restarts.
 /// An external cluster gets no faults.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
     if !plan.capabilities().needs_sandbox {
@@ -32,6 +37,18 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
         let crash = model.parse(&text).expect("the group exists");
         bursts.push(Burst::single(crash, CRASH_MS, REST_MS));
     }
+
+    let can_crash = |node: &Node| {
+        let unsupported = || plan.unsupported_in(&model.topology.role_of(*node).group);
+        node.0 <= model.topology.count() && !unsupported().contains(&FaultClass::Kill)
+    };
+    for node in plan.reporting_nodes().into_iter().filter(can_crash) {
+        let crash = model
+            .parse(&format!("kill {node}"))
+            .expect("the node exists");
+        bursts.push(Burst::single(crash, FAILOVER_MS, REST_MS));
+    }
+
     plan.faults = Faults::Schedule(sequence(bursts, TIME_MS));
     plan.phases.time = crate::config::span::Span::from_millis(TIME_MS);
 }

@@ -5,6 +5,7 @@ use crate::output::console::print_error_line;
 use crate::plan::Plan;
 use crate::run::backoff;
 use crate::run::deployment::{Backends, Deployment, Fact, addresses};
+use crate::run::destruction::ReportedDisks;
 use crate::run::disks::{DiskKind, seccomp_disks};
 use crate::run::error::RunError;
 use crate::run::event_files;
@@ -102,6 +103,7 @@ impl Site for LocalSite {
                 command.env.push(variable);
             }
         }
+        let disks = disks.map(|disks| ReportedDisks::wrap(disks, directory.clone()));
         let machines = machines(plan, &commands);
         let prepare = backoff::with_backoff_hook(plan, &network, prepare.flatten());
         let options = SpawnOptions {

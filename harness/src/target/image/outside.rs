@@ -81,13 +81,14 @@ fn versions(Watched { home, scratch, .. }: &Watched) -> BTreeSet<Version> {
 }
 
 /// Implements methods of [`Disks`] by calling those of `self.disks`.
-macro_rules! delegate {
+macro_rules! delegate_to_disks {
     ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
         fn $name(&self, $($argument: $type),*) -> $result {
             self.disks.$name($($argument),*)
         }
     )*};
 }
+pub(crate) use delegate_to_disks;
 
 impl Disks for WatchedDisks {
     fn flush(&self) -> Result<(), DiskError> {
@@ -121,7 +122,7 @@ impl Disks for WatchedDisks {
         }
     }
 
-    delegate! {
+    delegate_to_disks! {
         remember() -> ();
         lost_files(node: Node) -> Vec<PathBuf>;
         honors_sync() -> bool;

@@ -7,10 +7,12 @@ use super::launch::{self, Launch};
 use super::probe::{ConnectionProbe, ProgramProbe};
 use super::status::StatusFormat;
 use super::task::{self, Performance};
+use crate::store::RunDirectory;
 use crate::target::parts::{
     Driver, NodePrograms, RoleLifecycle, Start, StatusProbe, Task, TaskError,
 };
 use crate::target::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target};
+use ordeal_checker::protocol::Kind;
 use ordeal_nemesis::Node;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -167,7 +169,12 @@ impl NodePrograms for System {
     }
 
     fn erase(&self, node: Node) -> io::Result<()> {
-        launch::erase(&self.site().home(node).join("data"))
+        let site = self.site();
+        launch::erase(&site.home(node).join("data"))?;
+
+        let directory = RunDirectory::existing(site.run_dir.clone());
+        let reported = directory.report_destruction(node, Kind::Wiped);
+        reported.map_err(io::Error::other)
     }
 
     fn command_in(&self, node: Node, args: Vec<String>) -> Option<Command> {

@@ -428,6 +428,7 @@ impl Description {
         }
         let needs_peers = !self.admin.kinds().is_empty()
             || self.first_prepare.is_some()
+            || self.roles().iter().any(Role::reports_events)
             || self.lists.values().any(NodeList::omits_self);
         let needed = match (self.roles.is_empty(), needs_peers) {
             (true, false) => 1,

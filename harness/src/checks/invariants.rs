@@ -1,0 +1,108 @@
+//! Turns the result of checking protocol events into the finding of the `trace` axis.
+
+use crate::finding::check::Check;
+use crate::finding::facts::{InvariantClass, TraceGap, TraceOutcome, TraceSummary, TraceViolation};
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_checker::history::Time;
+use ordeal_checker::protocol::{Invariant, Kind, Place, Report, Situation, Violation};
+
+/// The maximum number of anomalies in the finding. Each group can have one per invariant.
+const ANOMALIES_MAX: usize = 100;
+
+/// Returns the facts of `report`, which is about the events of this number of `nodes`. `time_of`
+/// returns the time of an event, if it is known.
+pub(crate) fn summarize(
+    report: Report,
+    nodes: usize,
+    gap: Option<TraceGap>,
+    time_of: impl Fn(&Place) -> Option<Time>,
+) -> (TraceSummary, Vec<TraceViolation>) {
+    let missing = |&invariant: &Invariant| (invariant, report.missing_kinds(invariant));
+    let skipped = Invariant::ALL.iter().map(missing);
+    let skipped = skipped.filter(|(_, kinds)| !kinds.is_empty()).collect();
+
+    let (causes, consequences): (Vec<_>, Vec<_>) =
+        (report.violations.into_iter()).partition(|violation| violation.follows.is_none());
+    let mut consequences = Vec::from_iter(consequences.iter().map(|it| it.invariant));
+    consequences.sort_unstable();
+    consequences.dedup();
+
+    let count = causes.len();
+    let describe = |violation: Violation| TraceViolation {
+        node: violation.step.source.clone(),
+        class: InvariantClass::Safety,
+        line: violation.step.line,
+        detail: violation.fact.to_string(),
+        time: time_of(&violation.step),
+        violation,
+    };
+    let mut violations = Vec::from_iter(causes.into_iter().map(describe));
+    violations.sort_by_key(|violation| violation.time);
+    violations.truncate(ANOMALIES_MAX);
+
+    // The events before a gap are enough to prove a violation.
+    let outcome = match (violations.first(), gap) {
+        (Some(first), _) => TraceOutcome::Violated {
+            first: Box::new(first.clone()),
+            truncated: count > violations.len(),
+        },
+        (None, Some(gap)) => TraceOutcome::Unchecked(gap),
+        (None, None) => TraceOutcome::Clean,
+    };
+
+    let events = |kind| report.events.get(&kind).copied().unwrap_or(0);
+    let summary = TraceSummary {
+        nodes,
+        elections: events(Kind::Leader),
+        applied: events(Kind::Applied),
+        safety_violations: count,
+        liveness_violations: 0,
+        events: report.events,
+        skipped,
+        situations: report.situations,
+        consequences,
+        excused: report.excused,
+        outcome,
+    };
+    (summary, violations)
+}
+
+/// Returns the finding with the facts that [`summarize`] returned.
+pub(crate) fn finding(summary: &TraceSummary, violations: &[TraceViolation]) -> Finding {
+    let validity = match summary.outcome {
+        TraceOutcome::Clean => Validity::Valid,
+        TraceOutcome::Unchecked(_) => Validity::Unknown,
+        TraceOutcome::Violated { .. } => Validity::Invalid,
+    };
+    let mut finding = Check::Trace.finding(validity, summary);
+    finding.anomalies = violations.iter().map(anomaly).collect();
+
+    let events = |kind| summary.events.get(&kind).copied().unwrap_or(0);
+    let reached = |situation| summary.situations.get(&situation).copied().unwrap_or(0);
+    let statistics = [
+        ("safety_violations", summary.safety_violations as u64),
+        ("lines", summary.events.values().sum()),
+        ("elections", summary.elections),
+        ("starts", events(Kind::Start)),
+        ("applied", summary.applied),
+        ("promises", events(Kind::Vote) + events(Kind::Ack)),
+        ("commits", events(Kind::Commit)),
+        ("snapshots", events(Kind::Snapshot)),
+        ("snapshots_installed", reached(Situation::SnapshotInstalled)),
+        (
+            "starts_from_snapshot",
+            reached(Situation::RestartFromSnapshot),
+        ),
+        ("member_changes", reached(Situation::MembershipChange)),
+    ];
+    let statistics = statistics.map(|(name, count)| (name.to_owned(), count.into()));
+    finding.statistics = statistics.into();
+    finding
+}
+
+fn anomaly(facts: &TraceViolation) -> Anomaly {
+    let kind = facts.violation.invariant.name();
+    let mut anomaly = Anomaly::new(kind, facts).with_key(facts.node.clone());
+    anomaly.nodes = vec![facts.node.clone()];
+    anomaly
+}

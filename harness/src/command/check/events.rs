@@ -1,0 +1,78 @@
+//! Checks files of protocol events, which together describe one cluster.
+
+use super::CheckedFile;
+use crate::args::CheckArgs;
+use crate::checks::invariants::{finding, summarize};
+use crate::config::unreadable::with_fix;
+use crate::failure::Failure;
+use crate::output::printable;
+use crate::report::{Summary, summary_text};
+use crate::verdict::{AxisVerdict, Exit};
+use ordeal_checker::protocol::{FileError, Kind, check_files};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+/// The number of bytes at the start of a file in which its first event is recognized.
+const PREFIX_BYTES: u64 = 4096;
+
+/// The number of violations that are printed. `--json` has all of them.
+const VIOLATIONS_MAX: usize = 10;
+
+/// Returns true if the files of `args` are protocol events, rather than histories.
+pub(super) fn are_events(args: &CheckArgs) -> bool {
+    let names_history = args.format.is_some() || args.model.is_some() || args.workload.is_some();
+    args.events || !names_history && args.files.iter().any(|path| starts_with_event(path))
+}
+
+fn starts_with_event(path: &Path) -> bool {
+    // A pipe can be read only once.
+    let file = Some(path).filter(|path| path.is_file()).map(File::open);
+    let mut prefix = Vec::new();
+    if let Some(Ok(file)) = file {
+        // The check itself reports a file that cannot be read.
+        drop(file.take(PREFIX_BYTES).read_to_end(&mut prefix));
+    }
+
+    let text = String::from_utf8_lossy(&prefix);
+    let first_line = text.trim_start().lines().next().unwrap_or_default();
+    let compact = first_line.replace([' ', '\t'], "");
+    let has_kind = |kind: &Kind| compact.contains(&format!(r#""event":"{}""#, kind.name()));
+    compact.contains(r#""member":"#) && Kind::ALL.iter().any(has_kind)
+}
+
+/// Checks all files of `args` together.
+pub(super) fn check(args: &CheckArgs) -> Result<CheckedFile, Failure> {
+    let readable = |path: &PathBuf| match path.to_str() {
+        Some("-") => PathBuf::from("/dev/stdin"),
+        _ => path.clone(),
+    };
+    let mut seen = BTreeSet::new();
+    let mut paths = Vec::from_iter(args.files.iter().map(readable));
+    paths.retain(|path| seen.insert(path.canonicalize().unwrap_or_else(|_| path.clone())));
+
+    let report = check_files(&paths).map_err(|error| match error {
+        FileError::Unreadable { path, source } => Failure::in_file(&path, with_fix(&path, &source)),
+        other => Failure::usage(printable::line(&other.to_string())),
+    })?;
+    let events: u64 = report.events.values().sum();
+    if events == 0 {
+        let message = "the files have no events; pass those that ORDEAL_EVENTS named";
+        return Err(Failure::new(Exit::Undecided, message));
+    }
+
+    let (summary, violations) = summarize(report, paths.len(), None, |_| None);
+    let finding = finding(&summary, &violations);
+    let axis = AxisVerdict::of(vec![finding.clone()]);
+    let text = summary_text(&Summary::of_events(&axis), (VIOLATIONS_MAX, "--json"), &[]);
+
+    let events = usize::try_from(events).unwrap_or(usize::MAX);
+    Ok(CheckedFile {
+        format: "events".to_owned(),
+        checked_as: "Raft's invariants".to_owned(),
+        verdict_text: Some(text),
+        workload: None,
+        ..CheckedFile::of_run(args.files[0].clone(), "", events, vec![finding])
+    })
+}

@@ -1,0 +1,81 @@
+//! Tells the checker of protocol events which nodes a fault has robbed of durable data, so that it
+//! does not hold them to their earlier promises.
+
+use crate::store::RunDirectory;
+use ordeal_checker::protocol::Kind;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::disk::{Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep};
+use ordeal_nemesis::internal::{Aim, CrashPoints};
+use ordeal_nemesis::proof::{Damaged, Lost};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// A disk backend that adds `wiped` or `damaged` to the events of a node whose data it destroys.
+///
+/// A power loss or a failed fsync destroys nothing that the node was told is durable.
+pub(super) struct ReportedDisks {
+    disks: Arc<dyn Disks>,
+    directory: RunDirectory,
+}
+
+impl ReportedDisks {
+    pub(super) fn wrap(disks: Arc<dyn Disks>, directory: RunDirectory) -> Arc<dyn Disks> {
+        Arc::new(ReportedDisks { disks, directory })
+    }
+
+    fn report(&self, node: Node, kind: Kind) {
+        if let Err(error) = self.directory.report_destruction(node, kind) {
+            self.directory.alarm().raise(error);
+        }
+    }
+}
+
+impl Disks for ReportedDisks {
+    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
+        // A node that reads corrupt data at its start may truncate its log.
+        if kind.is_silent_loss() || kind == DiskFaultKind::ReadFlip {
+            self.report(node, Kind::Damaged);
+        }
+        self.disks.install(node, kind)
+    }
+
+    fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError> {
+        let damaged = self.disks.damage(node, damage, seed)?;
+        let kind = match damage {
+            Damage::Wipe => Kind::Wiped,
+            _ => Kind::Damaged,
+        };
+        self.report(node, kind);
+        Ok(damaged)
+    }
+
+    fn damage_at(
+        &self,
+        node: Node,
+        at: (Damage, &Aim),
+        seed: u64,
+    ) -> Result<(Damaged, Aim), DiskError> {
+        let damaged = self.disks.damage_at(node, at, seed)?;
+        self.report(node, Kind::Damaged);
+        Ok(damaged)
+    }
+
+    /// Reverting the damage can also revert what the node has written since.
+    fn repair(&self, node: Node) -> Result<(), DiskError> {
+        self.report(node, Kind::Damaged);
+        self.disks.repair(node)
+    }
+
+    crate::target::image::delegate_to_disks! {
+        remember() -> ();
+        lose_power(node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError>;
+        lost_files(node: Node) -> Vec<PathBuf>;
+        flush() -> Result<(), DiskError>;
+        honors_sync() -> bool;
+        crash_points() -> Option<&Arc<CrashPoints>>;
+        met(id: DiskFaultId) -> Result<u64, DiskError>;
+        heal(id: DiskFaultId) -> Result<u64, DiskError>;
+        ailments() -> Vec<DiskFaultId>;
+        unload() -> Result<(), DiskError>;
+    }
+}

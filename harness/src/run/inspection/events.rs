@@ -1,0 +1,100 @@
+//! Tests a target's protocol events: that they are well formed, and in an order that a correct
+//! system can have.
+
+use super::InspectionResult;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::facts::{TraceGap, TraceViolation};
+use ordeal_checker::finding::Finding;
+use ordeal_checker::protocol::{Invariant, Kind};
+use ordeal_checker::render::grouped;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// The facts of the trace finding that say what was checked.
+#[derive(Deserialize)]
+struct Checked {
+    events: BTreeMap<Kind, u64>,
+    skipped: BTreeMap<Invariant, Vec<Kind>>,
+}
+
+/// Returns the results of the tests, given the `trace` finding of the run.
+pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
+    let named = |name: &str, result| InspectionResult {
+        name: name.to_owned(),
+        result,
+    };
+    if let Some(gap) = trace.details.get::<TraceGap>() {
+        return vec![named("events", Err(gap.to_string()))];
+    }
+    // The auditor of a target in Rust has facts of its own.
+    let Some(Checked { events, skipped }) = trace.details.get() else {
+        return Vec::new();
+    };
+
+    let count = |(kind, count): (&Kind, _)| format!("{} {}", grouped(count), kind.name());
+    let counts = Vec::from_iter(events.iter().map(count)).join(", ");
+    let mut results = vec![named("events", Ok(counts))];
+
+    let anomalies = trace.anomalies.iter();
+    let violations = anomalies.filter_map(|anomaly| anomaly.details.get::<TraceViolation>());
+    results.extend(violations.map(|found| named("order of events", Err(diagnosis(&found)))));
+
+    let checked = Invariant::ALL.iter().filter(|it| !skipped.contains_key(it));
+    results.push(named("invariants", Ok(kinds_of(checked))));
+
+    let mut by_missing = BTreeMap::<_, Vec<_>>::new();
+    for (invariant, missing) in &skipped {
+        by_missing
+            .entry((missing.len(), missing))
+            .or_default()
+            .push(invariant);
+    }
+    for ((_, missing), invariants) in by_missing {
+        let (events, enabled) = (names(missing, " and "), kinds_of(invariants));
+        let advice = format!("{events} did not occur, and would enable: {enabled}");
+        results.push(named("skipped invariants", Ok(advice)));
+    }
+    results
+}
+
+/// Explains a violation in a run with mild faults, where the events are the likelier culprit.
+fn diagnosis(found: &TraceViolation) -> String {
+    let suspects: &[Kind] = match found.violation.invariant {
+        Invariant::SaveBeforePromise => &[Kind::Save],
+        Invariant::SyncBeforeAck => &[Kind::Synced, Kind::Log],
+        Invariant::SnapshotBeforeCompaction => &[Kind::Snapshot],
+        Invariant::ElectedByQuorum => &[Kind::GotVote],
+        Invariant::CommitOnQuorum => &[Kind::GotAck, Kind::Synced, Kind::Log],
+        Invariant::CommitOwnTerm | Invariant::OneChangeAtATime => &[Kind::GotAck, Kind::Commit],
+        Invariant::CommitBeforeApply => &[Kind::Commit],
+        Invariant::ApplyInOrder => &[Kind::Start, Kind::Applied],
+        Invariant::EntriesStay
+        | Invariant::NoGaps
+        | Invariant::MembersFromLog
+        | Invariant::LeaderCompleteness => &[Kind::Log],
+        _ => &[],
+    };
+    let advice = match suspects {
+        [] => "If the system is correct, one of these events has a wrong value".to_owned(),
+        kinds => format!(
+            "If the system is correct, {} is missing or written too late",
+            names(kinds, " or ")
+        ),
+    };
+
+    let lines = format!("{found}\n{advice}; see docs/reference/events.md.");
+    lines.replace('\n', "\n         ")
+}
+
+fn names(kinds: &[Kind], conjunction: &str) -> String {
+    let quoted = kinds.iter().map(|kind| format!("`{}`", kind.name()));
+    Vec::from_iter(quoted).join(conjunction)
+}
+
+fn kinds_of<'a>(invariants: impl IntoIterator<Item = &'a Invariant>) -> String {
+    let kind = |invariant: &Invariant| AnomalyKind::named(invariant.name()).to_string();
+    match Vec::from_iter(invariants.into_iter().map(kind)).join(", ") {
+        none if none.is_empty() => "none".to_owned(),
+        kinds => kinds,
+    }
+}
