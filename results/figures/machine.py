@@ -13,7 +13,7 @@ from pathlib import Path
 from .errors import FAILURE, Interrupted, JobError, UsageError
 from .job import Job, Violations
 from .outcome import VALID, Entry, Outcome
-from .procedures import Campaign, Run
+from .procedures import Campaign, EventCost, Procedure, Run
 from .shell import Shell
 from .source import Source
 
@@ -84,10 +84,7 @@ class Machine:
         is_nobody = job.refuses_root and os.geteuid() == 0
         environment = self._environment(job, directory)
         shell = Shell(self.source.worktree, self.ordeal, directory, environment, stop, is_nobody)
-        procedure, started = job.procedure, time.monotonic()
-        if isinstance(procedure, Campaign | Run) and job.uses:
-            arguments = procedure.arguments.replace("{uses}", str(self.systems / job.uses[-1]))
-            procedure = replace(procedure, arguments=arguments)
+        procedure, started = self._procedure(job), time.monotonic()
         try:
             outcome = procedure.perform(shell)
         except Interrupted:
@@ -101,6 +98,19 @@ class Machine:
         if not is_kept(job, outcome):
             shutil.rmtree(directory, ignore_errors=True)
         return Entry(job.key, self.source.commit, outcome, wall, cpu, description())
+
+    def _procedure(self, job: Job) -> Procedure:
+        """Returns the procedure of `job`, with `{uses}` replaced."""
+        procedure = job.procedure
+        if not job.uses:
+            return procedure
+
+        uses = str(self.systems / job.uses[-1])
+        if isinstance(procedure, Campaign | Run):
+            return replace(procedure, arguments=procedure.arguments.replace("{uses}", uses))
+        if isinstance(procedure, EventCost):
+            return replace(procedure, target=procedure.target.replace("{uses}", uses))
+        return procedure
 
     def _environment(self, job: Job, directory: Path) -> dict[str, str]:
         result = {**os.environ, "ORDEAL_STATE_DIR": str(directory / "state")}

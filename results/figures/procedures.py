@@ -1,20 +1,26 @@
 """The kinds of work that a job can do. Each returns an outcome, or raises `JobError`."""
 
 import json
+import math
 import re
 import shlex
+import shutil
 import statistics
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from .errors import FAILURE, JobError
-from .outcome import VERDICTS, Outcome
+from .outcome import VALID, VERDICTS, Outcome
 from .shell import Completed, Shell
 
-AXES = ("consistency", "durability", "progress", "assertions")
+# The axis of the invariants on protocol events.
+TRACE = "trace"
+AXES = ("consistency", "durability", "progress", "assertions", TRACE)
 # In the order of their exit codes.
 VALIDITIES = ("valid", "invalid", "unknown")
+# A plan fixes the rate and the time, so two runs of it differ slightly in their operations.
+OPERATIONS_TOLERANCE = 0.05
 
 
 def ordeal(shell: Shell, *arguments: str | Path) -> Completed:
@@ -36,6 +42,17 @@ def anomalies(verdict: dict[str, Any]) -> list[str]:
     ]
 
 
+def latest_verdict(shell: Shell) -> dict[str, Any]:
+    verdict: dict[str, Any] = json.loads((shell.directory / "runs/latest/verdict.json").read_text())
+    return verdict
+
+
+def checked_events(verdict: dict[str, Any]) -> int:
+    """Returns the number of protocol events on which a verdict rests."""
+    findings = verdict.get(TRACE, {}).get("findings", [])
+    return sum(finding.get("statistics", {}).get("lines", 0) for finding in findings)
+
+
 @dataclass(frozen=True)
 class Run:
     """One run."""
@@ -47,7 +64,7 @@ class Run:
     def perform(self, shell: Shell) -> Outcome:
         code = ordeal(shell, *shlex.split(self.arguments), "--results", shell.directory).code
         run = shell.directory / "runs/latest"
-        verdict = json.loads((run / "verdict.json").read_text())
+        verdict = latest_verdict(shell)
         if verdict.get("signal"):
             raise JobError(FAILURE, "a signal from another program cut the run short")
         facts = dict(json.loads((run / "course.json").read_text())["facts"])
@@ -65,14 +82,29 @@ class Run:
 
 
 @dataclass(frozen=True)
-class BlackBoxRun:
-    """One of the runs of `ordeal mutants --trace off`: a default plan, plus a defect if any.
+class RunWithEvents(Run):
+    """A run of a store with an adapter. The number `events` counts those that were checked."""
+
+    def perform(self, shell: Shell) -> Outcome:
+        outcome = super().perform(shell)
+        events = checked_events(latest_verdict(shell))
+
+        if outcome.exit == VALID and not events:
+            fix = "delete the installed store, and run results/libraries/install"
+            raise JobError(FAILURE, f"`ordeal {self.arguments}` checked no events; {fix}")
+        return replace(outcome, numbers={"events": events})
+
+
+@dataclass(frozen=True)
+class DefectRun:
+    """One of the runs of `ordeal mutants`: a default plan, plus a defect if any.
 
     That command cannot execute a single run, or one without namespaces.
     """
 
     defect: str
     flags: str
+    node_flag: ClassVar[str] = ""
 
     def plan(self, shell: Shell) -> str:
         flags = shlex.split(self.flags)
@@ -80,7 +112,7 @@ class BlackBoxRun:
 
     def perform(self, shell: Shell) -> Outcome:
         plan = self.plan(shell)
-        for key, value in [("node_flags", "--trace=/dev/null"), ("defects", self.defect)]:
+        for key, value in [("node_flags", self.node_flag), ("defects", self.defect)]:
             start = f"\n{key} = ["
             if plan.count(start) != 1:
                 raise JobError(FAILURE, f"the plan does not have exactly one list `{key}`")
@@ -88,6 +120,13 @@ class BlackBoxRun:
         path = shell.directory / "plan.toml"
         path.write_text(plan)
         return Run(shlex.join(["run", str(path)])).perform(shell)
+
+
+@dataclass(frozen=True)
+class BlackBoxRun(DefectRun):
+    """One of the runs of `ordeal mutants --trace off`, whose nodes report no events."""
+
+    node_flag: ClassVar[str] = "--trace=/dev/null"
 
 
 @dataclass(frozen=True)
@@ -175,6 +214,66 @@ class CostRatio:
 
 
 @dataclass(frozen=True)
+class EventCost:
+    """Two valid runs of one plan, of which only one has protocol events.
+
+    The number `ratio` compares their whole CPU time. The operations and the number `events` are
+    those of the run with events.
+    """
+
+    # The directory of a target that has `protocol_events`.
+    target: str
+    flags: str
+    are_events_first: bool
+
+    def perform(self, shell: Shell) -> Outcome:
+        silent_target = shell.directory / "silent-target"
+        copy_without_events(shell.root / self.target, silent_target)
+
+        targets = {True: self.target, False: str(silent_target)}
+        order = (self.are_events_first, not self.are_events_first)
+        runs = {it: self._run(shell, targets[it], has_events=it) for it in order}
+        reporting, silent = runs[True], runs[False]
+
+        if not math.isclose(reporting.operations, silent.operations, rel_tol=OPERATIONS_TOLERANCE):
+            counts = f"{reporting.operations} and {silent.operations} operations"
+            raise JobError(FAILURE, f"the runs had {counts}; repeat them on an idle machine")
+
+        ratio = round(reporting.numbers["cpu"] / silent.numbers["cpu"], 3)
+        return replace(reporting, numbers={"ratio": ratio, "events": reporting.numbers["events"]})
+
+    def _run(self, shell: Shell, target: str, has_events: bool) -> Outcome:
+        arguments, before = f"run --target {shlex.quote(target)} {self.flags}", shell.cpu
+        outcome = Run(arguments).perform(shell)
+        events = checked_events(latest_verdict(shell))
+
+        if outcome.exit != VALID or bool(events) != has_events:
+            result = f"exited with {outcome.exit} after {events} events"
+            expected = f"a valid run {'with' if has_events else 'without'} events"
+            raise JobError(FAILURE, f"`ordeal {arguments}` {result}; the ratio needs {expected}")
+        return replace(outcome, numbers={"cpu": shell.cpu - before, "events": events})
+
+
+def copy_without_events(target: Path, copy: Path) -> None:
+    """Copies the files of a target, such that its nodes do not get `ORDEAL_EVENTS`."""
+    copy.mkdir()
+    for file in filter(Path.is_file, target.iterdir()):
+        shutil.copy(file, copy)
+
+    # The client has a `command` too, but in a table.
+    path = copy / "target.toml"
+    top, table_start, tables = f"\n{path.read_text()}".partition("\n[")
+    for old, new in [
+        ("\nprotocol_events = true", ""),
+        ("\ncommand = [", '\ncommand = ["env", "-u", "ORDEAL_EVENTS", '),
+    ]:
+        if old not in top:
+            raise JobError(FAILURE, f"{target}/target.toml lacks `{old.strip()}`; add it")
+        top = top.replace(old, new)
+    path.write_text(top + table_start + tables)
+
+
+@dataclass(frozen=True)
 class Campaign:
     """A campaign. It has an outcome if any of its runs has a verdict, and lists the others too."""
 
@@ -220,4 +319,6 @@ def number(text: str) -> float:
     return float(text[:-2]) / 1000 if text.endswith("ms") else float(text.removesuffix("s"))
 
 
-Procedure = Run | BlackBoxRun | MutantsTable | RecheckedRun | CostRatio | Campaign | Program
+Procedure = (
+    Run | DefectRun | MutantsTable | RecheckedRun | CostRatio | EventCost | Campaign | Program
+)

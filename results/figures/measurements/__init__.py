@@ -9,6 +9,7 @@ from . import (
     defaults,
     defect_search,
     defects,
+    events,
     findings,
     hunt,
     levels,
@@ -45,6 +46,7 @@ def load(root: Path, source: Path) -> tuple[list[Measurement], list[str]]:
         libraries.released_bugs(bugs, causes),
         libraries.added_themes(bugs, causes),
         libraries.newest_versions(source, causes),
+        *events.measurements(source, seeded, causes),
         hunt.measurement(),
     ]
     return measurements, list(causes)

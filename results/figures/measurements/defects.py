@@ -2,12 +2,12 @@
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from ..job import Cost, Job, Violations
 from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
-from ..procedures import BlackBoxRun, MutantsTable
+from ..procedures import TRACE, BlackBoxRun, MutantsTable
 from ..results import Block, Measurement, Results
 from .seeds import SEEDS, runs
 
@@ -45,9 +45,9 @@ def targeted() -> Measurement:
         rows = []
         for name, recipe in RECIPES.items():
             outcomes = results.outcomes(series[name])
-            axes = sorted({axis for it in outcomes for axis in it.axes})
+            axes = sorted({axis for it in outcomes for axis in it.axes} - {TRACE})
             violated = [f"{axis} {sum(axis in it.axes for it in outcomes)}" for axis in axes]
-            if traced := sum(it.is_violation and not it.axes for it in outcomes):
+            if traced := sum(it.is_violation and set(it.axes) <= {TRACE} for it in outcomes):
                 violated.append(f"only an invariant of the traces {traced}")
             found = fraction(it.is_violation for it in outcomes)
             rows.append([f"`{name}`", recipe, found, ", ".join(violated) or "–"])
@@ -66,10 +66,15 @@ def default_run(defect: str, seed: int, sandbox: str = "", after: str = "") -> J
 
 
 def until_found(results: Results, defect: str, sandbox: str = "", after: str = "") -> list[Job]:
-    """Returns a defect's runs up to the first that has found it."""
+    """Returns a defect's black-box runs up to the first that has found it."""
+    return attempts(results, lambda seed, key: default_run(defect, seed, sandbox, key or after))
+
+
+def attempts(results: Results, run: Callable[[int, str], Job]) -> list[Job]:
+    """Returns the jobs `run(1, after)`, `run(2, after)`, … up to the first with a violation."""
     jobs: list[Job] = []
     for seed in range(1, ATTEMPTS + 1):
-        jobs.append(default_run(defect, seed, sandbox, jobs[-1].key if jobs else after))
+        jobs.append(run(seed, jobs[-1].key if jobs else ""))
         if is_found(results, jobs):
             break
     return jobs

@@ -55,13 +55,21 @@ class Setup:
         """The flags that end a campaign for one bug."""
         return f"{BUG_BUDGET} --stop-at-first" if self.stop_at_first else BUG_BUDGET
 
-    def campaign(self, series: str, index: int, flags: str, after: str = "") -> Job:
+    @property
+    def arguments(self) -> list[str]:
+        """The arguments of `ordeal run` that follow the target."""
         options = [word for option in self.options for word in ("--option", option)]
         options += ["--known", self.known] if self.known else []
-        target = shlex.join(["run", "--target", self.target, *options, *shlex.split(self.flags)])
+        return [*options, *shlex.split(self.flags)]
+
+    @property
+    def command(self) -> str:
+        return shlex.join(["run", "--target", self.target, *self.arguments])
+
+    def campaign(self, series: str, index: int, flags: str, after: str = "") -> Job:
         return Job(
             f"{series}/{index + 1}",
-            Campaign(f"{target} {flags} --seed {index * SEEDS_APART + 1}"),
+            Campaign(f"{self.command} {flags} --seed {index * SEEDS_APART + 1}"),
             Cost(self.cores * CAMPAIGN_SECONDS, CAMPAIGN_SECONDS),
             (self.uses,),
             Violations.ATTRIBUTED,

@@ -38,9 +38,17 @@ library = "Paxlib"
 target = "{uses}"
 version = "1.1"
 uses = "paxlib-1.1"
+
+[[adapter]]
+library = "Paxlib"
+target = "{uses}"
+version = "1.1"
+uses = "paxlib-1.1"
+options = ["fast=off"]
 """
 # Each run takes the next line of the file `script`: an exit code, or `hang`. A campaign has one
-# run for each code in the line, and exits with the first.
+# run for each code in the line, and exits with the first. The Nth run has the verdict in the file
+# `verdict-N`, if that exists.
 ORDEAL = r"""#!/bin/bash
 case "$*" in
 doctor) exec cat "$MOCK/doctor" ;;
@@ -61,6 +69,8 @@ echo '{"facts": [["version", "Mock v1.2.3 (7)"]]}' >runs/latest/course.json
 echo '{"operations": {"ok": 3, "fail": 2, "info": 1}, "timing": {"main_ms": 1500},
     "durability": {"findings": [{"validity": "invalid", "anomalies":
     [{"kind": "lost_write", "message": "lost"}]}]}}' >runs/latest/verdict.json
+verdict=$MOCK/verdict-$(wc -l <"$MOCK/calls")
+[[ ! -e $verdict ]] || cp "$verdict" runs/latest/verdict.json
 exit "${codes:-0}"
 """
 CARGO = """#!/bin/sh

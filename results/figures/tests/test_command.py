@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import json
 import os
 import select
 import signal
@@ -16,9 +17,11 @@ from .. import journal, source
 from ..command import main
 from ..measurements import sample
 from ..outcome import Entry
+from ..shell import Completed, Shell
 from .fixture import Repository
 
 GALERA = "published --only published/galera-crash/[123]"
+TARGET = 'protocol_events = true\ncommand = ["kv"]\n\n[client]\ncommand = ["client"]\n'
 
 
 class Command(Repository):
@@ -43,6 +46,69 @@ class Command(Repository):
 
     def entries(self) -> list[Entry]:
         return journal.read(self.root / "results/journal.jsonl")
+
+    def set_verdict(self, run: int, events: int, operations: int = 100, violated: str = "") -> None:
+        """Gives a run of the next call a verdict that has at most the axis `trace`."""
+        finding = {
+            "validity": "invalid" if violated else "valid",
+            "anomalies": [{"kind": violated, "message": "n1 did: this"}] if violated else [],
+            "statistics": {"lines": events},
+        }
+        verdict = {"operations": {"ok": operations, "fail": 0, "info": 0}, "timing": {"main_ms": 1}}
+        trace = {"trace": {"findings": [finding]}} if events else {}
+        (self.mock / f"verdict-{run}").write_text(json.dumps(verdict | trace))
+
+    def test_violated_invariant_alone_finds_a_defect(self) -> None:
+        self.set_verdict(2, events=7, violated="term_fell")
+        _, calls = self.call("events-defects --only events-defect/no_jitter/*", 0, 1)
+
+        self.assertEqual(len(calls), 2)
+        self.assertEqual(self.entries()[-1].outcome.kinds, ["trace term_fell"])
+        plan = tomllib.loads((self.mock / "plan.toml").read_text())
+        self.assertEqual(plan, {"seed": 1, "defects": ["no_jitter"], "node_flags": ["--redeliver"]})
+
+    def test_control_is_valid_only_with_events(self) -> None:
+        self.set_verdict(1, events=7)
+        self.set_verdict(2, events=0)
+        self.set_verdict(3, events=0)
+        _, calls = self.call("events-controls --only events-control/*/[123]", 0, 0, 2)
+
+        self.assertIn("systems/paxlib-1.1 --option fast=off --seed 1", calls[0])
+        outcomes = [(it.outcome.exit, it.outcome.numbers) for it in self.entries()]
+        self.assertEqual(outcomes, [(0, {"events": 7}), (70, {}), (2, {"events": 0})])
+
+    def test_pairs_alternate_and_divide_by_the_silent_run(self) -> None:
+        self.write("results/systems/paxlib-1.1/target.toml", TARGET)
+        for run, events in enumerate([7, 0, 0, 7], 1):
+            self.set_verdict(run, events)
+        run_command = Shell.run
+
+        def with_fixed_cost(shell: Shell, command: list[str]) -> Completed:
+            before, completed = shell.cpu, run_command(shell, command)
+            shell.cpu = before + (10 if "silent-target" in str(command) else 11)
+            return completed
+
+        with mock.patch.object(Shell, "run", with_fixed_cost):
+            _, calls = self.call("events-costs --only events-cost/*/[12]")
+
+        targets = [Path(call.split()[2]).name for call in calls]
+        self.assertEqual(targets, ["paxlib-1.1", "silent-target", "silent-target", "paxlib-1.1"])
+        numbers = [it.outcome.numbers for it in self.entries()]
+        self.assertEqual(numbers, [{"ratio": 1.1, "events": 7}] * 2)
+
+    def test_pair_of_unequal_runs_is_an_error(self) -> None:
+        self.write("results/systems/paxlib-1.1/target.toml", TARGET)
+        self.set_verdict(1, events=7)
+        for events, operations, code, error in [
+            (0, 80, 0, "100 and 80 operations"),
+            (7, 100, 0, "exited with 0 after 7 events"),
+            (0, 100, 2, "exited with 2 after 0 events"),
+        ]:
+            self.set_verdict(2, events, operations)
+            arguments = "events-costs --repeat-errors --only events-cost/*/1"
+            self.assertEqual(self.call(arguments, 0, code)[0], 70)
+            [output] = self.root.glob("results/campaigns/measure/events-cost-*/output.txt")
+            self.assertIn(error, output.read_text())
 
     def test_partial_measurement_resumes_and_leaves_the_documents(self) -> None:
         before = self.read("README.md"), self.read("results/benchmark/README.md")

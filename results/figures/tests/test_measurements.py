@@ -2,6 +2,7 @@
 
 import json
 import re
+import tomllib
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import replace
@@ -9,9 +10,9 @@ from dataclasses import replace
 from .. import measurements, report
 from ..job import Job
 from ..markdown import README, TRACK_RECORD
-from ..measurements import costs, defects, libraries
+from ..measurements import costs, defects, events, libraries
 from ..outcome import Entry, Outcome
-from ..procedures import MutantsTable
+from ..procedures import MutantsTable, copy_without_events
 from ..results import Measurement, Results
 from ..schedule import is_ready, remaining
 from .fixture import BUGS, ROOT, Repository
@@ -211,12 +212,89 @@ class Measurements(Repository):
         self.measure("searches", lambda _: replace(VALID, runs={"a": 0, "b": 2}))
         self.assert_says(TRACK_RECORD, "| Paxlib 1.1 | 60 | 4 of 8 valid; 4: undecided |")
 
+    def test_targeted_runs_count_invariants_only_if_nothing_else_failed(self) -> None:
+        kinds = {"1": ["trace term_fell"], "2": ["durability lost", "trace term_fell"]}
+
+        def outcome(job: Job) -> Outcome:
+            found = kinds.get(job.name.rpartition("/")[2])
+            return replace(VIOLATED, kinds=found) if found else VALID
+
+        self.measure("targeted", outcome)
+        row = "| 2 of 10 | durability 1, only an invariant of the traces 1 |"
+        self.assert_says(TRACK_RECORD, row)
+
+    def test_defects_are_listed_by_their_first_invariant(self) -> None:
+        names = defects.load(self.root)
+        kinds = {
+            f"events-defect/{names[0]}/1": ["durability lost", "trace term_fell", "trace other"],
+            f"events-defect/{names[1]}/3": ["trace term_fell"],
+            f"events-defect/{names[2]}/2": ["durability lost"],
+            "events-defect/none/2": ["trace term_fell"],
+        }
+
+        def outcome(job: Job) -> Outcome:
+            return replace(VIOLATED, kinds=kinds[job.name]) if job.name in kinds else VALID
+
+        self.measure("events-defects", outcome)
+        self.assert_says(
+            TRACK_RECORD,
+            f"3 of {len(names)} defects were found, 1 of them in the first run. Of 3 control runs "
+            "without a defect, 1 reported a violation and 0 were undecided.",
+            f"| `term_fell` | `{names[0]}`, `{names[1]}` |",
+            f"| no invariant, but durability | `{names[2]}` |",
+            f"| not found | `{names[3]}`, ",
+        )
+
+    def test_false_violations_of_adapters_are_counted(self) -> None:
+        def outcome(job: Job) -> Outcome:
+            code = {"2": 1, "5": 3, "30": 2}.get(job.name.rpartition("/")[2], 0)
+            return replace(VALID, exit=code, numbers={"events": 100})
+
+        self.measure("events-controls", outcome, "false-alarm")
+        self.assert_says(
+            TRACK_RECORD,
+            "2 of 30 runs reported a false violation, and 0 a violation of unknown cause. ordeal "
+            "checked 3,000 events",
+            "| Paxlib 1.1 with `fast=off` | 27 of 30 | 1 | 2 | 2 | seeds 2 and 5: a false alarm; ",
+        )
+
+        self.measure("events-controls", outcome, "lost")
+        self.assert_says(TRACK_RECORD, "| 27 of 30 | 1 | 2 | 0 | seeds 2 and 5: [a write is lost]")
+
+    def test_cost_of_an_adapter_is_the_median_of_its_pairs(self) -> None:
+        def outcome(job: Job) -> Outcome:
+            ratio = [1.3, 0.98, 1.05, 1.1, 1.02][int(job.name[-1]) - 1]
+            numbers = defaultdict(float, ratio=ratio, events=9000)
+            return replace(VALID, operations=6000, numbers=numbers)
+
+        self.measure("events-costs", outcome)
+        self.assert_says(TRACK_RECORD, "| 6,000 | 9,000 | 1.05 | 0.98 to 1.30 |")
+
+    def test_commit_without_adapters_has_no_figures_on_events(self) -> None:
+        self.write(libraries.FILE, BUGS.partition("[[adapter]]")[0])
+        known, _ = measurements.load(self.root, self.root)
+        self.assertEqual([it.name for it in known if it.name.startswith("events")], [])
+
+    def test_silent_copy_of_each_store_differs_only_in_its_events(self) -> None:
+        examples = "harness/examples/hashicorp-raft", "harness/examples/etcd-raft"
+        for store in (ROOT / it for it in (*examples, "results/libraries/openraft")):
+            copy = self.mock / store.name
+            copy_without_events(store, copy)
+
+            expected = tomllib.loads((store / "target.toml").read_text())
+            del expected["protocol_events"]
+            expected["command"] = ["env", "-u", "ORDEAL_EVENTS", *expected["command"]]
+            self.assertEqual(tomllib.loads((copy / "target.toml").read_text()), expected)
+
     def test_patterns_match_the_output_of_the_benchmarks(self) -> None:
         outputs = [
             "1300000 bytes, open after 900.5ms of work, 3ms a frame",
             "| 1 | old | 9000 | 50.0 s | 36.0 s | 4.00 ms |",
             "29 of 30 pauses came within 300 ms of the line\nmedian 3.5 ms, maximum 6.0 ms",
             "compared 81 parts in seeds 0..10000, with 2 repeats on ext4",
+            "10010505 events: parsing 912.50ms, checking 2.10s, 2.30 times\n"
+            "48.5 bytes per log index",
         ]
-        for benchmark, output in zip([*costs.BENCHMARKS, costs.DIFFERENTIAL], outputs, strict=True):
+        benchmarks = [*costs.BENCHMARKS, costs.DIFFERENTIAL, events.CHECKER]
+        for benchmark, output in zip(benchmarks, outputs, strict=True):
             self.assertRegex(output, benchmark.program.pattern)
