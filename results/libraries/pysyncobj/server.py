@@ -19,6 +19,7 @@ import threading
 import time
 from typing import Any
 
+from events import instrument
 from pysyncobj import FAIL_REASON, SyncObj, SyncObjConf, SyncObjConsumer, replicated
 
 # The time after which a command no longer counts as pending, because its callback can get lost.
@@ -141,5 +142,5 @@ if "workarounds" in flags:
     pending, replica = Pending(24), Repairing
 address, values = f"{ip}:{raft_port}", Values()
 others = [peer for peer in peers.split(",") if peer != address]
-raft = replica(address, others, configuration, consumers=[values])
+raft = instrument(replica)(address, others, configuration, consumers=[values])
 Server((ip, int(port)), Handler).serve_forever()
