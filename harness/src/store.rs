@@ -194,16 +194,12 @@ impl RunDirectory {
             .join(format!("nodes/{node}/{TRACE_DIR}/events.jsonl"))
     }
 
-    /// Appends an event of `kind`, `wiped` or `damaged`, to those of `node` if it has reported any.
+    /// Appends an event of `kind`, `wiped` or `damaged`, to those of `node`.
     ///
     /// # Errors
     /// If the file cannot be written.
     pub(crate) fn report_destruction(&self, node: Node, kind: Kind) -> Result<(), StoreError> {
         let path = self.protocol_events(node);
-        if !path.symlink_metadata().is_ok_and(|file| file.len() > 0) {
-            return Ok(());
-        }
-
         let line = format!("{{\"event\":\"{}\"}}\n", kind.name());
         let mut options = File::options();
         let file = options.append(true).custom_flags(O_NOFOLLOW).open(&path);

@@ -212,6 +212,12 @@ impl Reporter {
             return;
         };
 
+        // The entries are removed before the snapshot is stored.
+        if let Some(from) = batch.truncate_from.filter(|_| installed.is_some()) {
+            self.file
+                .write("log", || json!({"term": term, "from": from}));
+        }
+
         // The configuration may have been rolled back.
         if removed_from.is_some() {
             self.members = None;

@@ -24,7 +24,7 @@ struct TermFacts {
     /// The first acknowledgment to each member.
     followed: BTreeMap<String, At>,
     /// The highest acknowledged entry of each earlier term.
-    acknowledged: BTreeMap<Term, (Index, At)>,
+    acknowledged: BTreeMap<Term, (EntryId, At)>,
     /// The index of its first entry, and the term of the entry before that.
     start: Option<((Index, Term), At)>,
     digests: Claims,
@@ -69,6 +69,15 @@ impl Agreement {
         &self.names[at.member as usize]
     }
 
+    /// Returns true if the member of `at` has already reported that it leads `term`.
+    pub(super) fn has_led(&self, term: Term, at: At) -> bool {
+        let leader = self
+            .terms
+            .get(&term)
+            .and_then(|facts| facts.leader.as_ref());
+        leader.is_some_and(|leader| leader.at.member == at.member)
+    }
+
     /// Records that a member leads `term` with `log`.
     pub(super) fn lead(&mut self, term: Term, log: Option<&Terms>, at: At) {
         let facts = self.terms.entry(term).or_default();
@@ -84,7 +93,18 @@ impl Agreement {
         let log = log.map(|log| log.tail(NEIGHBORS_MAX));
         facts.leader = Some(Leadership { at, log });
 
-        let mut breaches = self.misdirected_acks(term);
+        let facts = &self.terms[&term];
+        let followed = facts.followed.iter();
+        let acknowledged = facts.acknowledged.values();
+        let mut breaches = Vec::from_iter(
+            followed
+                .filter_map(|(to, &at)| self.ack_to_stale_leader(term, to, at))
+                .chain(
+                    acknowledged
+                        .filter_map(|&(entry, at)| self.ack_of_other_entry(term, entry, at)),
+                ),
+        );
+
         let earlier = self.terms.range(..term).rev();
         let committing = earlier.filter(|(_, facts)| facts.committed.is_some());
         for (&earlier, _) in committing.take(NEIGHBORS_MAX) {
@@ -134,58 +154,51 @@ impl Agreement {
         entry: Option<EntryId>,
         at: At,
     ) {
-        let facts = self.terms.entry(term).or_default();
-        let mut is_new = false;
-
-        if let Some(leader) = leader {
-            is_new |= *facts.followed.entry(leader).or_insert(at) == at;
-        }
         // Log Matching covers the entries of the term itself.
-        if let Some(entry) = entry.filter(|entry| entry.term < term) {
-            let highest = facts.acknowledged.entry(entry.term).or_insert((0, at));
-            if highest.0 < entry.index {
-                *highest = (entry.index, at);
-                is_new = true;
+        let entry = entry.filter(|entry| entry.term < term);
+
+        // The leader may be reported later.
+        let facts = self.terms.entry(term).or_default();
+        if let Some(entry) = entry {
+            let highest = facts.acknowledged.entry(entry.term).or_insert((entry, at));
+            if highest.0 < entry {
+                *highest = (entry, at);
             }
         }
-
-        if is_new {
-            let breaches = self.misdirected_acks(term);
-            self.breaches.extend(breaches);
+        if let Some(leader) = leader
+            .as_ref()
+            .filter(|it| !facts.followed.contains_key(*it))
+        {
+            facts.followed.insert(leader.clone(), at);
         }
+
+        let misdirected = leader.and_then(|to| self.ack_to_stale_leader(term, &to, at));
+        let mismatched = entry.and_then(|entry| self.ack_of_other_entry(term, entry, at));
+        self.breaches.extend(misdirected.or(mismatched));
     }
 
-    /// Returns the acknowledgments in `term` that are not for its leader or that leader's log.
-    fn misdirected_acks(&self, term: Term) -> Vec<Breach> {
-        let facts = &self.terms[&term];
-        let Some(leader) = &facts.leader else {
-            return Vec::new();
+    /// Returns the breach if an acknowledgment in `term` went `to` another member than its leader.
+    fn ack_to_stale_leader(&self, term: Term, to: &str, at: At) -> Option<Breach> {
+        let elected = self.terms[&term].leader.as_ref()?.at;
+        let leader = Some(self.name(elected)).filter(|leader| *leader != to)?;
+
+        let (to, leader) = (to.to_owned(), leader.to_owned());
+        let fact = Fact::AckToStaleLeader { term, to, leader };
+        Some(Breach::new(fact, at, term).proven_by([elected]))
+    }
+
+    /// Returns the breach if the leader of `term` lacks an `entry` that was acknowledged in it.
+    fn ack_of_other_entry(&self, term: Term, entry: EntryId, at: At) -> Option<Breach> {
+        let elected = self.terms[&term].leader.as_ref()?;
+        elected.log.as_ref().filter(|log| log.lacks(entry))?;
+
+        let leader = self.name(elected.at).to_owned();
+        let fact = Fact::AckOfOtherEntry {
+            term,
+            entry,
+            leader,
         };
-        let name = self.name(leader.at);
-        let mut wrong = Vec::new();
-
-        for (to, &at) in facts.followed.iter().filter(|(to, _)| *to != name) {
-            let (to, leader) = (to.clone(), name.to_owned());
-            wrong.push((Fact::AckToStaleLeader { term, to, leader }, at));
-        }
-        for (&log_term, &(index, at)) in &facts.acknowledged {
-            let entry = EntryId {
-                term: log_term,
-                index,
-            };
-            if leader.log.as_ref().is_some_and(|log| log.lacks(entry)) {
-                let leader = name.to_owned();
-                let fact = Fact::AckOfOtherEntry {
-                    term,
-                    entry,
-                    leader,
-                };
-                wrong.push((fact, at));
-            }
-        }
-
-        let breach = |(fact, at)| Breach::new(fact, at, term).proven_by([leader.at]);
-        wrong.into_iter().map(breach).collect()
+        Some(Breach::new(fact, at, term).proven_by([elected.at]))
     }
 
     /// Records that a member has `stored` an entry durably. An entry that its leader never synced

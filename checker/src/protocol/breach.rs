@@ -104,17 +104,53 @@ impl Breach {
             return self.fact.index() <= effect.fact.index();
         }
 
-        let can_reach =
-            effect.invariant().scope() == Scope::Group || self.at.member == effect.at.member;
+        let is_own_past = self.at.member == effect.at.member && self.at.line <= effect.at.line;
+        let can_reach = is_own_past || effect.invariant().scope() == Scope::Group;
         can_reach && self.terms.overlaps(effect.terms)
     }
 
-    /// Returns true if the breach may result from a promise in `void` that destroyed data broke.
-    fn is_excused_by(&self, void: TermRange) -> bool {
-        match self.invariant() {
-            Invariant::SameState => void.first <= self.terms.last,
-            invariant => invariant.scope() == Scope::Group && void.overlaps(self.terms),
-        }
+    /// Returns true if it compares what two members applied. Their terms need not be known.
+    fn is_of_state_machines(&self) -> bool {
+        matches!(
+            self.fact,
+            Fact::Skipped { .. } | Fact::AppliedDiffers { .. } | Fact::StateDiffers { .. }
+        )
+    }
+}
+
+/// The extent to which destroyed data excuses violations of the group's properties.
+pub(super) struct Void<'a> {
+    /// The terms in which a member acted although it had lost data.
+    pub(super) terms: &'a [TermRange],
+    /// Whether a member may have done so without the events showing it.
+    pub(super) is_everything: bool,
+    /// Whether the events would show if that cost a committed entry.
+    pub(super) shows_commits: bool,
+}
+
+impl Void<'_> {
+    /// Splits `all` into the breaches that are excused, and the others.
+    fn split<'k>(&self, all: Vec<&'k Kept>) -> (Vec<&'k Kept>, Vec<&'k Kept>) {
+        let covers = |breach: &Breach| {
+            let is_in_void = self.terms.iter().any(|void| void.overlaps(breach.terms));
+            breach.invariant().scope() == Scope::Group && (self.is_everything || is_in_void)
+        };
+
+        // State machines differ because of destroyed data only if the logs did.
+        let mut of_logs = all
+            .iter()
+            .filter(|kept| !kept.breach.is_of_state_machines());
+        let may_logs_differ = self.is_everything
+            || of_logs.any(|kept| covers(&kept.breach))
+            || !self.shows_commits && !self.terms.is_empty();
+
+        all.into_iter().partition(|kept| {
+            if kept.breach.is_of_state_machines() {
+                may_logs_differ
+            } else {
+                covers(&kept.breach)
+            }
+        })
     }
 }
 
@@ -152,20 +188,18 @@ impl Breaches {
         }
     }
 
-    /// Selects the breaches to report among those that `apply`. In the terms `void`, a member
-    /// acted on destroyed data.
+    /// Selects the breaches to report among those that `apply`.
     pub(super) fn select(
         &self,
         applies: impl Fn(&Breach) -> bool,
-        void: &[TermRange],
+        void: &Void<'_>,
     ) -> Selection<'_> {
         let all = self.by_invariant_and_member.values().flatten();
         let mut all = Vec::from_iter(all.filter(|kept| applies(&kept.breach)));
         all.sort_by_key(|kept| kept.breach.order());
         keep_first_divergence(&mut all);
 
-        let is_excused = |kept: &&Kept| void.iter().any(|&void| kept.breach.is_excused_by(void));
-        let (excused, real): (Vec<&Kept>, Vec<&Kept>) = all.into_iter().partition(is_excused);
+        let (excused, real) = void.split(all);
         let cause_of = |effect: &Kept| {
             let causes = real
                 .iter()
@@ -192,10 +226,23 @@ impl Breaches {
     }
 }
 
-/// Removes all differences of states but that at the lowest index, from which they follow.
+/// Removes the differences between state machines that only repeat one at a lower index.
 fn keep_first_divergence(all: &mut Vec<&Kept>) {
-    let is_divergence = |kept: &Kept| kept.breach.invariant() == Invariant::SameState;
-    let divergences = all.iter().filter(|kept| is_divergence(kept));
-    let lowest = divergences.map(|kept| kept.breach.fact.index()).min();
-    all.retain(|kept| !is_divergence(kept) || Some(kept.breach.fact.index()) == lowest);
+    let lowest = |is_wanted: fn(&Fact) -> bool| {
+        let facts = all.iter().map(|kept| &kept.breach.fact);
+        facts
+            .filter(|fact| is_wanted(fact))
+            .filter_map(Fact::index)
+            .min()
+    };
+    let first_commit = lowest(|fact| matches!(fact, Fact::CommitDiffers { .. }));
+    let first_state = lowest(|fact| matches!(fact, Fact::StateDiffers { .. }));
+
+    all.retain(|kept| match kept.breach.fact {
+        Fact::Skipped { index, .. } | Fact::AppliedDiffers { index, .. } => {
+            first_commit.is_none_or(|first| index < first)
+        }
+        Fact::StateDiffers { index, .. } => Some(index) == first_state,
+        _ => true,
+    });
 }

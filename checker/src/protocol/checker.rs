@@ -17,6 +17,9 @@ struct Input {
     lines: Lines,
     /// The line at which reading stopped.
     error: Option<MalformedEvent>,
+    has_members: bool,
+    /// Whether its disk is damaged, which also concerns members that have not reported yet.
+    is_damaged: bool,
 }
 
 /// An incremental checker of events. It needs about 50 bytes per log index and group.
@@ -41,6 +44,8 @@ impl Checker {
         self.inputs.push(Input {
             lines: Lines::new(name),
             error: None,
+            has_members: false,
+            is_damaged: false,
         });
         Source(self.inputs.len() - 1)
     }
@@ -71,6 +76,11 @@ impl Checker {
     /// Returns the number of complete lines that `source` has had.
     pub fn lines(&self, source: Source) -> u64 {
         self.inputs[source.0].lines.count
+    }
+
+    /// Returns true if a member has reported in `source`.
+    pub fn has_members(&self, source: Source) -> bool {
+        self.inputs[source.0].has_members
     }
 
     /// Ends all sources, and returns the result.
@@ -138,17 +148,28 @@ impl Checker {
         };
 
         let group = self.groups.entry(event.group).or_default();
+        let is_new_on_damaged_disk = self.inputs[source].is_damaged && !group.has_member(&name);
         let member = group.member(name, source).map_err(|other| {
             let problem = Problem::SharedMember(self.inputs[other].lines.name.clone());
             self.inputs[source].lines.error(&[], problem)
         })?;
+        self.inputs[source].has_members = true;
+
+        if is_new_on_damaged_disk {
+            group.take(member, Kind::Damaged, Step::Damaged, line);
+        }
         group.take(member, event.kind, event.step, line);
         Ok(())
     }
 
     /// Passes `wiped` or `damaged` to all members of `source`, or to those in the group `only`.
     fn destroy(&mut self, source: usize, kind: Kind, only: Option<&String>) {
-        let line = self.inputs[source].lines.count;
+        let input = &mut self.inputs[source];
+        if only.is_none() {
+            input.is_damaged = kind == Kind::Damaged;
+        }
+
+        let line = input.lines.count;
         let groups = self.groups.iter_mut();
 
         for (_, group) in groups.filter(|(name, _)| only.is_none() || only == name.as_ref()) {

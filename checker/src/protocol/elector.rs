@@ -18,13 +18,15 @@ pub(super) struct Elector {
     promised: Option<(HardState, At)>,
     /// The highest `seq` of a save in this process.
     seq: Option<u64>,
+    /// Whether the member reports its starts, at which `seq` begins again.
+    has_started: bool,
     votes: BTreeMap<Term, (String, At)>,
 }
 
 impl Elector {
     /// Checks the state that a new process has `recovered`.
     pub(super) fn start(&mut self, recovered: Option<HardState>, at: At) -> Option<Breach> {
-        self.seq = None;
+        (self.seq, self.has_started) = (None, true);
         self.saved = recovered.map(|state| (state, at));
 
         let (recovered, _) = self.saved.as_ref()?;
@@ -35,7 +37,7 @@ impl Elector {
 
     pub(super) fn save(&mut self, state: HardState, seq: Option<u64>, at: At) -> Option<Breach> {
         if seq.is_some() && seq < self.seq {
-            let (later, later_at) = self.saved.as_ref()?;
+            let (later, later_at) = self.saved.as_ref().filter(|_| self.has_started)?;
             return regression(&(state, at), later, *later_at, false);
         }
         self.seq = seq;

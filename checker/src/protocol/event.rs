@@ -157,6 +157,9 @@ pub(super) struct Snapshot {
 
 impl Snapshot {
     pub(super) fn last(&self) -> EntryId {
+        if self.index == 0 {
+            return EntryId::default();
+        }
         EntryId {
             term: self.log_term,
             index: self.index,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use super::breach::{Breach, Breaches, Kept, TermRange};
+use super::breach::{Breach, Breaches, Kept, Void};
 use super::claims::At;
 use super::event::{Kind, Step};
 use super::invariant::Invariant;
@@ -35,6 +35,10 @@ pub(super) struct Group {
 }
 
 impl Group {
+    pub(super) fn has_member(&self, name: &str) -> bool {
+        self.numbers.contains_key(name)
+    }
+
     /// Returns the number of the member `name`, which is added if it is new.
     ///
     /// # Errors
@@ -141,18 +145,20 @@ impl Group {
         }
     }
 
-    /// Returns the terms in which a member may have acted on destroyed data.
-    fn void(&self) -> Vec<TermRange> {
+    fn void(&self) -> Void<'_> {
         let members = self.reporters.iter().map(|reporter| &reporter.member);
-        let mut void = self.shared.void.clone();
+        let shows = |kinds: &[Kind]| {
+            let is_shown = |&kind: &Kind| members.clone().any(|it| it.reported.has_all(&[kind]));
+            kinds.iter().all(is_shown)
+        };
 
         // Without these, there is no telling what a member forgot, or whom it helped to elect.
-        let shows = |kind| members.clone().any(|it| it.reported.has_all(&[kind]));
-        if ![Kind::Start, Kind::Log, Kind::Vote].into_iter().all(shows) {
-            let damaged = members.filter_map(|member| member.damaged_in);
-            void.extend(damaged.map(|term| TermRange::between(term, Term::MAX)));
+        let shows_promises = shows(&[Kind::Start, Kind::Log, Kind::Vote, Kind::Ack]);
+        Void {
+            terms: &self.shared.void,
+            is_everything: !shows_promises && members.clone().any(|member| member.was_damaged),
+            shows_commits: shows(&[Kind::Start, Kind::Log, Kind::Commit]),
         }
-        void
     }
 }
 

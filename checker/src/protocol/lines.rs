@@ -9,7 +9,7 @@ pub(crate) const LINE_BYTES_MAX: usize = 16 << 20;
 /// The number of bytes of a malformed line that an error quotes.
 const EXCERPT_BYTES: usize = 120;
 
-/// The number of `{` at which a line is searched for a `start` that continues it. The bound keeps
+/// The number of `{` at which a line is searched for an event that continues it. The bound keeps
 /// the search linear.
 const CONTINUATIONS_MAX: usize = 64;
 
@@ -79,6 +79,8 @@ pub(super) struct Lines {
     unfinished: Vec<u8>,
     /// A line that ended early. It is an error unless its process ended there.
     cut_off: Option<MalformedEvent>,
+    /// Whether a `start` has occurred. Otherwise a new process can begin with any event.
+    has_starts: bool,
 }
 
 impl Lines {
@@ -88,6 +90,7 @@ impl Lines {
             count: 0,
             unfinished: Vec::new(),
             cut_off: None,
+            has_starts: false,
         }
     }
 
@@ -141,10 +144,17 @@ impl Lines {
             return Ok(None);
         }
 
-        let parsed = Event::parse(line).or_else(|error| continuation(line).ok_or(error));
+        let has_starts = self.has_starts;
+        let can_follow_kill = |event: &Event| {
+            !has_starts || matches!(event.kind, Kind::Start | Kind::Wiped | Kind::Damaged)
+        };
+        let continued = |error| continuation(line).filter(can_follow_kill).ok_or(error);
+        let parsed = Event::parse(line).or_else(continued);
+        self.has_starts |= parsed.as_ref().is_ok_and(|event| event.kind == Kind::Start);
+
         if let Some(cut_off) = self.cut_off.take() {
             // A process can be killed again while it writes its `start`.
-            let is_new_process = parsed.as_ref().map_or(true, follows_a_kill);
+            let is_new_process = parsed.as_ref().map_or(true, can_follow_kill);
             if !is_new_process {
                 return Err(cut_off);
             }
@@ -161,11 +171,6 @@ impl Lines {
     }
 }
 
-/// Returns true if `event` can be the first after a process was killed.
-fn follows_a_kill(event: &Event) -> bool {
-    matches!(event.kind, Kind::Start | Kind::Wiped | Kind::Damaged)
-}
-
 /// Returns the event that was appended to a line that a kill had cut off.
 fn continuation(line: &[u8]) -> Option<Event> {
     // Entries are objects too, so the search is for those that have the field `event`.
@@ -173,8 +178,7 @@ fn continuation(line: &[u8]) -> Option<Event> {
     let field = line.windows(FIELD.len()).rposition(|text| text == FIELD)?;
     let braces = (1..field).rev().filter(|&at| line[at] == b'{');
 
-    let mut events = braces
+    braces
         .take(CONTINUATIONS_MAX)
-        .filter_map(|at| Event::parse(&line[at..]).ok());
-    events.find(follows_a_kill)
+        .find_map(|at| Event::parse(&line[at..]).ok())
 }

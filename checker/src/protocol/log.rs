@@ -10,6 +10,10 @@ use super::value::{Digest, EntryId, Index, Term, Voters};
 /// The number of unsynced entries whose digests are kept. A member may never report a sync.
 const UNSYNCED_MAX: usize = 1 << 16;
 
+/// The number of a log's last configurations that a member may be using. A change follows only a
+/// committed one, so two would do, were it not for events that are reported late.
+const USABLE_MAX: usize = 8;
+
 /// The terms of the entries of a log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Terms {
@@ -113,6 +117,8 @@ pub(super) struct Log {
     pub(super) synced_at: Option<At>,
     /// The last entry that must survive a restart, and the event that says so.
     promised: Option<(Index, At)>,
+    /// The same for a log that a snapshot has replaced, until that snapshot is durable.
+    replaced_promise: Option<(EntryId, At)>,
     /// The index from which entries were last removed.
     last_cut: Index,
     unsynced: VecDeque<StoredEntry>,
@@ -139,6 +145,7 @@ impl Log {
             synced: 0,
             synced_at: None,
             promised: None,
+            replaced_promise: None,
             last_cut: 0,
             unsynced: VecDeque::new(),
         }
@@ -152,21 +159,29 @@ impl Log {
         self.synced
     }
 
-    /// Returns the last durable entry, or the end of an empty log if its term is unknown.
-    pub(super) fn synced_end(&self) -> EntryId {
-        self.terms.entry(self.synced).unwrap_or_default()
-    }
-
     /// Returns the last entry that must survive a restart, and the event that says so.
     pub(super) fn promised(&self) -> Option<(EntryId, At)> {
-        let (index, at) = self.promised?;
-        Some((self.terms.entry(index)?, at))
+        let current = (self.promised).and_then(|(index, at)| Some((self.terms.entry(index)?, at)));
+        current.or(self.replaced_promise)
+    }
+
+    /// Returns the last entry that is durable or promised, or else the end of an empty log.
+    pub(super) fn firm_end(&self) -> EntryId {
+        let promised = self.promised.map_or(0, |(index, _)| index);
+        let ends = [self.synced, promised].map(|index| self.terms.entry(index));
+        ends.into_iter().flatten().max().unwrap_or_default()
     }
 
     /// Returns the configuration at `index`, followed by all later ones.
     pub(super) fn configurations_from(&self, index: Index) -> &[Configuration] {
         let started = (self.configurations).partition_point(|known| known.index <= index);
         &self.configurations[started.saturating_sub(1)..]
+    }
+
+    /// Returns the configurations that a member may use if it has reached the one at `index`.
+    pub(super) fn usable_from(&self, index: Index) -> &[Configuration] {
+        let all = self.configurations_from(index);
+        &all[all.len().saturating_sub(USABLE_MAX)..]
     }
 
     pub(super) fn latest_configuration(&self) -> &Configuration {
@@ -215,13 +230,17 @@ impl Log {
             return;
         }
 
-        if self.terms.entry(last.index) != Some(last) || !self.is_known {
-            self.skip_to(last.index.saturating_sub(1));
+        if self.is_known && self.terms.lacks(last) {
+            let replaced_promise = self.promised();
+            self.skip_to(last.index - 1);
             self.terms.push(last);
+            self.replaced_promise = replaced_promise;
         }
         self.base = last.index;
 
-        if let Some(voters) = snapshot.voters {
+        // Unknown entries after the snapshot may have other configurations.
+        let is_rest_known = self.is_known && self.terms.first_known() <= last.index + 1;
+        if let Some(voters) = snapshot.voters.filter(|_| is_rest_known) {
             self.configurations.retain(|later| later.index > last.index);
             let configuration = Configuration {
                 index: 0,

@@ -41,7 +41,7 @@ impl Shared {
 struct Process {
     /// The highest term in any of its events.
     term: Term,
-    /// The lowest durable end of its log in that term. It was no lower when the member voted.
+    /// The lowest durable or promised end of its log in that term. It was no lower when the member voted.
     least_end: EntryId,
     leads: Option<(Term, At)>,
     /// Whether it has granted a vote and acknowledged nothing since.
@@ -68,8 +68,10 @@ pub(super) struct Member {
     name: String,
     /// The kinds of events that it has reported.
     pub(super) reported: Kinds,
-    /// The term in which its durable data may have been destroyed.
-    pub(super) damaged_in: Option<Term>,
+    /// Whether its data may ever have been destroyed.
+    pub(super) was_damaged: bool,
+    /// Whether that concerns its present data, which has not been wiped since.
+    is_damaged: bool,
     forgotten: Forgotten,
     process: Process,
     elector: Elector,
@@ -88,7 +90,8 @@ impl Member {
         Member {
             name,
             reported: Kinds::default(),
-            damaged_in: None,
+            was_damaged: false,
+            is_damaged: false,
             forgotten: Forgotten::default(),
             process: Process::default(),
             elector: Elector::default(),
@@ -113,10 +116,13 @@ impl Member {
             Step::Log { term, change } => {
                 self.enter(term);
                 self.change_log(term, change, at, shared);
-                self.process.least_end = self.process.least_end.min(self.log.synced_end());
+                self.process.least_end = self.process.least_end.min(self.log.firm_end());
             }
             Step::Synced(entry) => {
                 self.log.sync(entry, at);
+                if entry.index >= self.log.base() {
+                    self.store_snapshot(self.log.base(), at);
+                }
                 self.share_synced_entries(shared);
             }
             Step::Vote {
@@ -137,15 +143,8 @@ impl Member {
             Step::Snapshot { snapshot, state } => self.snapshot(snapshot, state, at, shared),
             Step::Compact(index) => self.compact(index, at, shared),
             Step::Members(voters) => self.use_members(voters, at, shared),
-            Step::Wiped => {
-                self.remember_promises();
-                *self = Member {
-                    reported: self.reported,
-                    forgotten: self.forgotten,
-                    ..Member::new(self.name.clone())
-                };
-            }
-            Step::Damaged => _ = self.damaged_in.get_or_insert(self.process.term),
+            Step::Wiped => self.wipe(),
+            Step::Damaged => (self.was_damaged, self.is_damaged) = (true, true),
         }
     }
 
@@ -175,7 +174,7 @@ impl Member {
     fn enter(&mut self, term: Term) -> bool {
         if term > self.process.term {
             self.process.term = term;
-            self.process.least_end = self.log.synced_end();
+            self.process.least_end = self.log.firm_end();
         }
         term == self.process.term
     }
@@ -230,7 +229,7 @@ impl Member {
         self.justified = self.justified.max(base);
         self.process = Process {
             term,
-            least_end: self.log.synced_end(),
+            least_end: self.log.firm_end(),
             snapshot: Some((snapshot, at)),
             ..Process::default()
         };
@@ -252,12 +251,25 @@ impl Member {
         Some(breach.proven_by([promised_at]))
     }
 
+    /// Starts over as a new member. After a removal, nobody relies on its old promises.
+    fn wipe(&mut self) {
+        if self.is_damaged {
+            self.remember_promises();
+        }
+        *self = Member {
+            reported: self.reported,
+            was_damaged: self.was_damaged,
+            forgotten: self.forgotten,
+            ..Member::new(self.name.clone())
+        };
+    }
+
     /// Reports `breach`, unless it only shows that the tester destroyed the member's data.
     fn report_unless_damaged(&mut self, breach: Option<Breach>, shared: &mut Shared) {
         let Some(breach) = breach else {
             return;
         };
-        if self.damaged_in.is_some() && breach.invariant().scope() == Scope::Disk {
+        if self.is_damaged && breach.invariant().scope() == Scope::Disk {
             self.remember_promises();
         } else {
             shared.report(breach);
@@ -451,10 +463,10 @@ impl Member {
         let entry = log.and_then(|log| log.entry(index));
         shared.agreement.acknowledge(term, leader, entry, at);
 
-        // A quorum already has the committed entries, so nothing relies on this copy.
-        if !is_current || index <= self.commit_index() {
+        if !is_current {
             return;
         }
+
         let synced = self.log.synced();
         if index > synced {
             let breach = Breach::new(Fact::UnsyncedAck { index, synced }, at, term);
@@ -472,12 +484,18 @@ impl Member {
     fn lead(&mut self, term: Term, at: At, shared: &mut Shared) {
         let is_current = self.enter(term);
         let log = self.known_log().filter(|_| is_current);
+        let is_resumed = shared.agreement.has_led(term, at);
         shared.agreement.lead(term, log, at);
         if !is_current || self.leadership(term).is_some() {
             return;
         }
 
         self.process.leads = Some((term, at));
+        // A restarted leader may resume its term, in which the voters may have changed.
+        if is_resumed {
+            return;
+        }
+
         self.tally.forget_before(term);
         let second_vote = self.elector.vote(term, &self.name, at);
         self.report_unless_damaged(second_vote, shared);
@@ -489,7 +507,7 @@ impl Member {
         let own_entries = self.log.terms.start_of_last_term(term);
         let inherited = own_entries.map_or(Index::MAX, |first| first - 1);
         let oldest = self.process.configured.max(commit).min(inherited);
-        let configurations = self.log.configurations_from(oldest);
+        let configurations = self.log.usable_from(oldest);
         let count = configurations.partition_point(|known| known.index <= inherited);
         let configurations = &configurations[..count];
 
@@ -555,7 +573,7 @@ impl Member {
             }
         };
 
-        let configurations = self.log.configurations_from(self.process.configured);
+        let configurations = self.log.usable_from(self.process.configured);
         let highest = configurations.iter().map(committable).max().unwrap_or(0);
         self.justified = self.justified.max(highest.min(self.log.terms.last()));
     }
@@ -788,9 +806,7 @@ impl Member {
             shared.agreement.reach(last.index, state, last.term, at);
         }
 
-        if (self.process.snapshot).is_none_or(|(earlier, _)| earlier < last.index) {
-            self.process.snapshot = Some((last.index, at));
-        }
+        self.store_snapshot(last.index, at);
 
         // A snapshot that was taken in the background may be older than one that has arrived since.
         let is_of_log =
@@ -798,6 +814,13 @@ impl Member {
         if let Some(voters) = snapshot.voters.filter(|_| is_of_log) {
             let in_log = slice::from_ref(&self.log.configurations_from(last.index)[0]);
             self.check_origin(voters, in_log, Some(last.index), at, shared);
+        }
+    }
+
+    /// Records that a snapshot that ends at `index` is durable.
+    fn store_snapshot(&mut self, index: Index, at: At) {
+        if (self.process.snapshot).is_none_or(|(earlier, _)| earlier < index) {
+            self.process.snapshot = Some((index, at));
         }
     }
 

@@ -174,7 +174,10 @@ impl Voters {
     /// Returns true if every quorum of this configuration intersects every quorum of `other`.
     pub(super) fn overlaps(&self, other: &Voters) -> bool {
         let must_intersect = |one: &Vec<String>, other: &Vec<String>| {
-            let shared = one.iter().filter(|voter| other.contains(voter)).count();
+            let shared = one
+                .iter()
+                .filter(|it| other.binary_search(it).is_ok())
+                .count();
             let needed_from_shared =
                 |set: &Vec<String>| majority(set).saturating_sub(set.len() - shared);
             needed_from_shared(one) + needed_from_shared(other) > shared

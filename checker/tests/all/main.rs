@@ -37,6 +37,7 @@ mod models;
 mod monitor;
 mod object_levels;
 mod oracle;
+mod protocol;
 mod reading;
 mod readme;
 mod recording_mistakes;

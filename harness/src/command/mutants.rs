@@ -257,12 +257,22 @@ impl MutantRunner<'_> {
             stop_on_violation: Some(true),
             ..Draft::default()
         };
-        let made = plan::over(draft, Draft::default(), self.targets, || run.seed)?;
-        let (mut plan, is_generated) = made;
+        let generate = |draft| plan::over(draft, Draft::default(), self.targets, || run.seed);
+        let (mut plan, mut is_generated) = generate(draft.clone())?;
+
+        // A flag replaces the settings that the seed selects, so they are repeated. The plan is
+        // generated again, because its faults must not wait for events.
+        if run.black_box {
+            let mut node_flags = plan.cluster.node_flags.clone();
+            node_flags.push(NO_TRACE.to_owned());
+            (plan, is_generated) = generate(Draft {
+                nodes: Some(plan.cluster.nodes.into()),
+                node_flags: Some(node_flags),
+                ..draft
+            })?;
+        }
+
         plan.cluster.defects.extend(run.defect.clone());
-        plan.cluster
-            .node_flags
-            .extend(run.black_box.then(|| NO_TRACE.to_owned()));
         Ok((plan.to_toml(), is_generated))
     }
 

@@ -85,7 +85,7 @@ fn cell(log: &LogView, index: u64, terms: &BTreeSet<&Term>, is_wrong: bool) -> M
 }
 
 fn state(log: &LogView) -> String {
-    let role = if log.is_leader { "leads" } else { "in" };
+    let role = if log.is_leader { "leader of" } else { "in" };
     let LogView {
         term, commit, last, ..
     } = log;

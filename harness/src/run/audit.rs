@@ -24,7 +24,10 @@ use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 
 /// The interval between reads of the events, which is the resolution of a violation's time.
-const EVENT_INTERVAL: Duration = Duration::from_millis(40);
+const EVENT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The number of reads after which the result is computed, to look for a new violation.
+const READS_PER_REPORT: u64 = 5;
 
 /// The interval between the calls of a target's auditor.
 const AUDITOR_INTERVAL: Duration = Duration::from_secs(1);
@@ -137,8 +140,15 @@ fn check_events(
         violation.follows.is_none() && !known.iter().any(|entry| entry.has_symptom(&signature))
     };
 
-    while stopped.recv_timeout(EVENT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-        if reader.read_on()
+    let mut has_news = false;
+    for read in 1_u64.. {
+        if stopped.recv_timeout(EVENT_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+            break;
+        }
+        has_news |= reader.read_on();
+
+        if read.is_multiple_of(READS_PER_REPORT)
+            && std::mem::take(&mut has_news)
             && let Some(stream) = &alerts
             && let Some(violation) = reader.report().violations.into_iter().find(is_new)
         {

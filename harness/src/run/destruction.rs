@@ -10,7 +10,7 @@ use ordeal_nemesis::proof::{Damaged, Lost};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A disk backend that adds `wiped` or `damaged` to the events of a node whose data it destroys.
+/// A disk backend that adds `damaged` to the events of a node whose data it destroys.
 ///
 /// A power loss or a failed fsync destroys nothing that the node was told is durable.
 pub(super) struct ReportedDisks {
@@ -41,11 +41,10 @@ impl Disks for ReportedDisks {
 
     fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError> {
         let damaged = self.disks.damage(node, damage, seed)?;
-        let kind = match damage {
-            Damage::Wipe => Kind::Wiped,
-            _ => Kind::Damaged,
-        };
-        self.report(node, kind);
+        self.report(node, Kind::Damaged);
+        if damage == Damage::Wipe {
+            self.report(node, Kind::Wiped);
+        }
         Ok(damaged)
     }
 

@@ -56,6 +56,7 @@ pub(crate) async fn inspect(
     let has_cas = plan.capabilities().has_cas;
     let request_settings = plan.request_settings();
     let has_declared_faults = !plan.faults.scheduled().is_empty();
+    let reports_events = !plan.reporting_nodes().is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);
@@ -98,6 +99,10 @@ pub(crate) async fn inspect(
         run.records
             .iter()
             .for_each(|fault| report(declared::result(fault)));
+        // The last node that was restarted may not have reported that yet.
+        if reports_events {
+            runner.await_members().await?;
+        }
     } else {
         // The first node may have served everything, although another one failed to start.
         runner.check_no_exit()?;

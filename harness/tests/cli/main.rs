@@ -31,6 +31,7 @@ mod false_positives;
 mod fault_backends;
 mod foreign;
 mod image;
+mod invariants;
 mod known;
 mod leaks;
 mod level;
@@ -126,6 +127,7 @@ const MODULES: &[&[runner::Test]] = &[
     replay::TESTS,
     report::TESTS,
     roles::TESTS,
+    invariants::TESTS,
     rootless::TESTS,
     rust_target::TESTS,
     scenario::TESTS,

@@ -54,6 +54,7 @@ tests! {
         => assert_on_fuse("postgres-standby-reconnects", "commit=on", "valid valid valid"),
     nats_stream_is_gone_only_if_missing_continuously: Waiting(10),
     example_on_hashicorp_raft_passes_a_default_run: Slow("builds a Go program"),
+    example_on_etcd_raft_passes_a_default_run: Slow("builds a Go program"),
 }
 
 /// Returns true if `output` is the usage error for a built-in system that is not installed. Only
@@ -322,14 +323,21 @@ fn nats_stream_is_gone_only_if_missing_continuously() {
 }
 
 fn example_on_hashicorp_raft_passes_a_default_run() {
-    if !Path::new("/usr/share/gocode/src/github.com/hashicorp/raft-boltdb").exists() {
-        prerequisite::missing(
-            "hashicorp-raft",
-            "see harness/examples/hashicorp-raft/README.md",
-        );
+    assert_go_example_passes("hashicorp-raft", "github.com/hashicorp/raft-boltdb");
+}
+
+fn example_on_etcd_raft_passes_a_default_run() {
+    assert_go_example_passes("etcd-raft", "go.etcd.io/etcd/raft");
+}
+
+/// Builds the example `name`, which imports `package`, and tests it with its protocol events.
+fn assert_go_example_passes(name: &'static str, package: &str) {
+    if !Path::new("/usr/share/gocode/src").join(package).exists() {
+        prerequisite::missing(name, &format!("see harness/examples/{name}/README.md"));
     }
+
     let results = Results::new();
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hashicorp-raft");
+    let source = &format!("{}/examples/{name}", env!("CARGO_MANIFEST_DIR"));
     let mut build = Command::new("go");
     build.args(["build", "-o"]).arg(results.at("raftkv"));
     build.envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")]);
@@ -339,4 +347,5 @@ fn example_on_hashicorp_raft_passes_a_default_run() {
     let plan = results.plan("seed = 1");
     let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);
     assert_exit(&output, 0);
+    results.assert_validity("trace", "valid");
 }

@@ -383,11 +383,11 @@ fn terminology(source: &Source) -> Vec<Offense> {
     })
 }
 
-/// A README has fewer than [`README_LINES_MAX`] lines, not counting tables.
+/// The main README has fewer than [`README_LINES_MAX`] lines, not counting tables.
 fn readme_length(source: &Source) -> Vec<Offense> {
     let is_read = |line: &&str| !line.starts_with('|');
     let lines = source.text.lines().filter(is_read).count();
-    if source.name() == "README.md" && lines >= README_LINES_MAX {
+    if source.path == "README.md" && lines >= README_LINES_MAX {
         let rule = format!("{lines} lines outside tables, at most {README_LINES_MAX}");
         return vec![source.offense(README_LINES_MAX, rule)];
     }

@@ -13,7 +13,11 @@ impl Display for TraceSummary {
                 let all = Invariant::ALL.len();
                 let checked = all - self.skipped.len();
                 let events = counted(self.events.values().sum::<u64>(), "event");
-                write!(f, "{events} violate none of {checked} invariants")?;
+                write!(
+                    f,
+                    "no violation of {} in {events}",
+                    counted(checked, "invariant")
+                )?;
                 if checked < all {
                     write!(f, " ({} skipped for lack of events)", all - checked)?;
                 }

@@ -11,8 +11,8 @@ use ordeal_nemesis::Node;
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Seek as _};
 
-/// The number of bytes that are read at once.
-const CHUNK_BYTES: usize = 64 << 10;
+/// The number of bytes of a file that are read at once.
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// The file of one node.
 struct NodeFile {
@@ -30,27 +30,23 @@ struct NodeFile {
 }
 
 impl NodeFile {
-    /// Passes what was written since the last call to `checker`.
-    fn read(&mut self, checker: &mut Checker, buffer: &mut [u8]) -> Result<(), String> {
+    /// Returns what was written since the last call, or the start of that.
+    fn read(&mut self) -> Result<Vec<u8>, String> {
         let node = self.node;
         let unreadable = |error: io::Error| format!("cannot read the events of {node}: {error}");
 
         let length = self.file.metadata().map_err(unreadable)?.len();
-        if length < self.offset {
+        let Some(unread) = length.checked_sub(self.offset) else {
             return Err(format!(
                 "{node} has truncated its events; open the file that ORDEAL_EVENTS names for \
                  appending"
             ));
-        }
+        };
 
-        while self.offset < length
-            && let count @ 1.. = self.file.read(buffer).map_err(unreadable)?
-        {
-            self.offset += count as u64;
-            let pushed = checker.push(self.source, &buffer[..count]);
-            pushed.map_err(|error| error.to_string())?;
-        }
-        Ok(())
+        let mut bytes = Vec::new();
+        let mut new_part = (&self.file).take(unread.min(CHUNK_BYTES));
+        self.offset += new_part.read_to_end(&mut bytes).map_err(unreadable)? as u64;
+        Ok(bytes)
     }
 
     fn time_of(&self, line: u64) -> Option<Time> {
@@ -65,7 +61,6 @@ pub(super) struct EventReader {
     checker: Checker,
     files: Vec<NodeFile>,
     clock: RunClock,
-    buffer: Vec<u8>,
 }
 
 impl EventReader {
@@ -94,21 +89,33 @@ impl EventReader {
             files: files.collect::<io::Result<_>>()?,
             checker,
             clock,
-            buffer: vec![0; CHUNK_BYTES],
         })
     }
 
-    /// Checks what the nodes have written since the last call. Returns true if there was anything.
+    /// Checks what the nodes have written since the last call, up to [`CHUNK_BYTES`] each. Returns
+    /// true if there was anything.
     pub(super) fn read_on(&mut self) -> bool {
-        let mut has_grown = false;
-        for file in self.files.iter_mut().filter(|file| file.error.is_none()) {
-            let (offset, now) = (file.offset, self.clock.now());
-            file.error = file.read(&mut self.checker, &mut self.buffer).err();
+        let now = self.clock.now();
+        let read = |file: &mut NodeFile| match file.error {
+            Some(_) => Vec::new(),
+            None => (file.read()).unwrap_or_else(|error| {
+                file.error = Some(error);
+                Vec::new()
+            }),
+        };
+        let chunks = Vec::from_iter(self.files.iter_mut().map(read));
 
-            if file.offset > offset {
-                has_grown = true;
-                file.arrivals.push((self.checker.lines(file.source), now));
+        for (number, line) in interleaved(&chunks) {
+            let file = &mut self.files[number];
+            if let Err(error) = self.checker.push(file.source, line) {
+                file.error.get_or_insert_with(|| error.to_string());
             }
+        }
+
+        let mut has_grown = false;
+        for (file, _) in (self.files.iter_mut().zip(&chunks)).filter(|(_, it)| !it.is_empty()) {
+            file.arrivals.push((self.checker.lines(file.source), now));
+            has_grown = true;
         }
         has_grown
     }
@@ -121,7 +128,7 @@ impl EventReader {
     /// Checks the rest after all nodes have exited. Returns `None` if no node has reported
     /// anything, and none had to.
     pub(super) fn finish(mut self) -> Option<(TraceSummary, Vec<TraceViolation>)> {
-        self.read_on();
+        while self.read_on() {}
         for file in self.files.iter_mut().filter(|file| file.error.is_none()) {
             let ended = self.checker.end(file.source);
             file.error = ended.err().map(|error| error.to_string());
@@ -140,7 +147,11 @@ impl EventReader {
         }
 
         let gap = self.gap(&report);
-        let nodes = self.files.iter().filter(|file| file.offset > 0).count();
+        let nodes = self
+            .files
+            .iter()
+            .filter(|file| self.checker.has_members(file.source))
+            .count();
         let time_of = |place: &Place| {
             let mut files = self.files.iter();
             let file = files.find(|file| file.node.to_string() == place.source)?;
@@ -155,16 +166,33 @@ impl EventReader {
         }
 
         // If only leaders report, a node that never led has nothing to say.
-        let of_leaders = [Kind::Leader, Kind::GotVote, Kind::GotAck, Kind::Commit];
-        let mut kinds = report.events.keys();
-        if !report.events.is_empty() && kinds.all(|kind| of_leaders.contains(kind)) {
+        let of_every_node = [Kind::Start, Kind::Save, Kind::Log, Kind::Applied];
+        let is_from_all = |kind| report.events.contains_key(kind);
+        if report.members > 0 && !of_every_node.iter().any(is_from_all) {
             return None;
         }
 
         let is_silent =
-            |file: &&NodeFile| file.must_report && (report.events.is_empty() || file.offset == 0);
+            |file: &&NodeFile| file.must_report && !self.checker.has_members(file.source);
         let silent = self.files.iter().filter(is_silent);
         let silent = Vec::from_iter(silent.map(|file| file.node.to_string()));
         (!silent.is_empty()).then_some(TraceGap::Missing { silent })
     }
+}
+
+/// Returns the lines of all `chunks` with the number of their chunk, as if each chunk had been
+/// written evenly in the same period. The logs of a violation then show about one moment.
+fn interleaved(chunks: &[Vec<u8>]) -> impl Iterator<Item = (usize, &[u8])> {
+    let mut lines = Vec::new();
+    for (number, chunk) in chunks.iter().enumerate() {
+        let mut offset = 0;
+        for line in chunk.split_inclusive(|byte| *byte == b'\n') {
+            let progress = offset as f64 / chunk.len() as f64;
+            lines.push((progress, number, line));
+            offset += line.len();
+        }
+    }
+
+    lines.sort_by(|one, other| one.0.total_cmp(&other.0));
+    lines.into_iter().map(|(_, number, line)| (number, line))
 }

@@ -10,6 +10,12 @@ use ordeal_checker::render::grouped;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
+/// The start of each further line of a result.
+const NEXT_LINE: &str = "\n         ";
+
+/// The number of invariants in one line.
+const PER_LINE: usize = 3;
+
 /// The facts of the trace finding that say what was checked.
 #[derive(Deserialize)]
 struct Checked {
@@ -37,10 +43,17 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
 
     let anomalies = trace.anomalies.iter();
     let violations = anomalies.filter_map(|anomaly| anomaly.details.get::<TraceViolation>());
-    results.extend(violations.map(|found| named("order of events", Err(diagnosis(&found)))));
+    results.extend(violations.map(|found| named("violation", Err(diagnosis(&found)))));
 
     let checked = Invariant::ALL.iter().filter(|it| !skipped.contains_key(it));
-    results.push(named("invariants", Ok(kinds_of(checked))));
+    results.push(named(
+        "invariants",
+        Ok(format!(
+            "{} are checked:{}",
+            checked.clone().count(),
+            kinds_of(checked)
+        )),
+    ));
 
     let mut by_missing = BTreeMap::<_, Vec<_>>::new();
     for (invariant, missing) in &skipped {
@@ -51,7 +64,7 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
     }
     for ((_, missing), invariants) in by_missing {
         let (events, enabled) = (names(missing, " and "), kinds_of(invariants));
-        let advice = format!("{events} did not occur, and would enable: {enabled}");
+        let advice = format!("{events} did not occur, and would enable:{enabled}");
         results.push(named("skipped invariants", Ok(advice)));
     }
     results
@@ -82,8 +95,7 @@ fn diagnosis(found: &TraceViolation) -> String {
         ),
     };
 
-    let lines = format!("{found}\n{advice}; see docs/reference/events.md.");
-    lines.replace('\n', "\n         ")
+    format!("{found}\n{advice}; see docs/reference/events.md.").replace('\n', NEXT_LINE)
 }
 
 fn names(kinds: &[Kind], conjunction: &str) -> String {
@@ -93,8 +105,9 @@ fn names(kinds: &[Kind], conjunction: &str) -> String {
 
 fn kinds_of<'a>(invariants: impl IntoIterator<Item = &'a Invariant>) -> String {
     let kind = |invariant: &Invariant| AnomalyKind::named(invariant.name()).to_string();
-    match Vec::from_iter(invariants.into_iter().map(kind)).join(", ") {
-        none if none.is_empty() => "none".to_owned(),
-        kinds => kinds,
-    }
+    let kinds = Vec::from_iter(invariants.into_iter().map(kind));
+    let lines = kinds
+        .chunks(PER_LINE)
+        .map(|line| format!("{NEXT_LINE}{}", line.join(", ")));
+    Vec::from_iter(lines).join(",")
 }

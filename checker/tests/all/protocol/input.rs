@@ -1,0 +1,212 @@
+//! Malformed lines are errors with their place, lines that a kill cut off are not, and no input
+//! causes a panic.
+
+use ordeal_checker::protocol::{Checker, Invariant, Kind, MalformedEvent, Problem, Report};
+use proptest::prelude::*;
+use proptest::sample::Index;
+use serde_json::Value;
+
+use super::notation::after_first_commit;
+use super::variants::VARIANTS;
+
+const START: &str = r#"{"version":1,"member":"a","event":"start"}"#;
+const LEADER: &str = r#"{"event":"leader","member":"a","term":1}"#;
+
+fn read(text: &str) -> Result<Report, MalformedEvent> {
+    let mut checker = Checker::new();
+    let source = checker.add_source("n1");
+    checker.push(source, text.as_bytes())?;
+    checker.finish()
+}
+
+#[test]
+fn malformed_lines_name_their_source_and_line() {
+    let oversized = "x".repeat((16 << 20) + 1);
+    let mut messages = String::new();
+    for line in [
+        "started",
+        "[1]",
+        r#"{"event":"leader","member":"a","term":"#,
+        r#"{"event":"elected","member":"a"}"#,
+        r#"{"event":"leader","member":"a"}"#,
+        r#"{"event":"leader","term":1}"#,
+        r#"{"event":"leader","member":"a","term":-1}"#,
+        r#"{"event":"leader","member":"a","term":[1,2,3]}"#,
+        r#"{"event":"leader","member":"a","term":1,"time":5}"#,
+        r#"{"event":"start","member":"a","version":2,"epoch":1}"#,
+        r#"{"event":"commit","member":"a","index":18446744073709551615}"#,
+        r#"{"event":"log","member":"a","term":1,"from":0,"entries":[]}"#,
+        &oversized,
+    ] {
+        let error = read(&format!("{START}\n{line}\n{LEADER}\n")).unwrap_err();
+        assert_eq!((error.source.as_str(), error.line), ("n1", 2));
+        messages += &format!("{error}\n");
+    }
+    insta::assert_snapshot!(messages);
+}
+
+#[test]
+fn line_that_a_kill_cut_off_is_ignored() {
+    let log = r#"{"event":"log","member":"ä","term":1,"from":1,"entries":[{"log_term":1}]}"#;
+    for length in 1..log.len() {
+        for next in [
+            "",
+            "\n",
+            START,
+            &format!("\n{START}"),
+            r#"{"event":"wiped"}"#,
+        ] {
+            let mut checker = Checker::new();
+            let source = checker.add_source("n1");
+            for piece in [
+                LEADER.as_bytes(),
+                b"\n",
+                &log.as_bytes()[..length],
+                next.as_bytes(),
+            ] {
+                checker.push(source, piece).unwrap();
+            }
+
+            let events = checker.finish().unwrap().events;
+            assert_eq!(events.get(&Kind::Log), None);
+            assert_eq!(
+                events.len(),
+                1 + usize::from(next.len() > 1),
+                "{length} {next}"
+            );
+        }
+    }
+}
+
+#[test]
+fn any_event_may_follow_a_cut_if_starts_are_not_reported() {
+    let cut = &LEADER[..20];
+    for separator in ["", "\n"] {
+        let report = read(&format!("{LEADER}\n{cut}{separator}{LEADER}\n")).unwrap();
+        assert_eq!(report.events[&Kind::Leader], 2);
+    }
+}
+
+#[test]
+fn damage_applies_to_members_that_report_later() {
+    let rival = LEADER.replace("\"a\"", "\"b\"");
+    let report = read(&format!("{{\"event\":\"damaged\"}}\n{LEADER}\n{rival}\n")).unwrap();
+    assert_eq!(report.violations, []);
+    assert_eq!(report.excused, [Invariant::ElectionSafety]);
+}
+
+#[test]
+fn files_from_other_platforms_and_languages_are_read() {
+    let report = read(
+        "\u{feff}{\"event\": \"applied\", \"member\": 1, \"index\": 1, \"digest\": -5}\r\n\r\n\
+         {\"event\":\"applied\",\"member\":\"2\",\"index\":1,\"digest\":\"-5\",\"state\":null}\r\n\
+         {\"event\":\"leader\",\"member\":\"1\",\"term\":1,\"note\":{\"any\":[]}}",
+    );
+    let report = report.unwrap();
+    assert_eq!((report.members, report.violations.len()), (2, 0));
+    assert_eq!(report.events[&Kind::Leader], 1);
+}
+
+#[test]
+fn member_in_two_sources_is_an_error() {
+    let mut checker = Checker::new();
+    let [first, second] = ["n1", "n2"].map(|name| checker.add_source(name));
+    let line = format!("{LEADER}\n");
+    checker.push(first, line.as_bytes()).unwrap();
+
+    let error = checker.push(second, line.as_bytes()).unwrap_err();
+    assert_eq!(error.problem, Problem::SharedMember("n1".to_owned()));
+}
+
+#[test]
+fn error_stops_only_its_own_source() {
+    let mut checker = Checker::new();
+    let [broken, intact] = ["n1", "n2"].map(|name| checker.add_source(name));
+    let error = checker.push(broken, format!("{LEADER}\n?\n").as_bytes());
+    assert_eq!(checker.push(broken, format!("{START}\n").as_bytes()), error);
+
+    let rival = LEADER.replace("\"a\"", "\"b\"") + "\n";
+    checker.push(intact, rival.as_bytes()).unwrap();
+    assert_eq!(
+        checker.report().violations[0].invariant,
+        Invariant::ElectionSafety
+    );
+}
+
+#[test]
+fn manual_lists_every_kind_and_invariant() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/events.md");
+    let manual = std::fs::read_to_string(path).unwrap();
+    let quoted = |kinds: &[Kind], separator| {
+        Vec::from_iter(kinds.iter().map(|kind| format!("`{}`", kind.name()))).join(separator)
+    };
+
+    for kind in Kind::ALL {
+        assert!(
+            manual.contains(&format!("\n| `{}` |", kind.name())),
+            "{kind:?}"
+        );
+    }
+    for invariant in Invariant::ALL {
+        let mut needs = vec![
+            quoted(invariant.needs(), ", "),
+            quoted(invariant.needs_one_of(), " or "),
+        ];
+        needs.retain(|kinds| !kinds.is_empty());
+        let (name, rule, source) = (invariant.name(), invariant.rule(), invariant.source());
+        let row = format!("| `{name}` | {rule} | {} | {source} |", needs.join("; "));
+        assert!(manual.contains(&row), "missing row: {row}");
+    }
+
+    let example = manual
+        .split("```json\n")
+        .nth(1)
+        .unwrap()
+        .split("```")
+        .next()
+        .unwrap();
+    assert_eq!(read(example).unwrap().violations, []);
+}
+
+/// Returns all numbers in `value`.
+fn numbers(value: &mut Value) -> Vec<&mut Value> {
+    match value {
+        Value::Number(_) => vec![value],
+        Value::Array(items) => items.iter_mut().flat_map(numbers).collect(),
+        Value::Object(fields) => fields.values_mut().flat_map(numbers).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn extreme() -> impl Strategy<Value = u64> {
+    let largest_index = i64::MAX.cast_unsigned();
+    prop_oneof![0..6_u64, Just(largest_index), Just(u64::MAX)]
+}
+
+proptest! {
+    #[test]
+    fn arbitrary_events_cause_no_panic(
+        picks in proptest::collection::vec(any::<Index>(), 1..60),
+        changes in proptest::collection::vec((any::<Index>(), extreme()), 0..20),
+    ) {
+        let all = VARIANTS.iter().flat_map(|(_, text)| after_first_commit(text));
+        let all = Vec::from_iter(all);
+        let mut events = Value::from_iter(picks.iter().map(|pick| pick.get(&all).clone()));
+        for (pick, number) in changes {
+            **pick.get_mut(&mut numbers(&mut events)) = number.into();
+        }
+
+        let lines = events.as_array().unwrap().iter().map(|event| format!("{event}\n"));
+        match read(&String::from_iter(lines)) {
+            Ok(report) => report.violations.iter().for_each(|it| assert!(it.step.line > 0)),
+            Err(error) => prop_assert!(error.line <= picks.len() as u64),
+        }
+    }
+
+    #[test]
+    fn arbitrary_bytes_cause_no_panic(text in r#"[{}\[\]":,\n a-z0-9]{0,200}"#) {
+        if let Err(error) = read(&text) {
+            prop_assert!(error.line <= text.lines().count() as u64);
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Protocol events of a target that is not bundled: how they reach the verdict, `target check`,
+//! campaigns and `ordeal check`.
+//!
+//! The target is the starter server, behind a script that reports events.
+
+use crate::script::{assert_contains, assert_error, assert_exit};
+use crate::{Array, Finish, Results, edit, finding, ordeal, prerequisite, stderr, stdout};
+use serde_json::{Value, json};
+use std::process::Output;
+
+tests! {
+    wrong_step_stops_a_run_unless_it_is_known: Cluster(8),
+    missing_or_malformed_events_make_a_run_undecided: Cluster(8),
+    destroyed_data_voids_only_the_promises_of_its_node: Cluster(10),
+    target_check_finds_an_event_that_is_written_too_late: Cluster(22),
+    campaign_lists_situations_that_it_never_reached: Cluster(4),
+    wrong_step_precedes_what_clients_saw: Cluster(6),
+    files_of_events_are_checked_together,
+    adapters_are_printed,
+}
+
+/// The start of the script. `report KIND FIELDS` writes an event of the node `$id`.
+const PRELUDE: &str = r#"#!/bin/sh
+id=$2
+report() { echo "{\"event\":\"$1\",\"member\":\"n$id\",$2}" >>"$ORDEAL_EVENTS"; }
+"#;
+
+/// Creates a target whose nodes run `commands` at each start, and returns its path.
+fn target(results: &Results, commands: &str) -> String {
+    prerequisite::python();
+    results.exits("target new target", 0);
+    let script = format!("{PRELUDE}{commands}\nexec python3 \"$@\"\n");
+    results.program("target/node.sh", &script);
+
+    let description = results.at("target/target.toml");
+    edit(
+        &description,
+        r#""python3", "{dir}/server.py""#,
+        r#""{dir}/node.sh", "{dir}/server.py""#,
+    );
+    edit(
+        &description,
+        "port = 8080",
+        "protocol_events = true\nport = 8080",
+    );
+    results.at("target").display().to_string()
+}
+
+/// Runs `steps` on three nodes of `target`, whose reads are linearizable.
+fn run(results: &Results, target: &str, steps: &str, flags: &[&str]) -> Output {
+    let plan = results.write_scenario("nodes = 3\nrate = 40\nwarm_up = '0s'", &[steps]);
+    let own = [&plan, "--target", target, "--option", "reads=primary"];
+    results.run(&[&own, flags].concat())
+}
+
+fn trace(results: &Results) -> Value {
+    finding(&results.verdict(), "trace").clone()
+}
+
+fn wrong_step_stops_a_run_unless_it_is_known() {
+    let results = Results::new();
+    let target = target(
+        &results,
+        r#"report start '"term":0,"entries":[]'
+           report log '"term":1,"from":1,"entries":[{"log_term":1}]'
+           [ $id = 1 ] || report leader '"term":1'"#,
+    );
+    let output = run(&results, &target, "wait = '10m'", &["--stop-on-violation"]);
+    assert_exit(&output, 1);
+    assert_contains(
+        &stdout(&output),
+        &["n2:3  leader member=n2 term=1", "n3:3  leader"],
+    );
+    assert_contains(
+        &results.read("report.html"),
+        &["class=\"logs\"", "n3, line 3"],
+    );
+
+    let verdict = results.verdict();
+    assert!(verdict["interrupted"].is_string(), "{verdict}");
+    assert_eq!(
+        verdict["findings"][0]["signature"],
+        json!({"kind": "two leaders in a term"})
+    );
+
+    results.exits("accept runs/latest --reason known", 0);
+    let output = run(
+        &results,
+        &target,
+        "wait = 'ok 20'",
+        &["--stop-on-violation"],
+    );
+    assert_exit(&output, 0);
+    assert!(results.verdict()["interrupted"].is_null());
+    results.assert_validity("trace", "invalid");
+}
+
+fn missing_or_malformed_events_make_a_run_undecided() {
+    let start = r#"report start '"term":0'"#;
+
+    let results = Results::new();
+    let silent = target(&results, &format!("[ $id = 2 ] || {start}"));
+    assert_exit(&run(&results, &silent, "wait = 'ok 20'", &[]), 2);
+    assert_eq!(trace(&results)["details"]["silent"], json!(["n2"]));
+    results.exits("check runs/latest", 2);
+
+    let results = Results::new();
+    let malformed = target(
+        &results,
+        &format!("{start}; [ $id != 3 ] || report save '\"x\":1'"),
+    );
+    assert_exit(&run(&results, &malformed, "wait = 'ok 20'", &[]), 2);
+    assert_contains(
+        trace(&results)["summary"].as_str().unwrap(),
+        &["n3, line 2", "`x`"],
+    );
+}
+
+fn destroyed_data_voids_only_the_promises_of_its_node() {
+    prerequisite::fuse();
+    let forgetful = r#"report start '"term":0'; report save '"term":5'"#;
+
+    let results = Results::new();
+    let target = target(&results, forgetful);
+    let steps = "wait = 'ok 10'
+                 inject = 'damage n2: wipe'
+                 heal = 'all'
+                 wait = 'serves $all'
+                 wait = '5s'
+                 inject = 'kill n3'
+                 heal = 'all'
+                 wait = 'serves $all'";
+    assert_exit(&run(&results, &target, steps, &[]), 1);
+
+    // The first violation would be that of n2, which precedes n3 in time and by name.
+    let anomalies = &trace(&results)["anomalies"];
+    assert_eq!(anomalies.items().len(), 1, "{anomalies}");
+    assert_eq!(anomalies[0]["kind"], "term_fell");
+    assert_eq!(anomalies[0]["nodes"], json!(["n3"]));
+    assert_eq!(trace(&results)["details"]["events"]["wiped"], 1);
+}
+
+fn target_check_finds_an_event_that_is_written_too_late() {
+    let [commit, applied] =
+        ["commit", "applied"].map(|kind| format!("report {kind} '\"index\":1'"));
+    let check = |commands: String, code| {
+        let results = Results::new();
+        let target = target(&results, &commands);
+        let arguments = ["target", "check", &target, "--option", "reads=primary"];
+        stderr(&ordeal(&arguments).exits(code))
+    };
+
+    let in_order = check(format!("{commit}; {applied}"), 0);
+    assert_contains(
+        &in_order,
+        &["6 commit, 6 applied", "`leader` did not occur"],
+    );
+
+    let late = check(format!("{applied}; {commit}"), 1);
+    assert_contains(&late, &["WRONG", "`commit` is missing or written too late"]);
+}
+
+fn campaign_lists_situations_that_it_never_reached() {
+    let results = Results::new();
+    let target = target(
+        &results,
+        r#"report start '"term":0,"entries":[]'
+           report log '"term":1,"from":1,"entries":[{"log_term":1}]'
+           report log '"term":2,"from":1'"#,
+    );
+    let output = run(&results, &target, "wait = 'ok 20'", &["--runs", "1"]);
+    assert_exit(&output, 0);
+
+    let printed = stdout(&output);
+    let unreached = printed
+        .lines()
+        .find(|line| line.starts_with("never reached"));
+    let unreached = unreached.unwrap_or_else(|| panic!("{printed}"));
+    assert!(unreached.contains("installed snapshot") && !unreached.contains("truncation"));
+}
+
+fn wrong_step_precedes_what_clients_saw() {
+    let results = Results::new();
+    let target = target(&results, r#"report leader '"term":1'"#);
+
+    // A node that is cut off from n1 serves stale reads from its local copy.
+    let steps = "wait = 'ok 20'\ninject = 'partition n1 | n2 n3'\nwait = 'ok 150'\nheal = 'all'";
+    let plan = results.write_scenario("nodes = 3\nrate = 100\nwarm_up = '0s'", &[steps]);
+    assert_exit(&results.run(&[&plan, "--target", &target]), 1);
+
+    let verdict = results.verdict();
+    results.assert_validity("consistency", "invalid");
+    assert_eq!(verdict["groups"][0]["axis"], "trace", "{verdict}");
+    assert!(verdict["groups"][0]["cause"].is_null());
+}
+
+fn files_of_events_are_checked_together() {
+    let results = Results::new();
+    let leader = |member| format!("{{\"event\": \"leader\", \"member\": {member}, \"term\": 3}}\n");
+    results.write("a.jsonl", leader(1));
+    results.write("b.jsonl", leader(2));
+    results.write("empty.jsonl", "");
+    results.write(
+        "broken.jsonl",
+        leader(3) + "{\"event\":\"start\",\"version\":7}\n",
+    );
+
+    results.exits("check a.jsonl empty.jsonl ./a.jsonl", 0);
+    results.exits("check --events empty.jsonl", 2);
+    let violated = stdout(&results.exits("check empty.jsonl a.jsonl b.jsonl", 1));
+    insta::assert_snapshot!(violated);
+
+    let json = stdout(&results.exits("check --json a.jsonl b.jsonl", 1));
+    let json: Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(
+        json[0]["findings"][0]["anomalies"][0]["kind"],
+        "two_leaders_in_a_term"
+    );
+
+    let error = |line: &str| results.ordeal(line).finish();
+    assert_error(
+        &error("check a.jsonl broken.jsonl"),
+        64,
+        &["broken.jsonl, line 2", "version 7"],
+    );
+    assert_error(&error("check a.jsonl absent.jsonl"), 64, &["absent.jsonl"]);
+}
+
+fn adapters_are_printed() {
+    let adapter =
+        |arguments: &[&str]| ordeal(&[&["target", "adapter"], arguments].concat()).finish();
+
+    for library in ["hashicorp-raft", "etcd-raft"] {
+        let source = stdout(&adapter(&[library, "--package", "store"]));
+        assert_contains(&source, &["ORDEAL_EVENTS", "\npackage store\n"]);
+        assert_error(&adapter(&[library, "--package", "a b"]), 64, &["a b"]);
+    }
+    assert_contains(&stdout(&adapter(&["openraft"])), &["ORDEAL_EVENTS"]);
+    assert_error(
+        &adapter(&["openraft", "--package", "store"]),
+        64,
+        &["--package"],
+    );
+}
