@@ -6,6 +6,7 @@ import re
 import shlex
 import shutil
 import statistics
+import tomllib
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, ClassVar
@@ -104,19 +105,16 @@ class DefectRun:
 
     defect: str
     flags: str
-    node_flag: ClassVar[str] = ""
 
     def plan(self, shell: Shell) -> str:
         flags = shlex.split(self.flags)
         return ordeal(shell, "run", "--dry-run", "--stop-on-violation", *flags).stdout
 
     def perform(self, shell: Shell) -> Outcome:
-        plan = self.plan(shell)
-        for key, value in [("node_flags", self.node_flag), ("defects", self.defect)]:
-            start = f"\n{key} = ["
-            if plan.count(start) != 1:
-                raise JobError(FAILURE, f"the plan does not have exactly one list `{key}`")
-            plan = plan.replace(start, f'{start}"{value}", ' if value else start)
+        plan, start = self.plan(shell), "\ndefects = ["
+        if plan.count(start) != 1:
+            raise JobError(FAILURE, "the plan does not have exactly one list `defects`")
+        plan = plan.replace(start, f'{start}"{self.defect}", ' if self.defect else start)
         path = shell.directory / "plan.toml"
         path.write_text(plan)
         return Run(shlex.join(["run", str(path)])).perform(shell)
@@ -126,7 +124,13 @@ class DefectRun:
 class BlackBoxRun(DefectRun):
     """One of the runs of `ordeal mutants --trace off`, whose nodes report no events."""
 
-    node_flag: ClassVar[str] = "--trace=/dev/null"
+    def plan(self, shell: Shell) -> str:
+        # A flag replaces the settings that the seed selects, so they are repeated. The plan is
+        # generated again, because its faults must not wait for events.
+        default = tomllib.loads(super().plan(shell))
+        node_flags = [*default["node_flags"], "--trace=/dev/null"]
+        flags = [f"--nodes={default['nodes']}", *(f"--node-flag={it}" for it in node_flags)]
+        return DefectRun(self.defect, f"{self.flags} {shlex.join(flags)}").plan(shell)
 
 
 @dataclass(frozen=True)
