@@ -29,6 +29,7 @@ mod layer;
 mod layout;
 mod library;
 mod nemeses;
+mod protocol_events;
 mod recipe;
 mod resolved;
 mod sandbox;

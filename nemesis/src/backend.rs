@@ -14,8 +14,12 @@ pub use self::{
 };
 pub use crate::clock::ClockReport;
 use crate::{
-    clock::Clocks, disk::Disks, network::Network, node::Node, process::Lifecycle,
-    trigger::events::EventTraps,
+    clock::Clocks,
+    disk::Disks,
+    network::Network,
+    node::Node,
+    process::Lifecycle,
+    trigger::{events::EventTraps, protocol::ProtocolTraps},
 };
 
 /// The backends through which the injector applies faults to one cluster.
@@ -70,6 +74,12 @@ pub trait Observer: Sync {
     /// Returns the traps to which status changes and log lines are reported, if they are.
     #[doc(hidden)]
     fn events(&self) -> Option<&EventTraps> {
+        None
+    }
+
+    /// Returns the traps through which the nodes write their protocol events, if they do.
+    #[doc(hidden)]
+    fn protocol_traps(&self) -> Option<&ProtocolTraps> {
         None
     }
 

@@ -159,6 +159,7 @@ faults! {
     Pause "pause" "Processes are paused and resumed." {
         probe: Some(process::pause::PROBE);
         Pause(Targets) "Sends SIGSTOP. Healing sends SIGCONT." "pause" => pause;
+        Stall(Targets) "Holds one thread at a protocol event until healed." "stall" => stall;
     }
     Stop "stop" "Processes are shut down gracefully and restarted." {
         probe: Some(process::stop::PROBE);

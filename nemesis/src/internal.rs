@@ -10,6 +10,7 @@ pub use crate::{
     deadline::{Deadline, DeadlineClock, WaitEnd, Waiter},
     disk::{
         crash_points::CrashPoints,
+        line_file::LineFile,
         sink::{Sink, Writer},
     },
     doctor::{choose_network, seccomp::choose_disks, unprivileged::examine_unprivileged},
@@ -23,6 +24,7 @@ pub use crate::{
         Subject, Theme, Traffic, estimate, extension_factor, pack, play, possible_faults,
         seeds_of_cycle,
     },
+    event_kind::EventKind,
     fault::{
         ActionSpec, FaultKind,
         admin::injection::NOTHING_TO_SNAPSHOT,
@@ -65,6 +67,7 @@ pub use crate::{
     trigger::{
         SendTrigger, Trigger,
         events::{EventTraps, Occurrence},
+        protocol::ProtocolTraps,
     },
     unprivileged::{create_relay, needs_namespaces},
 };

@@ -53,6 +53,7 @@ pub mod disk;
 pub mod doctor;
 mod engine;
 mod episode;
+mod event_kind;
 pub mod fault;
 pub mod grudge;
 pub mod injector;

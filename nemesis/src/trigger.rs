@@ -6,17 +6,22 @@
 //! | `at new-point in first-start` | at a crash point, before the cluster has first served |
 //! | `after send`, `after reply` | when a node has sent data to another node, or to a client |
 //! | `after send with unsynced wal/*` | as above, while a matching file has unsynced writes |
+//! | `at event vote` | while a node writes a protocol event of this kind |
 //! | `on new-leader`, `on role candidate` | when a node's status changes |
 //! | `on event snapshot-saved`, `on log saved *.snap` | when a node prints a matching line |
 //!
 //! A final `#3` selects the third occurrence on one node.
 
 pub(crate) mod events;
+pub(crate) mod protocol;
 
 use std::fmt;
 
 use self::events::Occurrence;
-use crate::crash_point::{CrashPoint, DiskOperation, PointTrigger, is_pattern};
+use crate::{
+    crash_point::{CrashPoint, DiskOperation, PointTrigger, is_pattern},
+    event_kind::EventKind,
+};
 
 /// The event that a fault waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +34,8 @@ pub enum Trigger {
     Send(SendTrigger),
     /// The occurrence with this number of a status change or a log line.
     Event(Occurrence, u32),
+    /// The protocol event with this number among those of its kind.
+    Protocol(EventKind, u32),
 }
 
 /// The packet that a fault waits for.
@@ -70,6 +77,7 @@ impl Trigger {
         };
         let trigger = match words[..] {
             ["at", "new-point"] if nth == 1 => Self::Point(PointTrigger::New),
+            ["at", "event", kind] => Self::Protocol(EventKind::from_name(kind)?, nth),
             ["after", word @ ("send" | "reply"), ref rest @ ..] => Self::Send(SendTrigger {
                 is_reply: word == "reply",
                 unsynced: match rest {
@@ -103,7 +111,7 @@ impl Trigger {
         match self {
             Self::Point(_) | Self::FirstStart(_) => true,
             Self::Send(send) => send.unsynced.is_some(),
-            Self::Event(..) => false,
+            Self::Event(..) | Self::Protocol(..) => false,
         }
     }
 }
@@ -125,6 +133,10 @@ impl fmt::Display for Trigger {
             }
             Self::Event(occurrence, nth) => {
                 write!(f, "on {occurrence}")?;
+                *nth
+            }
+            Self::Protocol(kind, nth) => {
+                write!(f, "at event {kind}")?;
                 *nth
             }
         };

@@ -34,6 +34,9 @@ pub fn create_relay(
 
 /// Returns the reason why `fault` needs namespaces, if it does.
 pub fn needs_namespaces(fault: &FaultSpec) -> Option<String> {
+    if fault.holds_event() {
+        return Some("holding a protocol event needs namespaces and FUSE".to_owned());
+    }
     let shaping = match &fault.action {
         ActionSpec::Gate(_) => return Some("a gate needs namespaces".to_owned()),
         ActionSpec::Packets(packets) => Some(&packets.shaping),

@@ -150,6 +150,7 @@ fn set_up_namespaces(
     cleanup: impl FnOnce(),
 ) -> Result<(LocalSite, BackendChoices), Failure> {
     let sandbox = enter_with_cleanup(cleanup).map_err(Failure::harness)?;
+    probe_event_holding(plan, generated_for, &sandbox)?;
     let (network, disk) = select_backends(plan, generated_for, |plan| {
         let needs_switch = plan
             .possible_faults()
@@ -180,6 +181,23 @@ fn set_up_namespaces(
             disk: disk_reason,
         },
     ))
+}
+
+/// Adapts the plan if a fault waits for a protocol event, and this machine has no FUSE.
+fn probe_event_holding(
+    plan: &mut Plan,
+    generated_for: Option<&dyn Target>,
+    sandbox: &Sandbox,
+) -> Result<(), Failure> {
+    if !plan.possible_faults().holds_events() {
+        return Ok(());
+    }
+    // The probe of a power loss mounts a FUSE file system.
+    let rows = examine(sandbox, &[FaultClass::PowerLoss].into());
+    if let Some(row) = rows.iter().find(|row| !row.is_available()) {
+        plan.hold_no_events(row.reason().unwrap_or_default(), generated_for)?;
+    }
+    Ok(())
 }
 
 fn set_up_unprivileged(

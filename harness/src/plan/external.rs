@@ -108,6 +108,7 @@ impl Plan {
             _ if fault.needs_switch() || fault.watches_disk() || fault.is_in_first_start() => {
                 "ordeal sees neither the packets nor the disks of an external cluster"
             }
+            _ if fault.holds_event() => "an external cluster reports no protocol events",
             (_, Some(Trigger::Event(wanted, _))) if wanted.is_logged() => {
                 "ordeal does not read the logs of an external cluster"
             }

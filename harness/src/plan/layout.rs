@@ -211,6 +211,7 @@ impl From<PlanFile> for Plan {
                 timing: file.timing,
                 unsurvivable: file.unsurvivable,
                 excluded_faults: file.excluded_faults,
+                event_obstacle: None,
                 admin_commands: file.admin_commands,
             },
             checks: CheckSettings {

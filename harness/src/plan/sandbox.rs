@@ -22,6 +22,9 @@ impl Plan {
     pub(super) fn site_obstacle(&self, fault: &FaultSpec) -> Option<String> {
         match self.backends.sandbox {
             SandboxSetting::Unprivileged => needs_namespaces(fault),
+            _ if fault.holds_event() && self.external().is_none() => {
+                self.injection.event_obstacle.clone()
+            }
             _ => self.external_obstacle(fault),
         }
     }

@@ -91,7 +91,7 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 }
 
 /// Gives `plan` new episodes or a new schedule, as its nemesis requires.
-fn generate(
+pub(super) fn generate(
     plan: &mut Plan,
     episode_settings: Episodes,
     target: &dyn Target,

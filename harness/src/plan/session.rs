@@ -25,7 +25,7 @@ const RATE_PER_NODE: u32 = 40;
 const PLACEHOLDER: &str = "scenario = { name = 'session', summary = '', step = ['heal all'] }";
 
 /// A fault for each instrument that must be in place before the nodes start.
-const EXAMPLES: [&str; 15] = [
+const EXAMPLES: [&str; 16] = [
     "kill n1",
     "pause n1",
     "isolate n1",
@@ -33,6 +33,7 @@ const EXAMPLES: [&str; 15] = [
     "kill n1 after reply",
     "kill n1 at new-point",
     "kill n1 on log text",
+    "kill n1 at event leader",
     "clock n1: +1s",
     "power-loss n1",
     // The seccomp backend intercepts only the calls that planned faults affect.

@@ -118,6 +118,9 @@ pub(crate) struct InjectionSettings {
     pub(crate) unsurvivable: bool,
     /// The fault classes that were excluded when the schedule was generated, each with the reason.
     pub(crate) excluded_faults: ExcludedFaults,
+    /// The reason why this machine cannot hold a protocol event, once that is known. It is not
+    /// stored.
+    pub(super) event_obstacle: Option<String>,
     /// Whether the release that generated the schedule added admin commands between its faults.
     pub(crate) admin_commands: bool,
 }

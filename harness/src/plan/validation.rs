@@ -111,6 +111,7 @@ impl Draft {
                 timing: self.timing(),
                 unsurvivable: self.unsurvivable.unwrap_or(false),
                 excluded_faults: ExcludedFaults::new(),
+                event_obstacle: None,
                 admin_commands: self.admin_commands.unwrap_or(false),
             },
             backends: self.backend_settings(target, is_random)?,

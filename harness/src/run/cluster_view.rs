@@ -11,12 +11,15 @@ use crate::target::parts::Status;
 use crate::target::{NodeReport, Target};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{ClockReport, Observer};
-use ordeal_nemesis::internal::{EventTraps, FaultKind, FaultUpdate, Topology, majority};
+use ordeal_nemesis::internal::{
+    EventTraps, FaultKind, FaultUpdate, ProtocolTraps, Topology, majority,
+};
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -51,6 +54,8 @@ pub(crate) struct ClusterView {
     other_groups: Vec<Node>,
     /// The faults that wait for a status change or a log line.
     pub(super) traps: EventTraps,
+    /// The faults that wait for a protocol event.
+    pub(super) protocol_traps: Arc<ProtocolTraps>,
     /// The time of the last call of [`ClusterView::attend`].
     attended_at: Mutex<Option<Instant>>,
     /// Asks the observers to poll now.
@@ -341,6 +346,10 @@ impl Observer for ClusterView {
 
     fn events(&self) -> Option<&EventTraps> {
         Some(&self.traps)
+    }
+
+    fn protocol_traps(&self) -> Option<&ProtocolTraps> {
+        Some(&self.protocol_traps)
     }
 
     fn log_index(&self, node: Node) -> Option<u64> {

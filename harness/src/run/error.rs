@@ -85,6 +85,9 @@ pub(crate) enum RunError {
         reported: String,
         planned: String,
     },
+    /// The file in which a node's protocol events can be held could not be mounted.
+    #[error("cannot mount the file for the protocol events of {node}: {source}")]
+    EventFile { node: Node, source: DiskError },
     /// The thread that injects faults has panicked.
     #[error("the fault injection thread panicked, so the state of the faults is unknown")]
     NemesisPanicked,

@@ -19,6 +19,7 @@ tests! {
     image_runs_as_declared_without_root:
         Cluster(9) => assert_runs_as_declared(&User::unprivileged()),
     mounts_and_seccomp_faults_reach_the_container: Cluster(5),
+    any_user_of_a_container_reports_protocol_events: Cluster(8),
     power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(13),
     etcd_image_confirms_every_fault: Slow("takes 50 s"),
     etcd_image_passes_default_runs: Slow("six default runs of etcd"),
@@ -217,6 +218,25 @@ fn mounts_and_seccomp_faults_reach_the_container() {
     user.expect(0, "run plan.toml --results . --target .");
     let log = user.read("nodes/n1/log.txt");
     assert_contains(&log, &["seed secret", "failed"]);
+}
+
+fn any_user_of_a_container_reports_protocol_events() {
+    prerequisite::fuse();
+    let user = User::current();
+    let event = r#"{"event":"compact","member":"n1","index":1}"#;
+    let node = format!("ready; while :; do echo '{event}' >>$ORDEAL_EVENTS; sleep 0.05; done");
+    write_scripted_target(&user, &node, "user = 'app'");
+
+    // The first plan uses the ordinary file, and the second the mount.
+    for fault in ["pause n1", "stall n1 at event compact"] {
+        let steps = format!("inject = '{fault}', as = 'it'\nawait = 'it'\nwait = '1s'");
+        user.write("plan.toml", &script("nodes = 1\nwarm_up = '500ms'", &steps));
+        let mut run = user.command("run plan.toml --results . --target . --keep-data");
+        let printed = transcript(&run.finish());
+
+        assert_eq!(Vec::from_iter(user.confirmed()), ["pause"], "{printed}");
+        assert!(user.read("nodes/n1/trace/events.jsonl").starts_with(event));
+    }
 }
 
 fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {

@@ -30,6 +30,7 @@ mod external;
 mod false_positives;
 mod fault_backends;
 mod foreign;
+mod held_events;
 mod image;
 mod known;
 mod leaks;
@@ -102,6 +103,7 @@ const MODULES: &[&[runner::Test]] = &[
     false_positives::TESTS,
     fault_backends::TESTS,
     foreign::TESTS,
+    held_events::TESTS,
     image::TESTS,
     image::sources::TESTS,
     known::TESTS,

@@ -70,7 +70,7 @@ pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
 /// `down` have no process.
 ///
 /// Only faults that remove nodes or links completely permit a demand. A node that is slow, loses
-/// packets or has a failing disk may keep its leadership without serving.
+/// packets, has a failing disk or has a stalled thread may keep its leadership without serving.
 pub(super) fn must_serve(
     topology: &Topology,
     limits: &Limits,
@@ -92,7 +92,7 @@ pub(super) fn must_serve(
     } in &harmful
     {
         match (&fault.action, fault.class()) {
-            (ActionSpec::Chase(_), _) => return false,
+            (ActionSpec::Chase(_) | ActionSpec::Stall(_), _) => return false,
             (_, Partition) => cut.extend(edges),
             (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
             // The quorums are those of the original members, so they say nothing about a changed
@@ -213,6 +213,7 @@ mod tests {
             (&["disk n1: slow-fsync 100ms"], false),
             (&["clients n1"], false),
             (&["chase 3"], false),
+            (&["stall n1 at event commit"], false),
         ] {
             assert_eq!(
                 demands(faults, Demand::CleanPartitions, 5),

@@ -19,7 +19,6 @@ use super::{
 use crate::{
     fault::{FaultKind, FaultSpec},
     step::{StepTime, Template},
-    trigger::Trigger,
 };
 
 /// How long a verified step waits for an injection, a command or a heal, including the injector's
@@ -45,7 +44,7 @@ impl Engine<'_> {
         let id = self.start_fault(&fault, name, lasts)?;
         match self.tempo {
             Tempo::Adaptive => self.await_installation(id, &fault)?,
-            Tempo::Verified if is_fired_by_event(&fault) => {}
+            Tempo::Verified if fault.waits_for_event() => {}
             // An upgrade has nothing to heal, so its step waits for the result.
             Tempo::Verified if fault.class() == FaultKind::Upgrade => {
                 return self.verify_confirmed(id, "command");
@@ -68,7 +67,7 @@ impl Engine<'_> {
         let command = self.resolve_fault(text)?;
         let id = self.start_fault(&command, None, None)?;
         match self.tempo {
-            Tempo::Verified if is_fired_by_event(&command) => {}
+            Tempo::Verified if command.waits_for_event() => {}
             Tempo::Verified => return self.verify_confirmed(id, "command"),
             Tempo::Adaptive => {
                 self.await_installation(id, &command)?;
@@ -234,9 +233,4 @@ impl Engine<'_> {
             Some(Err(Break::Missed(status.outcome)))
         }
     }
-}
-
-/// Returns true if the following steps may be what fires `fault`, so that they cannot wait for it.
-fn is_fired_by_event(fault: &FaultSpec) -> bool {
-    matches!(fault.trigger, Some(Trigger::Event(..)))
 }

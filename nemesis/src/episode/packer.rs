@@ -62,26 +62,24 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
         budget,
         seed,
     };
-    let mut packed = packer.write_pass(0, ALL_ROUNDS);
+    let mut packed = packer.write_pass(0, |_| ALL_ROUNDS);
+    if budget.time.is_none() && !budget.is_named {
+        return packer.shorten_default_run(packed.episodes);
+    }
+
     let listed_time = budget
         .time
         .map(|time| time / extension_factor(&packed.episodes));
     // A fast system takes half of the estimate.
     let wanted = listed_time.map(|time| (2 * time).min(PLANNED_MAX));
     // The share of each theme's rounds for which there is time.
-    let mut share = wanted
+    let share = wanted
         .unwrap_or(ESTIMATE_MAX)
         .div_duration_f64(packer.estimate(&packed.episodes));
-    if wanted.is_none() && !budget.is_named {
-        let nodes = subject.model.topology.count();
-        share = share.min(ratio(USUAL_NODES, nodes.into()).powi(2));
-    }
     if share < ALL_ROUNDS {
-        return packer.write_pass(0, share);
+        return packer.write_pass(0, |_| share);
     }
-    if let Some(wanted) = wanted.or(budget.is_named.then_some(NAMED_ESTIMATE)) {
-        packer.fill(&mut packed.episodes, wanted);
-    }
+    packer.fill(&mut packed.episodes, wanted.unwrap_or(NAMED_ESTIMATE));
     packed
 }
 
@@ -107,6 +105,30 @@ impl Packer<'_> {
         estimate(episodes, self.budget.election, self.budget.restart)
     }
 
+    /// Rewrites the `episodes` of a run without a set time, with fewer rounds if they are too long.
+    /// Themes at protocol events have their own allowance, so that a target that reports events
+    /// loses no rounds of the others.
+    fn shorten_default_run(&self, episodes: Vec<Episode>) -> Packed {
+        let is_at_events = |episode: &Episode| {
+            let mut themes = self.themes.iter();
+            themes.any(|theme| theme.name == episode.theme && holds_events(theme))
+        };
+        let (at_events, others): (Vec<_>, Vec<_>) = episodes.into_iter().partition(is_at_events);
+
+        let nodes = self.subject.model.topology.count();
+        let share_max = ratio(USUAL_NODES, nodes.into()).powi(2);
+        self.write_pass(0, |theme| {
+            let peers = if holds_events(theme) {
+                &at_events
+            } else {
+                &others
+            };
+            ESTIMATE_MAX
+                .div_duration_f64(self.estimate(peers))
+                .min(share_max)
+        })
+    }
+
     /// Adds optional episodes until the estimate of all `episodes` is `wanted`.
     fn fill(&self, episodes: &mut Vec<Episode>, wanted: Duration) {
         let mut steps = steps_in_rounds(episodes);
@@ -114,7 +136,7 @@ impl Packer<'_> {
         let mut pass = 0;
         while (1..STEPS_MAX).contains(&steps) && length < wanted {
             pass += 1;
-            let more = self.write_pass(pass, ALL_ROUNDS).episodes;
+            let more = self.write_pass(pass, |_| ALL_ROUNDS).episodes;
             if more.is_empty() {
                 break;
             }
@@ -127,8 +149,8 @@ impl Packer<'_> {
         }
     }
 
-    /// Generates one episode of each theme, with this `share` of its rounds.
-    fn write_pass(&self, pass: u64, share: f64) -> Packed {
+    /// Generates one episode of each theme, with its `share` of its rounds.
+    fn write_pass(&self, pass: u64, share: impl Fn(&Theme) -> f64) -> Packed {
         // Random faults are drawn last, so that they can add the varieties that the others lack.
         let mut themes = Vec::from_iter((0_u64..).zip(self.themes));
         themes.sort_by_key(|(_, theme)| has_line(theme, "inject random"));
@@ -136,10 +158,12 @@ impl Packer<'_> {
         let mut written = BTreeMap::new();
         let mut omitted = BTreeMap::new();
         for (index, theme) in themes {
-            match self.write(theme, Position { pass, index }, share, &seen) {
+            match self.write(theme, Position { pass, index }, share(theme), &seen) {
                 Ok((mut episode, faults)) => {
                     episode.required |= self.budget.is_named;
-                    for variety in faults.iter().map(variety) {
+                    // A fault at a protocol event may never happen, and a stall is no pause.
+                    let certain = faults.iter().filter(|fault| !fault.holds_event());
+                    for variety in certain.map(variety) {
                         if !seen.contains(&variety) {
                             seen.push(variety);
                         }
@@ -198,6 +222,10 @@ impl Packer<'_> {
 
 fn has_line(theme: &Theme, start: &str) -> bool {
     theme.lines().any(|line| line.starts_with(start))
+}
+
+fn holds_events(theme: &Theme) -> bool {
+    theme.lines().any(|line| line.contains(" at event "))
 }
 
 /// Returns true if `theme` damages files. A node may notice that only at a later start, and is then

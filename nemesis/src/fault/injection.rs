@@ -6,6 +6,7 @@ pub(crate) mod election;
 mod event;
 mod outcome;
 mod point;
+mod protocol;
 mod report;
 mod reservation;
 mod send;

@@ -42,6 +42,10 @@ pub struct CustomDeclaration {
 pub fn is_reserved(word: &str) -> bool {
     const OTHERS: &str =
         "of in on at after before any that ahead clients leaders follower rest partition";
+    // Released targets may use this name. A custom fault that has it hides the built-in one.
+    if word == "stall" {
+        return false;
+    }
     is_selector(word)
         || OTHERS.split(' ').any(|other| other == word)
         || ActionSpec::WORDS.contains(&word)
@@ -240,6 +244,16 @@ pub(crate) mod tests {
             assert_eq!(model().parse(text).unwrap().to_string(), stored);
             assert_eq!(model().parse(stored).unwrap().to_string(), stored);
         }
+    }
+
+    #[test]
+    fn custom_fault_may_be_named_stall() {
+        assert!(!is_reserved("stall"));
+        let mut model = model();
+        let declaration = model.custom["crash"].clone();
+        model.custom.insert("stall".to_owned(), declaration);
+        let fault = model.parse("stall n6").unwrap();
+        assert_eq!(fault.to_string(), "custom stall n6: may-stop");
     }
 
     #[test]

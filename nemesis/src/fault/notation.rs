@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive, str::FromStr, time::Durati
 
 use crate::{
     crash_point::DiskOperation,
+    event_kind::EventKind,
     node::{Endpoint, NameError, Node},
     shaping::ShapingTextError,
     text::{duration_in, expected_one_of, listed},
@@ -21,9 +22,11 @@ pub(crate) enum NotationError {
     Form(&'static str),
     #[error(
         "expected a trigger like `after rename snap/*.tmp`, `before fsync wal/* #3`, `at \
-         new-point`, `after send`, `after reply with unsynced`, `on new-leader`, `on role NAME`, \
-         `on event NAME` or `on log TEXT`; paths are relative, and the disk operations are {}",
-        listed(&DiskOperation::ALL.map(DiskOperation::name))
+         new-point`, `after send`, `after reply with unsynced`, `at event KIND`, `on new-leader`, \
+         `on role NAME`, `on event NAME` or `on log TEXT`; paths are relative, the disk operations \
+         are {}, and the kinds of protocol events are {}",
+        listed(&DiskOperation::ALL.map(DiskOperation::name)),
+        listed(&EventKind::ALL.map(EventKind::name))
     )]
     Trigger,
     /// The fault cannot be combined with its trigger, selector or aim, as the text explains.

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `kill n1 n3`, `kill leader`, `kill minority` | SIGKILL | restart |
 //! | `pause n2`, `pause followers`, `pause all` | SIGSTOP | SIGCONT |
+//! | `stall that at event leader` | one thread stays in the write of that event | it returns |
 //! | `stop n1`, `stop leader` | SIGTERM and a graceful exit | restart |
 //! | `restart n1 n2`, `restart all` | as `stop`, with an immediate restart | |
 //! | `crash-loop n1: 5` | SIGKILL each time it serves, at most 5 times | restart |
@@ -20,6 +21,7 @@ pub(crate) mod kill_starting;
 pub(crate) mod memory;
 pub(crate) mod pause;
 pub(crate) mod slow_cpu;
+mod stall;
 pub(crate) mod stop;
 
 use std::{fmt, ops::RangeInclusive};
@@ -35,12 +37,14 @@ use crate::{
     text::{duration_in, unsigned},
 };
 
-/// The parameters of `kill`, `pause`, `stop` and `restart`, which consist only of the target nodes.
+/// The parameters of `kill`, `pause`, `stall`, `stop` and `restart`, which are only the target
+/// nodes.
 impl FaultParameters for Targets {
     fn read(word: &str, text: &str) -> Result<Self, NotationError> {
         let form = match word {
             "kill" => "kill n1 n2` or `kill leader` or `kill minority",
             "pause" => "pause n1 n2` or `pause leader` or `pause followers",
+            "stall" => "stall that at event leader` or `stall n1 at event save",
             "stop" => "stop n1 n2` or `stop leader` or `stop one",
             _ => "restart n1` or `restart all",
         };

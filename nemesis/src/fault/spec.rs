@@ -81,7 +81,27 @@ impl FaultSpec {
         matches!(self.class(), FaultKind::Kill | FaultKind::PowerLoss)
     }
 
-    /// Returns true for a crash at a crash point or a packet, whose nodes do not stay down. A crash
+    /// Returns true if the fault holds one thread. The node's other threads may keep it in office,
+    /// so a cluster need not serve meanwhile.
+    pub fn is_stall(&self) -> bool {
+        matches!(self.action, ActionSpec::Stall(_))
+    }
+
+    /// Returns true if the fault waits for a status change, a log line or a protocol event. That
+    /// may never come, or only because of a later step.
+    pub(crate) fn waits_for_event(&self) -> bool {
+        matches!(
+            self.trigger,
+            Some(Trigger::Event(..) | Trigger::Protocol(..))
+        )
+    }
+
+    /// Returns true if the fault holds the write of a protocol event, which needs FUSE.
+    pub fn holds_event(&self) -> bool {
+        matches!(self.trigger, Some(Trigger::Protocol(..)))
+    }
+
+    /// Returns true for a crash at an exact trigger, whose nodes do not stay down. A crash
     /// of `ahead` lasts, because the other nodes are meant to continue without them.
     pub(crate) fn restarts_at_once(&self) -> bool {
         let is_exact = !matches!(self.trigger, None | Some(Trigger::Event(..)));
@@ -121,6 +141,12 @@ impl FaultSpec {
         Some(match (&self.trigger, self.selector) {
             _ if self.aim.is_some() && !is_in_file => {
                 "only the damage bit-flip and truncate can be aimed at files"
+            }
+            _ if self.is_stall() && !self.holds_event() => {
+                "a stall holds the write of a protocol event; name one, such as `at event leader`"
+            }
+            (Some(Trigger::Protocol(..)), _) if !is_outage && !self.is_stall() => {
+                "only kill, power-loss, pause, stall and partitions can wait for a protocol event"
             }
             (Some(Trigger::Point(_)), _) if !self.is_crash() && !is_disk_error => {
                 "only kill, power-loss and the disk faults write-error, fsync-error and full can \
@@ -332,6 +358,10 @@ mod tests {
             "kill all after rename wal.tmp in first-start",
             "power-loss that of db: torn after send with unsynced wal/* #2",
             "isolate ahead after reply",
+            "stall that of db at event got_vote #2",
+            "stall n1 n2 at event save",
+            "power-loss leader: torn at event synced",
+            "isolate that at event leader",
             "kill n1 on log worker #2 #1",
             "pause that on log became leader at term * #3",
             "packets that: loss 20% on event snapshot-saved",
@@ -360,6 +390,10 @@ mod tests {
             ("pause n1 after fsync wal", "wait for a crash point"),
             ("clock n1: +1s after send", "wait for a packet"),
             ("kill leader at new-point in first-start", "has no leader"),
+            ("kill n1 at event wiped", "expected a trigger"),
+            ("stall n1", "at event leader"),
+            ("stall that after send", "at event leader"),
+            ("stop n1 at event vote", "wait for a protocol event"),
             ("kill that", "add one"),
             ("transfer that on new-leader", "only where `leader` can"),
             ("damage ahead: wipe", "can target `ahead`"),

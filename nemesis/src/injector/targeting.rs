@@ -46,6 +46,7 @@ impl<'a> Injection<'a> {
         match &self.planned.fault.trigger {
             Some(Trigger::Point(point) | Trigger::FirstStart(point)) => self.at_point(nodes, point),
             Some(Trigger::Send(send)) => self.after_send(nodes, send),
+            Some(Trigger::Protocol(kind, nth)) => self.at_event(nodes, *kind, *nth),
             Some(Trigger::Event(..)) | None => self.inject(nodes),
         }
     }

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     aim::Aim,
     crash_point::CrashPoint,
+    event_kind::EventKind,
     node::{Edge, Node},
     text::{counted, joined},
 };
@@ -166,6 +167,16 @@ with_measurements! {
             /// The number of messages.
             messages: usize,
         },
+        /// A thread was held in the write of a protocol event.
+        Stalled {
+            /// The node.
+            node: Node,
+            /// The id of the thread.
+            thread: u32,
+            /// The time for which it was held, or `None` until the fault is healed.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            held_ms: Option<u64>,
+        },
     }
 }
 
@@ -187,6 +198,15 @@ pub enum Cause {
         /// The time from noticing the event until the fault was active.
         delay_us: u64,
     },
+    /// A node reported a protocol event.
+    Reported {
+        /// The node.
+        node: Node,
+        /// The kind of the event.
+        event: EventKind,
+        /// The start of the event's line.
+        line: String,
+    },
     /// Damage was aimed at these files.
     Place(Aim),
 }
@@ -203,6 +223,7 @@ impl Confirmation {
             Self::CrashPoint { proof, .. } => Some(proof),
             Self::Aimed { effect, .. } => effect.proof(),
             Self::Command { .. } | Self::Held { .. } | Self::Gated { .. } => None,
+            Self::Stalled { .. } => None,
             measured => Some(measured),
         }
     }
@@ -219,7 +240,7 @@ impl Confirmation {
             Self::StartKilled { processes } => replaced(processes),
             Self::Starved { processes } => replaced(processes),
             Self::CrashLooped { nodes } => loop_restarts(nodes),
-            Self::Paused { .. } | Self::Slowed { .. } => Vec::new(),
+            Self::Paused { .. } | Self::Slowed { .. } | Self::Stalled { .. } => Vec::new(),
             Self::Cut(_) | Self::Shaped(_) | Self::Clocks { .. } => Vec::new(),
             Self::Members { .. } | Self::AskedAlone { .. } => Vec::new(),
             Self::Led { .. } | Self::Logs { .. } => Vec::new(),
@@ -307,6 +328,9 @@ impl fmt::Display for Confirmation {
                 packets,
             } => write_held(f, connections, *packets),
             Self::Gated { messages, .. } => write!(f, "{} held", counted(*messages, "message")),
+            Self::Stalled {
+                thread, held_ms, ..
+            } => write_stalled(f, *thread, *held_ms),
             Self::Command { command, nodes } => {
                 write!(f, "{command} succeeded on {}", outputs(nodes))
             }
@@ -324,6 +348,7 @@ impl fmt::Display for Cause {
                 write!(f, "after {from} sent {bytes} to {to}")
             }
             Self::Event { node, delay_us } => write!(f, "{delay_us} µs after the event on {node}"),
+            Self::Reported { node, event, .. } => write!(f, "as {node} reported `{event}`"),
             Self::Place(aim) => aim.fmt(f),
         }
     }
@@ -334,6 +359,13 @@ fn write_held(f: &mut fmt::Formatter<'_>, all: &[(Edge, [u16; 2])], packets: usi
     let all = all.map(|(edge, [from, to])| format!("{}:{from} and {}:{to}", edge.from, edge.to));
     let packets = counted(packets, "packet");
     write!(f, "{packets} held between {}", joined(all, ", "))
+}
+
+fn write_stalled(f: &mut fmt::Formatter<'_>, thread: u32, held_ms: Option<u64>) -> fmt::Result {
+    match held_ms {
+        Some(held_ms) => write!(f, "thread {thread} was held for {held_ms} ms"),
+        None => write!(f, "thread {thread} is held"),
+    }
 }
 
 fn outputs(nodes: &[(Node, String)]) -> String {

@@ -41,7 +41,14 @@ impl FaultPlan {
             .faults
             .iter()
             .flat_map(|planned| &planned.fault.trigger);
-        triggers.any(|trigger| !matches!(trigger, Trigger::Event(..)))
+        triggers.any(|trigger| !matches!(trigger, Trigger::Event(..) | Trigger::Protocol(..)))
+    }
+
+    /// Returns true if a fault waits for a protocol event.
+    pub fn holds_events(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|planned| planned.fault.holds_event())
     }
 
     /// Returns faults that the doctor can probe, and that need the same backends as this plan. A
@@ -51,6 +58,7 @@ impl FaultPlan {
             ActionSpec::Hold(_)
             | ActionSpec::Gate(_)
             | ActionSpec::Chase(_)
+            | ActionSpec::Stall(_)
             | ActionSpec::Propose(_) => None,
             action => Some(action.clone()),
         });

@@ -102,9 +102,12 @@ pub(super) fn confirmed(
 /// Returns true if the cluster should serve clients despite the `active` faults.
 fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
     // A chase leaves a majority connected, but deposes each leader before it can serve.
-    let is_chase =
-        |record: &&FaultReport| matches!(record.planned.fault.action, ActionSpec::Chase(_));
-    if active.iter().any(is_chase) {
+    // A leader with a stalled thread may keep its office without serving.
+    let prevents_service = |record: &&FaultReport| {
+        let action = &record.planned.fault.action;
+        matches!(action, ActionSpec::Chase(_) | ActionSpec::Stall(_))
+    };
+    if active.iter().any(prevents_service) {
         return false;
     }
     let down = active.iter().flat_map(|record| stopped_nodes(record));

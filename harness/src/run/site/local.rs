@@ -8,7 +8,7 @@ use crate::run::deployment::{Backends, Deployment, Fact, addresses};
 use crate::run::destruction::ReportedDisks;
 use crate::run::disks::{DiskKind, seccomp_disks};
 use crate::run::error::RunError;
-use crate::run::event_files;
+use crate::run::event_files::EventFiles;
 use crate::run::guard::disk_full_error;
 use crate::run::load_monitor::{CpuMeter, meter_of};
 use crate::run::reboot::machines;
@@ -89,7 +89,7 @@ impl Site for LocalSite {
         };
         let addresses = addresses(&*network);
         prepare_files(plan, setting, &addresses)?;
-        event_files::create(plan, &directory)?;
+        let event_files = EventFiles::create(plan, &directory, &watchers.cluster.protocol_traps)?;
         let mut commands = commands(plan, setting, &addresses)?;
         let mut shared_memory = None;
         if let Isolation::Namespaces(sandbox, _) = &self.isolation {
@@ -107,7 +107,7 @@ impl Site for LocalSite {
         let machines = machines(plan, &commands);
         let prepare = backoff::with_backoff_hook(plan, &network, prepare.flatten());
         let options = SpawnOptions {
-            prepare: Some(event_files::with_variable(plan, &directory, prepare)),
+            prepare: Some(event_files.with_variable(prepare)),
             clocks: clocks.clone(),
         };
         let exit_relay = relay.clone();
@@ -127,6 +127,7 @@ impl Site for LocalSite {
             relay,
             disks,
             clocks,
+            event_files,
             _shared_memory: shared_memory,
         }))
     }
@@ -155,6 +156,7 @@ struct LocalMachines {
     disks: Option<Arc<dyn Disks>>,
     clocks: Option<Arc<VdsoClocks>>,
     facts: Vec<Fact>,
+    event_files: EventFiles,
     /// The last field, so that it is dropped after the backends.
     _shared_memory: Option<SharedMemory>,
 }
@@ -187,7 +189,7 @@ impl Deployment for LocalMachines {
     }
 
     /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the
-    /// simulated disks.
+    /// mounts.
     fn stop(&self) -> Result<(), DiskError> {
         let processes = &self.processes;
         std::thread::scope(|scope| {
@@ -196,6 +198,7 @@ impl Deployment for LocalMachines {
                 scope.spawn(move || drop(processes.stop(node, STOP_TIMEOUT)));
             }
         });
+        self.event_files.unmount();
         self.disks.iter().try_for_each(|disks| disks.unload())
     }
 }

@@ -54,6 +54,12 @@ impl<'scope> RunningFault<'scope> {
                 std::thread::sleep(Duration::from_millis(1));
             }
         }
+        if planned.fault.holds_event() {
+            let traps = &runner.context.cluster.protocol_traps;
+            while !traps.was_armed(planned.id) && !thread.is_finished() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
         RunningFault {
             planned,
             heal,

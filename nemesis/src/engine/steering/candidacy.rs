@@ -8,7 +8,7 @@ use crate::{
         Engine,
         outcome::{Break, Flow},
     },
-    fault::FaultKind,
+    fault::ActionSpec,
     node::Node,
     text::spaced,
 };
@@ -186,7 +186,7 @@ impl Engine<'_> {
     /// Pauses those of `nodes` that are running, and returns the id of that fault. They need not
     /// respond: a restarted node may campaign long before it serves its status.
     pub(super) fn pause_nodes(&mut self, nodes: &[Node]) -> Flow<Option<u32>> {
-        let pauses = self.open_ids(|open| open.fault.class() == FaultKind::Pause);
+        let pauses = self.open_ids(|open| matches!(open.fault.action, ActionSpec::Pause(_)));
         let pauses = pauses.into_iter().map(|id| self.cluster.fault(id));
         let paused = Vec::from_iter(
             pauses

@@ -14,7 +14,6 @@ use super::Injection;
 use crate::{
     fault::{ActionSpec, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
-    trigger::Trigger,
 };
 
 /// The time that a schedule allows for an election, at the start of the fault that causes it.
@@ -27,7 +26,7 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns true if `fault` is aimed at the leader and keeps it from leading until it is healed.
 pub fn takes_out_leader(fault: &FaultSpec) -> bool {
     // A fault that waits for an event may never happen.
-    let is_timely = !fault.restarts_at_once() && !matches!(fault.trigger, Some(Trigger::Event(..)));
+    let is_timely = !fault.restarts_at_once() && !fault.waits_for_event();
     let is_aimed = match &fault.action {
         ActionSpec::Partition(shape) => {
             matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders)

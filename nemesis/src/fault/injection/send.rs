@@ -114,10 +114,7 @@ impl Injection<'_> {
         if trigger.unsynced.is_some() && points.is_none() {
             return Err(Abort::skipped("`with unsynced` needs the simulated disk"));
         }
-        let mut watched = nodes | &BTreeSet::from_iter(self.role_holders.iter().copied());
-        if watched.is_empty() {
-            watched = self.watched_nodes();
-        }
+        let watched = self.watched_targets(nodes);
         let tap = Arc::new(SendTap {
             fault: self.planned.id,
             trigger: trigger.clone(),

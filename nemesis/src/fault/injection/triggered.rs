@@ -14,11 +14,22 @@ use crate::{
     trigger::Trigger,
 };
 
-/// The time for which nodes stay down after a crash at a crash point or a packet.
+/// The time for which nodes stay down after a crash at an exact trigger.
 const DOWNTIME: Duration = Duration::from_millis(10);
 
 impl Injection<'_> {
-    /// Injects the fault on `nodes`, now that `source` is held at a crash point or a packet.
+    /// Returns the nodes on which a message or a protocol event fires the fault, whose target
+    /// `nodes` are resolved. A partition has no list of nodes.
+    pub(super) fn watched_targets(&self, nodes: &BTreeSet<Node>) -> BTreeSet<Node> {
+        let watched = nodes | &BTreeSet::from_iter(self.role_holders.iter().copied());
+        if watched.is_empty() {
+            self.watched_nodes()
+        } else {
+            watched
+        }
+    }
+
+    /// Injects the fault on `nodes`, now that `source` is held at an exact trigger.
     pub(super) fn inject_triggered(&mut self, nodes: &BTreeSet<Node>, source: Node) -> FaultResult {
         let fault = &self.planned.fault;
         let now = Instant::now();
@@ -56,6 +67,12 @@ impl Injection<'_> {
             && let Some(points) = self.crash_points()
         {
             points.disarm(id);
+        }
+        // A stall consists of holding the write, so only its heal releases that.
+        if !fault.is_stall()
+            && let Ok(traps) = self.protocol_traps()
+        {
+            traps.release(id);
         }
     }
 
