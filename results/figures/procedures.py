@@ -9,7 +9,7 @@ import statistics
 import tomllib
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any
 
 from .errors import FAILURE, JobError
 from .outcome import VALID, VERDICTS, Outcome

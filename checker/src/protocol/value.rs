@@ -21,13 +21,6 @@ pub struct Term {
     pub node: u64,
 }
 
-impl Term {
-    pub(super) const MAX: Term = Term {
-        round: u64::MAX,
-        node: u64::MAX,
-    };
-}
-
 impl Serialize for Term {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match self.node {

@@ -52,7 +52,9 @@ options = ["fast=off"]
 ORDEAL = r"""#!/bin/bash
 case "$*" in
 doctor) exec cat "$MOCK/doctor" ;;
-*--dry-run*) exec printf 'seed = 1\ndefects = []\nnode_flags = ["--redeliver"]\n' ;;
+*--dry-run*'--nodes=3 --node-flag=--redeliver --node-flag=--trace=/dev/null')
+    exec printf 'seed = 1\ndefects = []\nnode_flags = ["--trace=/dev/null", "--redeliver"]\n' ;;
+*--dry-run*) exec printf 'seed = 1\nnodes = 3\ndefects = []\nnode_flags = ["--redeliver"]\n' ;;
 esac
 echo "$*" >>"$MOCK/calls"
 pwd >"$MOCK/directory"

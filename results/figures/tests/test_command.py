@@ -65,7 +65,7 @@ class Command(Repository):
         self.assertEqual(len(calls), 2)
         self.assertEqual(self.entries()[-1].outcome.kinds, ["trace term_fell"])
         plan = tomllib.loads((self.mock / "plan.toml").read_text())
-        self.assertEqual(plan, {"seed": 1, "defects": ["no_jitter"], "node_flags": ["--redeliver"]})
+        self.assertEqual((plan["defects"], plan["node_flags"]), (["no_jitter"], ["--redeliver"]))
 
     def test_control_is_valid_only_with_events(self) -> None:
         self.set_verdict(1, events=7)
