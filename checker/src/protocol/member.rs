@@ -120,9 +120,6 @@ impl Member {
             }
             Step::Synced(entry) => {
                 self.log.sync(entry, at);
-                if entry.index >= self.log.base() {
-                    self.store_snapshot(self.log.base(), at);
-                }
                 self.share_synced_entries(shared);
             }
             Step::Vote {
@@ -806,7 +803,9 @@ impl Member {
             shared.agreement.reach(last.index, state, last.term, at);
         }
 
-        self.store_snapshot(last.index, at);
+        if (self.process.snapshot).is_none_or(|(earlier, _)| earlier < last.index) {
+            self.process.snapshot = Some((last.index, at));
+        }
 
         // A snapshot that was taken in the background may be older than one that has arrived since.
         let is_of_log =
@@ -814,13 +813,6 @@ impl Member {
         if let Some(voters) = snapshot.voters.filter(|_| is_of_log) {
             let in_log = slice::from_ref(&self.log.configurations_from(last.index)[0]);
             self.check_origin(voters, in_log, Some(last.index), at, shared);
-        }
-    }
-
-    /// Records that a snapshot that ends at `index` is durable.
-    fn store_snapshot(&mut self, index: Index, at: At) {
-        if (self.process.snapshot).is_none_or(|(earlier, _)| earlier < index) {
-            self.process.snapshot = Some((index, at));
         }
     }
 

@@ -65,8 +65,6 @@ pub(super) const VARIANTS: &[(&str, &str)] = &[
     ("a snapshot arrives for a part of the log that `start` did not list", "
         3 start term=1 from=8 entries=1; 3 log term=1 snapshot=5@1; 3 log term=1 from=9 entries=1
         3 start term=1; 3 log term=1 snapshot=6@1; 3 log term=1 from=10 entries=1"),
-    ("a received snapshot is reported only as a part of the log", "
-        2 snapshot entry=1@1; 2 log term=1 snapshot=5@1; 2 synced entry=5@1; 2 compact index=5"),
     ("the library gives the position before its first entry a term", "
         4 start snapshot=0@1 entries=; 4 log term=1 from=1 entries=1; 4 leader term=5"),
     ("a leader drops the entries of a failed write", "
