@@ -119,15 +119,14 @@ fn stall_holds_one_thread_while_others_report() {
 }
 
 fn crash_leaves_the_write_unanswered() {
-    let crash = |fault| {
-        format!(
-            "inject = '{fault} at event compact', as = 'crash'
-            await = 'crash'
-            heal = 'all'
-            wait = 'ok 3'\n"
-        )
-    };
-    let results = run(&(crash("kill that") + &crash("power-loss n1")));
+    let results = run("
+        inject = 'kill that at event compact', as = 'killed'
+        await = 'killed'
+        heal = 'all'
+        inject = 'power-loss n1 at event compact', as = 'off'
+        await = 'off'
+        heal = 'all'
+        wait = 'ok 3'");
 
     let proofs = results.proofs();
     assert_eq!(proofs.len(), 2);
@@ -155,11 +154,19 @@ fn pause_and_partition_let_the_write_return() {
 }
 
 fn stall_prevents_no_kill_pause_or_end_of_the_run() {
-    let stall = "inject = 'stall that at event compact', as = 'held'\nawait = 'held'";
-    let during_stall = |fault| {
-        format!("{stall}\ninject = '{fault}', as = 'other'\nawait = 'other'\nheal = 'other'\n")
-    };
-    let results = run(&(during_stall("kill n1") + &during_stall("pause n1") + stall));
+    let results = run("
+        inject = 'stall that at event compact', as = 'first'
+        await = 'first'
+        inject = 'kill n1', as = 'killed'
+        await = 'killed'
+        heal = 'all'
+        inject = 'stall that at event compact', as = 'second'
+        await = 'second'
+        inject = 'pause n1', as = 'paused'
+        await = 'paused'
+        heal = 'all'
+        inject = 'stall that at event compact', as = 'last'
+        await = 'last'");
     assert!(results.has_proof("killed") && results.has_proof("paused"));
     assert_eq!(results.proofs().len(), 5);
 }

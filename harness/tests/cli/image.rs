@@ -229,10 +229,9 @@ fn any_user_of_a_container_reports_protocol_events() {
 
     // The first plan uses the ordinary file, and the second the mount.
     for fault in ["pause n1", "stall n1 at event compact"] {
-        let steps = format!("inject = '{fault}', as = 'it'\nawait = 'it'\nwait = '1s'");
-        user.write("plan.toml", &script("nodes = 1\nwarm_up = '500ms'", &steps));
-        let mut run = user.command("run plan.toml --results . --target . --keep-data");
-        let printed = transcript(&run.finish());
+        let keys = "nodes = 1\ntime = '3s'\nwarm_up = '500ms'";
+        user.write_plan(keys, &[(0, 1000, fault)]);
+        let printed = user.expect(0, "run plan.toml --results . --target . --keep-data");
 
         assert_eq!(Vec::from_iter(user.confirmed()), ["pause"], "{printed}");
         assert!(user.read("nodes/n1/trace/events.jsonl").starts_with(event));
