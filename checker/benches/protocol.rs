@@ -1,10 +1,10 @@
 //! Benchmarks the checker of protocol events against only parsing them.
 //!
 //! `cargo bench -p ordeal-checker --bench protocol -- [EVENTS]` generates the events of a correct
-//! cluster of five members, by default 10 million, with a new leader every 1,000 entries. Every entry
-//! has its own events, and every `applied` has a state, which is the worst case for memory. The
-//! exit code is 1 if checking takes more than three times as long as parsing, or needs more than 64
-//! bytes per log index.
+//! cluster of five members, by default 10 million, with a new leader every 1,000 entries. Every
+//! entry has its own events, and every `applied` has a state, which is the worst case for memory.
+//! The exit code is 1 if checking takes more than three times as long as parsing, or needs more
+//! than 64 bytes per log index.
 
 #![allow(missing_docs)]
 

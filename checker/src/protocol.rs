@@ -41,6 +41,7 @@ mod lines;
 mod log;
 mod member;
 mod report;
+mod short_form;
 mod tally;
 mod value;
 

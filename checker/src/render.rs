@@ -11,7 +11,7 @@ mod linearizability;
 mod log;
 mod lost_write;
 mod model;
-pub(crate) mod protocol;
+mod protocol;
 mod transaction;
 
 use std::fmt::Display;

@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::checker::Checker;
 use super::lines::{LINE_BYTES_MAX, MalformedEvent};
 use super::report::{Place, Report, Violation};
-use crate::render::protocol::short_form;
+use super::short_form::short_form;
 
 /// The reason why files of events cannot be checked.
 #[derive(Debug, Error)]

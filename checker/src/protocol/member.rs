@@ -41,7 +41,8 @@ impl Shared {
 struct Process {
     /// The highest term in any of its events.
     term: Term,
-    /// The lowest durable or promised end of its log in that term. It was no lower when the member voted.
+    /// The lowest durable or promised end of its log in that term. It was no lower when the member
+    /// voted.
     least_end: EntryId,
     leads: Option<(Term, At)>,
     /// Whether it has granted a vote and acknowledged nothing since.

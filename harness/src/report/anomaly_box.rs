@@ -85,6 +85,7 @@ fn anomaly_box(
     let mut moments: Vec<Time> = ends.flatten().collect();
     moments.extend(text.sequence.last().map(|entry| entry.time));
     let wrong_step = explained.anomaly.details.get::<TraceViolation>();
+    let has_figure = !witnesses.is_empty() || wrong_step.is_some();
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
             h3 {
@@ -92,7 +93,7 @@ fn anomaly_box(
                 @if text.count > 1 { " (first of " (grouped(text.count)) ")" }
                 " " span class={ "badge " (validity) } { (text.axis) }
             }
-            @if !is_lead || witnesses.is_empty() && wrong_step.is_none() { p.cause { (text.sentence) } }
+            @if !is_lead || !has_figure { p.cause { (text.sentence) } }
             @if !text.sequence.is_empty() {
                 dl.sequence {
                     @for entry in &text.sequence { dt { (at(entry.time)) } dd { (entry.text) } }

@@ -50,7 +50,8 @@ fn figure(violation: &Violation) -> Markup {
                     tr {
                         th.wrong[is_offender] scope="row" { (log.member) }
                         @for index in columns.clone() {
-                            (cell(log, index, &terms, is_offender && violation.index == Some(index)))
+                            @let is_wrong = is_offender && violation.index == Some(index);
+                            (cell(log, index, &terms, is_wrong))
                         }
                         td.state { (state(log)) }
                     }
@@ -58,10 +59,10 @@ fn figure(violation: &Violation) -> Markup {
             }
         }
         p.note {
-            "Each box is an entry with its term; a dash means that a snapshot has replaced it. A bar \
-             underlines the entries that the member has committed, and dashed ones are not synced \
-             yet. The red frame marks the offending entry. The other members are shown as far as \
-             their events had arrived."
+            "Each box is an entry with its term; a dash means that a snapshot has replaced it. A \
+             bar underlines the entries that the member has committed, and dashed ones are not \
+             synced yet. The red frame marks the offending entry. The other members are shown as \
+             far as their events had arrived."
         }
     }
 }
@@ -77,8 +78,9 @@ fn cell(log: &LogView, index: u64, terms: &BTreeSet<&Term>, is_wrong: bool) -> M
     let color = rank.map_or("replaced".to_owned(), |rank| {
         format!("term-{}", rank % COLORS)
     });
+    let (is_committed, is_unsynced) = (index <= log.commit, index > log.synced);
     html! {
-        td.entry.(color).committed[index <= log.commit].unsynced[index > log.synced].wrong[is_wrong] {
+        td.entry.(color).committed[is_committed].unsynced[is_unsynced].wrong[is_wrong] {
             @match term { Some(term) => (term), None => "–" }
         }
     }

@@ -141,8 +141,9 @@ proptest! {
     #[test]
     fn harm_from_destroyed_data_stays_excused(degradation in degradation()) {
         let mut events = after_first_commit(LOST_COMMIT);
-        let is_deleted = |event: &Value| degradation.deleted.iter().any(|it| event["event"] == it.name());
-        events.retain(|event| !is_deleted(event));
+        for kind in degradation.deleted {
+            events.retain(|event| event["event"] != kind.name());
+        }
 
         for events in by_member(&events) {
             prop_assert_eq!(check_whole(&events).violations, []);

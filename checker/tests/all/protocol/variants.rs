@@ -51,10 +51,12 @@ pub(super) const VARIANTS: &[(&str, &str)] = &[
         3 ack term=2 index=1"),
     ("a kill comes between the event of a truncation and its write", "
         2 log term=1 from=2 entries=1; 2 synced entry=2@1; 2 save term=2
-        2 log term=2 from=2 entries=2; 2 start term=2 entries=1/7+1; 2 log term=2 from=2 entries=2"),
+        2 log term=2 from=2 entries=2; 2 start term=2 entries=1/7+1
+        2 log term=2 from=2 entries=2"),
     ("a kill comes between a snapshot over a conflicting log and its event", "
         2 log term=1 from=2 entries=1+1; 2 synced entry=3@1; 2 save term=2
-        2 start term=2 snapshot=2@2 entries=; 2 applied entry=2@2 restored=true; 2 compact index=2"),
+        2 start term=2 snapshot=2@2 entries=; 2 applied entry=2@2 restored=true
+        2 compact index=2"),
     ("a power loss removes what a restart had found in the page cache", "
         2 start term=2 entries=1/7+1; 2 start term=1 vote=1 entries=1/7"),
     ("a snapshot replaces a conflicting log", "
