@@ -79,8 +79,8 @@ fn wrong_step_stops_a_run_unless_it_is_known() {
     let verdict = results.verdict();
     assert!(verdict["interrupted"].is_string(), "{verdict}");
     assert_eq!(
-        verdict["findings"][0]["signature"],
-        json!({"kind": "two leaders in a term"})
+        verdict["findings"][0]["kind"],
+        "two leaders in a term"
     );
 
     results.exits("accept runs/latest --reason known", 0);
