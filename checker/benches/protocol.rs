@@ -29,12 +29,23 @@ macro_rules! event {
     };
 }
 
-/// Returns the events of `member` in `term`, which starts after `term - 1` full terms.
-fn events_of(member: u64, term: u64) -> String {
+fn leader_of(term: u64) -> u64 {
+    term % MEMBERS
+}
+
+fn followers_of(term: u64) -> impl Iterator<Item = u64> {
+    (0..MEMBERS).filter(move |member| *member != leader_of(term))
+}
+
+/// Returns the index of the first entry of `term`, which starts after `term - 1` full terms.
+fn first_index_of(term: u64) -> u64 {
+    (term - 1) * ENTRIES_PER_TERM + 1
+}
+
+/// Returns the events of `member` in the election of `term`.
+fn election(member: u64, term: u64) -> String {
     let mut text = String::new();
-    let leader = term % MEMBERS;
-    let peers = || (0..MEMBERS).filter(|peer| *peer != leader);
-    let first = (term - 1) * ENTRIES_PER_TERM + 1;
+    let (leader, first) = (leader_of(term), first_index_of(term));
 
     if term == 1 {
         let snapshot = r#"{"index":0,"log_term":0,"voters":["n0","n1","n2","n3","n4"]}"#;
@@ -47,7 +58,7 @@ fn events_of(member: u64, term: u64) -> String {
     }
     event!(text, member, "save", r#""term":{term},"vote":"n{leader}""#);
     if member == leader {
-        for peer in peers() {
+        for peer in followers_of(term) {
             event!(
                 text,
                 member,
@@ -65,6 +76,13 @@ fn events_of(member: u64, term: u64) -> String {
             r#""term":{term},"to":"n{leader}",{last}"#
         );
     }
+    text
+}
+
+/// Returns the events of `member` while the leader of `term` replicates its entries.
+fn replication(member: u64, term: u64) -> String {
+    let mut text = String::new();
+    let (leader, first) = (leader_of(term), first_index_of(term));
 
     for index in first..first + ENTRIES_PER_TERM {
         let digest = index.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 32;
@@ -82,7 +100,7 @@ fn events_of(member: u64, term: u64) -> String {
             r#""index":{index},"log_term":{term}"#
         );
         if member == leader {
-            for peer in peers() {
+            for peer in followers_of(term) {
                 event!(
                     text,
                     member,
@@ -132,7 +150,7 @@ fn main() -> ExitCode {
     while events < wanted {
         terms += 1;
         for (member, source) in (0..).zip(&sources) {
-            let text = events_of(member, terms);
+            let text = election(member, terms) + &replication(member, terms);
 
             let started = Instant::now();
             events += text.lines().filter(|line| parse_event(line)).count() as u64;
