@@ -42,9 +42,9 @@ pub(crate) struct Course<'a> {
 /// Returns the groups of the anomalies of `verdict`, given their `diagnoses`, in reporting order.
 ///
 /// Violations precede undecided results, and those that decide the exit code precede their
-/// consequences. A wrong step precedes all that was noticed after it. The first group of each kind
-/// precedes the others, so that a hundred stale reads do not hide one lost write. Otherwise, the
-/// groups are in order of time.
+/// consequences. A wrong step comes first, unless a client saw an anomaly before it. The first
+/// group of each kind precedes the others, so that a hundred stale reads do not hide one lost
+/// write. Otherwise, the groups are in order of time.
 pub(crate) fn groups(
     verdict: &Verdict,
     diagnoses: &[Diagnosis<'_>],
@@ -63,7 +63,9 @@ pub(crate) fn groups(
     let scenes = Vec::from_iter((0..diagnoses.len()).map(scene_of));
     let violations = diagnoses.iter().zip(&scenes);
     let violations = violations.filter(|(it, _)| it.finding.validity == Validity::Invalid);
+    // A node's log and its events are read with different delays, so their times give no order.
     let first_noticed = violations
+        .filter(|(it, _)| matches!(it.axis, Axis::Consistency | Axis::Durability))
         .filter_map(|(_, scene)| Some(scene.as_ref()?.to))
         .min();
 

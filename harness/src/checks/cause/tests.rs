@@ -180,3 +180,49 @@ fn only_full_partitions_leave_a_majority() {
         assert_eq!(found, expected, "{notation}");
     }
 }
+
+/// Returns the axis of the first group, given a wrong step at 20 s, a report in a node's log at
+/// 19.9 s, and a read at `read_at` that is not linearizable.
+fn first_axis(read_at: u64) -> Axis {
+    let events = [("invoke", read_at), ("ok", read_at + 10)].map(|(kind, at)| {
+        let event = json!({
+            "index": 0, "process": 0, "type": kind, "f": "read", "time": ms(at),
+            "node": "n1", "value": 1,
+        });
+        Ok::<Event, Infallible>(from_value(event).unwrap())
+    });
+
+    let mut verdict = crate::tests::stored_verdict();
+    let violated = |kind: &str, at: u64, events: &[u64]| {
+        let details = json!({ "time": ms(at) });
+        let mut anomaly = Anomaly::new(kind, &details).with_events(events.iter().copied());
+        anomaly.nodes = vec!["n1".to_owned()];
+        let mut finding = Finding::new("check", Validity::Invalid, &"");
+        finding.anomalies = vec![anomaly];
+        let mut axis = verdict.consistency.clone();
+        axis.findings = vec![finding];
+        axis
+    };
+    let step = violated("entries_differ", 20_000, &[]);
+    let logged = violated("diverged_state", 19_900, &[]);
+    let read = violated("nonlinearizable", read_at, &[0]);
+    verdict.trace = Some(step);
+    verdict.assertions = Some(logged);
+    verdict.consistency = read;
+
+    let history = || Ok(events.clone().into_iter());
+    let Ok(diagnoses) = diagnose(&verdict, true, history);
+    let Ok(witnesses) = Witnesses::of(&diagnoses, history, &|_: &Event| None);
+    let course = Course {
+        faults: &[],
+        observations: &[],
+        nodes: 5,
+    };
+    groups(&verdict, &diagnoses, &witnesses, &course)[0].axis
+}
+
+#[test]
+fn wrong_step_comes_first_unless_a_client_saw_an_anomaly_before() {
+    assert_eq!(first_axis(30_000), Axis::Trace);
+    assert_eq!(first_axis(10_000), Axis::Consistency);
+}
