@@ -229,6 +229,8 @@ struct ProgramTask {
 impl ProgramTask {
     async fn run(mut self, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
         let mut extended_until = Instant::now();
+        // The deadline after which the program was last seen idle.
+        let mut idle_after = None;
         loop {
             self.count_sender.send_replace(self.pending.len());
             let deadline = self.pending.values().map(|pending| pending.deadline).min();
@@ -248,9 +250,11 @@ impl ProgramTask {
                     None => return,
                 },
                 () = overdue, if !self.pending.is_empty() => {
-                    if deadline.elapsed() >= EXTENSION_MAX || !self.process.is_busy() {
+                    if deadline.elapsed() >= EXTENSION_MAX || idle_after == Some(deadline) {
                         return self.report_hang().await;
                     }
+                    // A program that has just responded is idle too, so it gets one more step.
+                    idle_after = (!self.process.is_busy()).then_some(deadline);
                     extended_until = Instant::now() + EXTENSION_STEP;
                 }
             }
