@@ -225,7 +225,7 @@ impl NodeRun {
         };
         // The events describe Raft.
         let open_events = || match settings.args.replication.mode {
-            Mode::Raft => EventFile::open(settings.membership.id),
+            Mode::Raft => EventFile::open(settings.membership.id, &settings.membership.cluster),
             _ => EventFile::default(),
         };
         let (report, persisted) = mpsc::unbounded_channel();

@@ -30,31 +30,39 @@ static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// One thread's descriptor of the file, so that a held write stalls only that thread.
 #[derive(Debug, Default)]
-pub(crate) struct EventFile(Option<(NodeId, File)>);
+pub(crate) struct EventFile {
+    file: Option<File>,
+    /// The JSON fields that name the member and its group.
+    author: String,
+}
 
 impl EventFile {
-    /// Opens the file that the environment names for `node`, if it names one.
-    pub(crate) fn open(node: NodeId) -> Self {
+    /// Opens the file that the environment names for `node` of `cluster`, if it names one.
+    pub(crate) fn open(node: NodeId, cluster: &str) -> Self {
         let Some(path) = std::env::var_os(VARIABLE) else {
-            return EventFile(None);
+            return EventFile::default();
         };
         let file = File::options().create(true).append(true).open(path);
-        EventFile(file.inspect_err(give_up).ok().map(|file| (node, file)))
+        let (member, group) = (json!(name(node)), json!(cluster));
+        EventFile {
+            file: file.inspect_err(give_up).ok(),
+            author: format!(r#""member":{member},"group":{group}"#),
+        }
     }
 
     fn is_open(&self) -> bool {
-        self.0.is_some() && !HAS_FAILED.load(Ordering::Relaxed)
+        self.file.is_some() && !HAS_FAILED.load(Ordering::Relaxed)
     }
 
     /// Writes an event of `kind` with the result of `fields`, a JSON object that is not empty.
     fn write(&self, kind: &str, fields: impl FnOnce() -> Value) {
-        let Some((node, file)) = self.0.as_ref().filter(|_| self.is_open()) else {
+        let Some(file) = self.file.as_ref().filter(|_| self.is_open()) else {
             return;
         };
 
         let fields = fields().to_string();
-        let (member, rest) = (name(*node), &fields[1..]);
-        let line = format!("{{\"event\":\"{kind}\",\"member\":\"{member}\",{rest}\n");
+        let (author, rest) = (&self.author, &fields[1..]);
+        let line = format!("{{\"event\":\"{kind}\",{author},{rest}\n");
         if let Err(error) = (&*file).write_all(line.as_bytes()) {
             give_up(&error);
         }

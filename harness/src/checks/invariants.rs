@@ -12,7 +12,7 @@ const ANOMALIES_MAX: usize = 100;
 /// Returns the facts of `report`, which is about the events of this number of `nodes`. `time_of`
 /// returns the time of an event, if it is known.
 pub(crate) fn summarize(
-    report: Report,
+    mut report: Report,
     nodes: usize,
     gap: Option<TraceGap>,
     time_of: impl Fn(&Place) -> Option<Time>,
@@ -20,6 +20,13 @@ pub(crate) fn summarize(
     let missing = |&invariant: &Invariant| (invariant, report.missing_kinds(invariant));
     let skipped = Invariant::ALL.iter().map(missing);
     let skipped = skipped.filter(|(_, kinds)| !kinds.is_empty()).collect();
+
+    // The name of the only group says nothing, and may differ in every run.
+    if report.groups == 1 {
+        for violation in &mut report.violations {
+            violation.group = None;
+        }
+    }
 
     let (causes, consequences): (Vec<_>, Vec<_>) =
         (report.violations.into_iter()).partition(|violation| violation.follows.is_none());
