@@ -13,12 +13,14 @@ tests! {
 }
 
 /// Placeholders that the documents use, each with a real value.
-const PLACEHOLDERS: [(&str, &str); 11] = [
+const PLACEHOLDERS: [(&str, &str); 13] = [
     ("--seed N", "--seed 1"),
     ("\"$seed\"", "1"),
     ("--runs 100", "--runs 2"),
     ("--runs 10", "--runs 2"),
     ("--target NAME", "--target raft"),
+    ("--target DIR", "--target raft"),
+    ("--target harness/examples/hashicorp-raft", "--target store"),
     ("--workload NAME", "--workload register"),
     ("--nemesis NAME", "--nemesis kill"),
     ("--defect NAME", "--defect ack_on_append"),
@@ -113,6 +115,11 @@ fn working_directory() -> Results {
         // One seed shows as well as fifty that a campaign can be planned.
         fs::write(at(file), toml(&page).replace("seeds = 50", "seeds = 1")).unwrap();
     }
+    // Planning a run of the store in Go needs its program, but does not start it.
+    let store = read(at("harness/examples/hashicorp-raft/target.toml"));
+    fs::create_dir(at("store")).unwrap();
+    fs::write(at("store/target.toml"), store).unwrap();
+    symlink("/bin/true", at("store/raftkv")).unwrap();
     for name in ["my-system", "my-shop"] {
         ordeal(&["target", "new"]).arg(at(name)).exits(0);
     }
