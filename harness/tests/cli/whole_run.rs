@@ -73,10 +73,16 @@ fn first_violation<'a>(verdict: &'a Value, axis: &str) -> &'a Value {
 }
 
 fn bundled_defects_are_found_in_history_and_trace() {
-    for (defect, steps, axis) in [
-        ("read_leader_local", DEPOSED, "consistency"),
-        ("ack_on_append", DEPOSED, "durability"),
-        ("no_log_check_in_vote", STALE_CANDIDATE, "durability"),
+    // Events do not show what clients are told, so only the vote violates an invariant.
+    for (defect, steps, axis, trace) in [
+        ("read_leader_local", DEPOSED, "consistency", "valid"),
+        ("ack_on_append", DEPOSED, "durability", "valid"),
+        (
+            "no_log_check_in_vote",
+            STALE_CANDIDATE,
+            "durability",
+            "invalid",
+        ),
     ] {
         let results = Results::new();
         let settings = format!("{LIGHT}\nnodes = 3\nop_timeout = '300ms'");
@@ -87,16 +93,18 @@ fn bundled_defects_are_found_in_history_and_trace() {
         assert_eq!(verdict[axis]["validity"], "invalid", "{text}");
         let anomaly = first_violation(&verdict, axis);
         assert!(anomaly["nodes"][0].is_string(), "{anomaly}");
-        assert!(verdict["groups"][0]["cause"].is_object(), "{text}");
-        let time = verdict["groups"][0]["time"].as_u64().unwrap();
+        // A wrong step may precede what the clients saw, and has no likely cause.
+        let mut groups = verdict["groups"].as_array().unwrap().iter();
+        let seen = groups.find(|group| group["axis"] != "trace").unwrap();
+        assert!(seen["cause"].is_object(), "{text}");
+        let time = seen["time"].as_u64().unwrap();
         let mut logs = ordeal(&["logs", "--within=1h", &format!("--around={time}ns")]);
         let logs = stdout(&logs.arg(results.path()).exits(0));
         // The node that leads first has logged that before any fault began.
         let position = |text| logs.find(text).unwrap();
         assert!(position("became leader") < position(" begins"), "{logs}");
-        if axis == "durability" {
-            assert_eq!(verdict["trace"]["validity"], "invalid", "{text}");
-        } else {
+        assert_eq!(verdict["trace"]["validity"], trace, "{text}");
+        if axis == "consistency" {
             assert_reproducible(&results, &output);
         }
     }
