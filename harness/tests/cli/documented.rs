@@ -20,7 +20,10 @@ const PLACEHOLDERS: [(&str, &str); 13] = [
     ("--runs 10", "--runs 2"),
     ("--target NAME", "--target raft"),
     ("--target DIR", "--target raft"),
-    ("--target harness/examples/hashicorp-raft", "--target store"),
+    (
+        "--target harness/examples/hashicorp-raft",
+        "--target ./store",
+    ),
     ("--workload NAME", "--workload register"),
     ("--nemesis NAME", "--nemesis kill"),
     ("--defect NAME", "--defect ack_on_append"),

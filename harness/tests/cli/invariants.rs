@@ -78,10 +78,7 @@ fn wrong_step_stops_a_run_unless_it_is_known() {
 
     let verdict = results.verdict();
     assert!(verdict["interrupted"].is_string(), "{verdict}");
-    assert_eq!(
-        verdict["findings"][0]["kind"],
-        "two leaders in a term"
-    );
+    assert_eq!(verdict["findings"][0]["kind"], "two leaders in a term");
 
     results.exits("accept runs/latest --reason known", 0);
     let output = run(
