@@ -61,13 +61,7 @@ pub(crate) fn groups(
         Scene::of(root_of(position), witnesses, course, knows_responders)
     };
     let scenes = Vec::from_iter((0..diagnoses.len()).map(scene_of));
-    let violations = diagnoses.iter().zip(&scenes);
-    let violations = violations.filter(|(it, _)| it.finding.validity == Validity::Invalid);
-    // A node's log and its events are read with different delays, so their times give no order.
-    let first_noticed = violations
-        .filter(|(it, _)| matches!(it.axis, Axis::Consistency | Axis::Durability))
-        .filter_map(|(_, scene)| Some(scene.as_ref()?.to))
-        .min();
+    let first_noticed = first_noticed_by_a_client(diagnoses, &scenes);
 
     for (position, (diagnosis, scene)) in diagnoses.iter().zip(scenes).enumerate() {
         let root = root_of(position);
@@ -128,4 +122,19 @@ pub(crate) fn groups(
     let mut ranked = Vec::from_iter(ranked);
     ranked.sort_by_key(|(order, _)| *order);
     ranked.into_iter().map(|(_, group)| group).collect()
+}
+
+/// Returns when a client first saw a violation. What the nodes report does not count: their logs
+/// and their events are read with different delays, so those times give no order.
+fn first_noticed_by_a_client(
+    diagnoses: &[Diagnosis<'_>],
+    scenes: &[Option<Scene<'_>>],
+) -> Option<Time> {
+    diagnoses
+        .iter()
+        .zip(scenes)
+        .filter(|(it, _)| it.finding.validity == Validity::Invalid)
+        .filter(|(it, _)| matches!(it.axis, Axis::Consistency | Axis::Durability))
+        .filter_map(|(_, scene)| Some(scene.as_ref()?.to))
+        .min()
 }
