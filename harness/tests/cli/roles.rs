@@ -128,11 +128,11 @@ fn custom_fault_is_a_nemesis_and_is_stored() {
 
 fn process_that_requests_a_restart_serves_again() {
     let results = Results::new();
-    // The admin command makes the store print a panic and exit, which no fault explains.
-    let changes = [("\"compact\"]", "'inject']"), ("fail = [", "restart = [")];
-    let steps = ["admin = 'compact all'", "wait = '2s'", "wait = 'ok 100'"];
-    let plan = scenario(&results, &steps);
-    assert_exit(&run_layered(&results, &changes, &[&plan]), 0);
+    // The store prints a panic and exits at its tenth write, which no fault explains.
+    let changes = [("fail = [", "restart = [")];
+    let plan = scenario(&results, &["wait = 'ok 150'"]);
+    let flags = [&plan, "--option", "bug=restart"];
+    assert_exit(&run_layered(&results, &changes, &flags), 0);
     let log = std::fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap();
     let (_, after_exit) = log.split_once("PANIC: failpoint").unwrap();
     assert!(after_exit.contains("started version="), "{log}");

@@ -1,6 +1,7 @@
 """A store of registers (--data) that never syncs, or a proxy in front of it (--store)."""
 
 import argparse
+import itertools
 import json
 import os
 import socket
@@ -14,6 +15,7 @@ for name in ("host", "bug", "--data", "--store", "--version"):
 parser.add_argument("--founder", action="store_true")
 args = parser.parse_args()
 lock, values, frozen = threading.Lock(), {}, threading.Event()
+writes = itertools.count(1)
 
 assert socket.gethostname() == args.host and os.getuid() == 4242
 for directory in ("/tmp", "/dev/shm"):
@@ -24,6 +26,7 @@ if args.data:
     log = Path(args.data, "log").open("a+")  # noqa: SIM115
     log.seek(0)
     values.update(json.loads(line) for line in log)
+is_first_start = not values
 if args.bug == "sdk":
     from antithesis.assertions import always, sometimes
 if args.bug == "garbage":
@@ -38,6 +41,9 @@ def store(f, key, value):
         return {"fail": "read-only"}
     if f == "cas" and values.get(key) != value[0]:
         return {"ok": False}
+    if args.bug == "restart" and is_first_start and next(writes) == 10:
+        print("PANIC: failpoint", flush=True)
+        os._exit(1)
     values[key] = value[1] if f == "cas" else value
     print(json.dumps([key, values[key]]), file=log, flush=True)
     if args.bug == "log":
