@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use crate::machine::payload_hash;
 use crate::protocol::StateHash;
 use crate::raft::{
-    AppendOutcome, Batch, Body, Entry, Event, Index, LogId, Members, Message, NodeId, Output,
-    Payload, Raft, Snapshot, Term,
+    AppendOutcome, Batch, Body, Effect, Entry, Event, Index, LogId, Members, Message, NodeId,
+    Output, Payload, Raft, Snapshot, Term,
 };
 
 /// The variable that names the file.
@@ -131,6 +131,10 @@ impl Reporter {
                 + 1;
             json!({
                 "version": 1,
+                "reconfigures": match raft.conf_effective() {
+                    Effect::Append => "on_append",
+                    Effect::Apply => "on_commit",
+                },
                 "term": raft.term(),
                 "vote": raft.vote().map(name),
                 "snapshot": log.snapshot.as_ref().map_or_else(initial, snapshot_fields),

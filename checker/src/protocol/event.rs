@@ -78,6 +78,7 @@ pub(super) enum Step {
     Start {
         saved: Option<HardState>,
         log: Option<LogChange>,
+        reconfigures: Option<Reconfigures>,
     },
     Save {
         state: HardState,
@@ -121,6 +122,16 @@ pub(super) enum Step {
     Members(Voters),
     Wiped,
     Damaged,
+}
+
+/// The moment at which a member starts to use a configuration in its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Reconfigures {
+    /// As soon as it has the entry, as in Raft's thesis.
+    OnAppend,
+    /// Not before it knows the entry to be committed, as in etcd.
+    OnCommit,
 }
 
 /// A term, and the vote in it.
@@ -203,6 +214,7 @@ struct Fields {
     digest: Option<ReportedHash>,
     state: Option<ReportedHash>,
     restored: Option<bool>,
+    reconfigures: Option<Reconfigures>,
 }
 
 impl Event {
@@ -273,6 +285,7 @@ impl Fields {
             Kind::Start => Step::Start {
                 saved: hard_state.ok(),
                 log: (self.entries).map(|entries| whole_log(self.snapshot, self.from, entries)),
+                reconfigures: self.reconfigures,
             },
             Kind::Save => Step::Save {
                 state: hard_state?,

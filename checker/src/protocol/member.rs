@@ -10,7 +10,7 @@ use super::agreement::Agreement;
 use super::breach::{Breach, TermRange};
 use super::claims::At;
 use super::elector::Elector;
-use super::event::{Applied, Entry, HardState, Kind, LogChange, Snapshot, Step};
+use super::event::{Applied, Entry, HardState, Kind, LogChange, Reconfigures, Snapshot, Step};
 use super::invariant::{Kinds, Scope, Situation};
 use super::log::{Configuration, Log, Terms};
 use super::report::{Fact, LogView};
@@ -52,6 +52,11 @@ struct Process {
     applied: Option<(Index, At)>,
     /// The member uses no configuration older than the one at this index.
     configured: Index,
+    /// The same for the configuration with which it started. Unlike `configured`, this cannot have
+    /// overtaken a `members` event that is reported late.
+    configured_at_start: Index,
+    /// When a configuration takes effect, if its `start` said so.
+    reconfigures: Option<Reconfigures>,
     /// The index of its latest durable snapshot.
     snapshot: Option<(Index, At)>,
 }
@@ -107,7 +112,11 @@ impl Member {
     /// Checks `step`, and then takes it.
     pub(super) fn take(&mut self, step: Step, at: At, shared: &mut Shared) {
         match step {
-            Step::Start { saved, log } => self.start(saved, log, at, shared),
+            Step::Start {
+                saved,
+                log,
+                reconfigures,
+            } => self.start(saved, log, reconfigures, at, shared),
             Step::Save { state, seq } => {
                 let term = state.term;
                 let breach = self.elector.save(state, seq, at);
@@ -193,6 +202,7 @@ impl Member {
         &mut self,
         saved: Option<HardState>,
         listed: Option<LogChange>,
+        reconfigures: Option<Reconfigures>,
         at: At,
         shared: &mut Shared,
     ) {
@@ -225,9 +235,16 @@ impl Member {
         let base = self.log.base();
         let snapshot = if self.log.is_known { base } else { Index::MAX };
         self.justified = self.justified.max(base);
+        let configured = match reconfigures {
+            Some(Reconfigures::OnAppend) => self.log.terms.last(),
+            Some(Reconfigures::OnCommit) | None => 0,
+        };
         self.process = Process {
             term,
             least_end: self.log.firm_end(),
+            configured,
+            configured_at_start: configured,
+            reconfigures,
             snapshot: Some((snapshot, at)),
             ..Process::default()
         };
@@ -391,6 +408,7 @@ impl Member {
             shared.count(Situation::ChangeRolledBack);
         }
         self.process.configured = self.process.configured.min(from - 1);
+        self.process.configured_at_start = self.process.configured_at_start.min(from - 1);
         self.log.truncate(from);
     }
 
@@ -505,7 +523,7 @@ impl Member {
         let own_entries = self.log.terms.start_of_last_term(term);
         let inherited = own_entries.map_or(Index::MAX, |first| first - 1);
         let oldest = self.process.configured.max(commit).min(inherited);
-        let configurations = self.log.usable_from(oldest);
+        let configurations = self.usable_from(oldest);
         let count = configurations.partition_point(|known| known.index <= inherited);
         let configurations = &configurations[..count];
 
@@ -553,11 +571,32 @@ impl Member {
         }
     }
 
-    /// Raises `justified` to what the acknowledgments so far allow the member to commit.
-    ///
-    /// Libraries differ in when a configuration takes effect, so any one that the member may still
-    /// use suffices. Call this before such a one is ruled out.
+    /// Returns the configurations that the member may use if it has reached the one at `index`.
+    fn usable_from(&self, index: Index) -> &[Configuration] {
+        let in_log = self.log.usable_from(index);
+        let awaits_commit = self.process.reconfigures == Some(Reconfigures::OnCommit)
+            && self.reported.has_all(&[Kind::Commit]);
+        if !awaits_commit {
+            return in_log;
+        }
+
+        let committed = in_log.partition_point(|known| known.index <= self.justified);
+        &in_log[..committed.max(1)]
+    }
+
+    /// Raises `justified` to what the acknowledgments so far allow the member to commit. Call this
+    /// before a configuration is ruled out.
     fn justify(&mut self) {
+        // A commit may bring a configuration into effect that commits more.
+        while let index = self.committable()
+            && index > self.justified
+        {
+            self.justified = index;
+        }
+    }
+
+    /// Returns the highest index that has a quorum in any configuration that the member may use.
+    fn committable(&self) -> Index {
         let own_entries = self.log.terms.start_of_last_term(self.process.term);
         let reached = |voter: &str| self.replicated(voter);
         let committable = |configuration: &Configuration| {
@@ -571,9 +610,9 @@ impl Member {
             }
         };
 
-        let configurations = self.log.usable_from(self.process.configured);
+        let configurations = self.usable_from(self.process.configured);
         let highest = configurations.iter().map(committable).max().unwrap_or(0);
-        self.justified = self.justified.max(highest.min(self.log.terms.last()));
+        highest.min(self.log.terms.last())
     }
 
     /// Records that the member uses no configuration older than the one at `index`.
@@ -635,7 +674,7 @@ impl Member {
 
     /// Returns the breach of a leader that has committed `index` without justification.
     fn lack_of_acks(&self, term: Term, index: Index, at: At) -> Option<Breach> {
-        let configurations = self.log.configurations_from(self.process.configured);
+        let configurations = self.usable_from(self.process.configured);
         let (voters, voters_at) = configurations.last()?.known.clone()?;
         let has_quorum = voters.quorum_index(|voter| self.replicated(voter)) >= index;
 
@@ -697,7 +736,8 @@ impl Member {
         let usable = self.log.configurations_from(self.process.configured);
         let position = usable.iter().position(|it| it.voters() == Some(&voters));
         let Some(position) = position else {
-            let in_log = self.log.configurations_from(self.log.base());
+            let oldest = self.log.base().max(self.process.configured_at_start);
+            let in_log = self.log.configurations_from(oldest);
             return self.check_origin(voters, in_log, None, at, shared);
         };
 

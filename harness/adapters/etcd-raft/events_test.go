@@ -14,7 +14,7 @@ func TestBootstrapReportsEachFounderAsAChange(t *testing.T) {
 	f.handle()
 
 	f.expect(
-		"start version:1,term:0,snapshot:{index:0,log_term:0},entries:[]",
+		"start version:1,reconfigures:on_commit,term:0,snapshot:{index:0,log_term:0},entries:[]",
 		"log term:1,from:1,entries:[{log_term:1,voters:[1]},{log_term:1,voters:[1,2]}]",
 		"save term:1",
 		"synced index:2,log_term:1",
@@ -33,7 +33,7 @@ func TestRestartReportsTheStorageAfterTheAppliedIndex(t *testing.T) {
 	f.handle()
 
 	f.expect(
-		"start version:1,term:3,vote:2,snapshot:{index:2,log_term:1,voters:[1,2,3]},entries:[{log_term:2},{log_term:2}]",
+		"start version:1,reconfigures:on_commit,term:3,vote:2,snapshot:{index:2,log_term:1,voters:[1,2,3]},entries:[{log_term:2},{log_term:2}]",
 		"commit index:3",
 		"applied index:2,log_term:1,restored:true",
 		"members voters:[1,2,3]",

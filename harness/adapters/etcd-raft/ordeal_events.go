@@ -365,7 +365,7 @@ func (r *ordealReporter) start(applied uint64) error {
 	entries := r.log.replace(stored)
 	r.hard, r.saved, r.synced, r.snapshot = hard, hard, r.log.last, base.index
 
-	line := r.file.line("start").number("version", 1).termAndVote(hard).snapshot(base)
+	line := r.file.line("start").number("version", 1).text("reconfigures", "on_commit").termAndVote(hard).snapshot(base)
 	if len(entries) > ordealMaxStartEntries {
 		entries = entries[len(entries)-ordealMaxStartEntries:]
 		line = line.number("from", entries[0].index)

@@ -377,7 +377,7 @@ func (m *ordealMember) reportStart() error {
 		return err
 	}
 
-	line := m.ballot.describe(m.event("start").number("version", 1))
+	line := m.ballot.describe(m.event("start").number("version", 1).text("reconfigures", "on_append"))
 	m.report(line.key("snapshot").raw("{").snapshot(snapshot).raw("}").entries(from, entries))
 	m.savedTerm.set(term)
 	m.lastIndex.set(last)

@@ -57,8 +57,8 @@ func TestEventsAreAppendedWithTheirMemberAndGroup(t *testing.T) {
 
 	got, err := os.ReadFile(path)
 	n.must(err)
-	want := "earlier\n" + `{"event":"start","member":"a","group":"\"g\"","version":1,"term":0,` +
-		`"snapshot":{"index":0,"log_term":0},"from":1,"entries":[]}` + "\n"
+	want := "earlier\n" + `{"event":"start","member":"a","group":"\"g\"","version":1,"reconfigures":"on_append",` +
+		`"term":0,"snapshot":{"index":0,"log_term":0},"from":1,"entries":[]}` + "\n"
 	if string(got) != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -939,7 +939,7 @@ impl Reporter {
         let vote = Optional("vote", saved.as_ref().map(|vote| &vote.node));
         self.write(
             "start",
-            format_args!(r#""version":1,"term":{term}{vote},{log}"#),
+            format_args!(r#""version":1,"reconfigures":"on_append","term":{term}{vote},{log}"#),
         );
 
         let mut progress = self.progress();

@@ -156,6 +156,11 @@ impl Raft {
         self.membership.current().1
     }
 
+    /// Returns the moment at which a configuration takes effect.
+    pub(crate) fn conf_effective(&self) -> Effect {
+        self.config.conf_effective
+    }
+
     /// Returns the last configuration at or before `index`, or the oldest one that is still known.
     pub(crate) fn members_at(&self, index: Index) -> &Members {
         self.membership.at(index)

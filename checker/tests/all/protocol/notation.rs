@@ -60,6 +60,7 @@ fn event(text: &str) -> Value {
             "entry" => add_entry(&mut event, text),
             "snapshot" => event[field] = entry(text),
             "entries" => event[field] = text.split_terminator('+').map(entry).collect(),
+            "reconfigures" => event[field] = text.into(),
             _ => event[field] = value(text),
         }
     }

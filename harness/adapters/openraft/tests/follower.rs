@@ -88,7 +88,10 @@ async fn promises_follow_the_writes_that_they_rely_on() {
 
     let founding = json!({"index": 0, "log_term": [0, 0], "voters": ["1", "2", "3"]});
     let expected = [
-        json!({"event": "start", "version": 1, "term": [0, 0], "vote": null, "entries": []}),
+        json!({
+            "event": "start", "version": 1, "reconfigures": "on_append",
+            "term": [0, 0], "vote": null, "entries": [],
+        }),
         json!({"event": "save", "term": [1, 2], "vote": "2"}),
         json!({"event": "vote", "term": [1, 2], "to": "2", "index": 0}),
         json!({"event": "log", "term": [1, 2], "from": 1, "snapshot": founding}),
