@@ -45,6 +45,8 @@ pub(super) struct Order {
     batch: u64,
     /// The read to send, or `None` for the worker's next write.
     pub(super) read: Option<Request>,
+    /// Whether the worker gives up almost at once, so that it can take the next order.
+    pub(super) is_brief: bool,
 }
 
 impl AimedOrders {
@@ -60,7 +62,7 @@ impl AimedOrders {
         let mut state = self.state.lock();
         let requests = match operations {
             _ if nodes.is_empty() => Vec::new(),
-            Operations::Writes(count) => vec![None; count],
+            Operations::Writes(count) | Operations::Flood(count) => vec![None; count],
             Operations::FullRead => reads.of(&state.written).map(Some).collect(),
             Operations::Read => Vec::from_iter(reads.latest(&state.acknowledged).map(Some)),
         };
@@ -70,11 +72,14 @@ impl AimedOrders {
         state.ok = 0;
         state.failed = 0;
         let batch = state.batch;
+        let is_brief = matches!(operations, Operations::Flood(_));
         for &node in nodes {
-            let orders = requests
-                .iter()
-                .cloned()
-                .map(|read| Order { node, batch, read });
+            let orders = requests.iter().cloned().map(|read| Order {
+                node,
+                batch,
+                read,
+                is_brief,
+            });
             state.unsent.extend(orders);
         }
         if !state.unsent.is_empty() {

@@ -186,9 +186,13 @@ impl ClientSession {
         }
     }
 
-    /// Takes a client that is prepared for `request`.
-    async fn client_for(&mut self, request: &Request) -> Result<Box<dyn Client>, ClientError> {
-        let mut client = self.client(self.context.deadline(request)).await?;
+    /// Takes a client that is prepared for `request`, and whose timeout is `deadline`.
+    async fn client_for(
+        &mut self,
+        request: &Request,
+        deadline: Duration,
+    ) -> Result<Box<dyn Client>, ClientError> {
+        let mut client = self.client(deadline).await?;
         let is_custom = self.context.kinds.is_custom();
         let (workload, is_mix) = &self.context.workload;
         client.set_context(RequestContext {
@@ -205,7 +209,7 @@ impl ClientSession {
     /// If a client cannot be created.
     pub(super) async fn peek(&mut self, read: &Request) -> Result<Option<Value>, ClientError> {
         let deadline = self.context.deadline(read);
-        let mut client = self.client_for(read).await?;
+        let mut client = self.client_for(read, deadline).await?;
         let wait = self.context.within_limit(deadline);
         let reply = timeout(wait, client.invoke_request(read)).await;
         if let Ok(Outcome::Ok(result)) = reply.map(|reply| reply.outcome) {
@@ -226,12 +230,22 @@ impl ClientSession {
         request: &Request,
         phase: RunPhase,
     ) -> Result<Outcome<Value>, ClientError> {
+        let deadline = self.context.deadline(request);
+        self.invoke_within(request, phase, deadline).await
+    }
+
+    /// Does the same as [`Self::invoke`], with the timeout `deadline`.
+    async fn invoke_within(
+        &mut self,
+        request: &Request,
+        phase: RunPhase,
+        deadline: Duration,
+    ) -> Result<Outcome<Value>, ClientError> {
         if let Some(error) = self.context.workload.0.error() {
             return Err(ClientError::new(error));
         }
         let clock = self.context.clock;
-        let deadline = self.context.deadline(request);
-        let mut client = self.client_for(request).await?;
+        let mut client = self.client_for(request, deadline).await?;
         self.record(request, clock.now(), phase, self.node, None);
         let grace = if request.takes_one() {
             TAKEN_GRACE

@@ -1,4 +1,4 @@
-//! Executes `write` and `read`.
+//! Executes `write`, `flood` and `read`.
 
 use super::{AimedProgress, Engine, outcome::Outcome, policy::Tempo};
 use crate::{
@@ -30,7 +30,8 @@ impl Engine<'_> {
         // An operation that is still unsent would meet another situation.
         self.cluster.aim(operations, &[]);
         self.note_action();
-        if progress.unsent > 0 {
+        // A flood takes as many writes as the clients can send in that time.
+        if progress.unsent > 0 && !matches!(operations, Operations::Flood(_)) {
             let unsent = counted(progress.unsent, "operation");
             return Err(self.setback(format!(
                 "no client was free for {unsent}; raise `concurrency`"

@@ -9,7 +9,7 @@ use crate::text::{expected_one_of, spaced, stored_as_text};
 
 /// The words with which these steps begin.
 pub(super) const VERBS: &[&str] = &[
-    "gate", "release", "drop", "campaign", "elect", "write", "read",
+    "gate", "release", "drop", "campaign", "elect", "write", "flood", "read",
 ];
 /// The most messages or writes of one step.
 const COUNT_MAX: usize = 10_000;
@@ -61,6 +61,8 @@ pub enum Goal {
 pub enum Operations {
     /// This many writes.
     Writes(usize),
+    /// This many writes, each of which its client abandons almost at once.
+    Flood(usize),
     /// A read of the last acknowledged write.
     Read,
     /// Reads of everything that the current round has written.
@@ -128,9 +130,11 @@ impl FromStr for Control {
             ["campaign", rest @ ..] => election(Goal::Requested, rest),
             ["elect", rest @ ..] => election(Goal::Won, rest),
             ["write", number, "at", nodes @ ..] => aim(Operations::Writes(count(number)?), nodes),
+            ["flood", number, "at", nodes @ ..] => aim(Operations::Flood(count(number)?), nodes),
             ["read", "at", nodes @ ..] => aim(Operations::Read, nodes),
             ["read", "all", "at", nodes @ ..] => aim(Operations::FullRead, nodes),
             ["write", ..] => Err(expected("a form like `write 3 at n1`")),
+            ["flood", ..] => Err(expected("a form like `flood 100 at n1`")),
             ["read", ..] => Err(expected("a form like `read at n1` or `read all at n1`")),
             other => {
                 let verb = other.first().copied().unwrap_or_default();
@@ -215,6 +219,7 @@ impl fmt::Display for Control {
             }
             Self::Aim { operations, nodes } => match operations {
                 Operations::Writes(count) => write!(f, "write {count} at {nodes}"),
+                Operations::Flood(count) => write!(f, "flood {count} at {nodes}"),
                 Operations::Read => write!(f, "read at {nodes}"),
                 Operations::FullRead => write!(f, "read all at {nodes}"),
             },

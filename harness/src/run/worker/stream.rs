@@ -11,6 +11,9 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+/// The number of a flood's writes that a worker can abandon within one ordinary timeout.
+const BRIEF_PER_TIMEOUT: u32 = 20;
+
 /// The results of a worker that the final phase needs.
 pub(in crate::run) struct FinishedWorker {
     pub(in crate::run) used_keys: BTreeSet<Key>,
@@ -104,11 +107,12 @@ impl Stream<'_> {
     async fn perform(&mut self, order: Option<&Order>) -> Result<Attempt, ClientError> {
         self.requests.focus(&self.control.traffic.workloads());
         let request = match order.map(|order| &order.read) {
-            Some(Some(read)) => return Ok(self.send(read).await?.0),
+            Some(Some(read)) => return Ok(self.send(read, false).await?.0),
             Some(None) => next_write(&mut *self.requests, &self.session.context.kinds),
             None => self.requests.next_request(),
         };
-        let (attempt, outcome) = self.send(&request).await?;
+        let is_brief = order.is_some_and(|order| order.is_brief);
+        let (attempt, outcome) = self.send(&request, is_brief).await?;
         self.requests.learn(&request, &outcome);
         for _ in 0..self.pace.missed() {
             self.requests.next_request();
@@ -117,8 +121,18 @@ impl Stream<'_> {
     }
 
     /// Sends `request`, and counts its outcome for the steps that wait for traffic.
-    async fn send(&mut self, request: &Request) -> Result<(Attempt, Outcome<Value>), ClientError> {
+    async fn send(
+        &mut self,
+        request: &Request,
+        is_brief: bool,
+    ) -> Result<(Attempt, Outcome<Value>), ClientError> {
         let session = &mut self.session;
+        let mut deadline = session.context.deadline(request);
+        // The element that an abandoned removal takes would count as lost.
+        if is_brief && !request.takes_one() {
+            deadline /= BRIEF_PER_TIMEOUT;
+        }
+
         let phase = if self.control.main_begun.is_cancelled() {
             RunPhase::Main
         } else {
@@ -128,7 +142,7 @@ impl Stream<'_> {
         let was_connected = session.client.is_some();
         let sent = session.context.clock.now();
         let start = Instant::now();
-        let outcome = session.invoke(request, phase).await?;
+        let outcome = session.invoke_within(request, phase, deadline).await?;
 
         let is_ok = outcome.ok().is_some();
         let kinds = &session.context.kinds;
@@ -145,7 +159,7 @@ impl Stream<'_> {
         }
 
         let has_disconnected = was_connected && session.client.is_none();
-        let is_early = start.elapsed() < session.context.deadline(request) / 2;
+        let is_early = start.elapsed() < deadline / 2;
         let attempt = match outcome {
             Outcome::Ok(_) => Attempt::Succeeded,
             Outcome::Fail(_) if is_write => Attempt::Failed,
