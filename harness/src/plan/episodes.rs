@@ -2,7 +2,7 @@
 
 use super::faults::{Episodes, FaultPolicy, FaultSource, Faults};
 use super::size::sizes;
-use super::themes::{self, EVENT_THEME, THEMES, with_built_in_themes};
+use super::themes::{self, THEMES, with_built_in_themes};
 use super::variation::settings_of;
 use super::{DiskSetting, Draft, Plan, PlanError};
 use crate::config::span::Span;
@@ -120,10 +120,9 @@ impl Plan {
         let mut all = with_built_in_themes(own);
         all.retain(|theme| is_default || theme_names.contains(&theme.name.as_str()));
 
-        // Most targets report no events, and their runs have no reason to mention that theme.
-        let is_replaced = own.iter().any(|theme| theme.name == EVENT_THEME);
-        if is_default && !is_replaced && self.reporting_nodes().is_empty() {
-            all.retain(|theme| theme.name != EVENT_THEME);
+        // Most targets report no events, and their runs have no reason to mention those themes.
+        if is_default && self.reporting_nodes().is_empty() {
+            all.retain(|theme| !theme.is_for_events());
         }
         Ok(all)
     }

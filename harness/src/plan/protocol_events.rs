@@ -46,11 +46,11 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use super::super::themes::EVENT_THEME;
     use crate::target::Raft;
     use crate::tests::plan;
     use ordeal_nemesis::internal::{EventKind, Trigger};
 
+    const EVENT_THEME: &str = "held-steps";
     const LISTED: &str =
         "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'kill n1 at event ack' }]";
 
@@ -91,8 +91,9 @@ mod tests {
             Vec::from_iter(episodes.map(|episode| (episode.theme.clone(), episode.rounds.len())))
         };
         let mut with_events = rounds("protocol_events = true");
-        let own = with_events.extract_if(.., |(theme, _)| theme == EVENT_THEME);
-        assert_eq!(own.count(), 1);
+        let own = [EVENT_THEME, "stale-logs"];
+        let own = with_events.extract_if(.., |(theme, _)| own.contains(&theme.as_str()));
+        assert_eq!(own.count(), 2);
         assert_eq!(with_events, rounds(""));
     }
 

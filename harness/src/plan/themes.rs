@@ -24,14 +24,14 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "skewed-clocks",
     "own-operations",
     "changing-members",
+    "stale-logs",
+    "stale-messages",
+    "unfinished-changes",
     "held-steps",
     // In a search, it is so long that a time limit would cut off any later themes.
     "terms",
     "damaged-log",
 ];
-
-/// The built-in theme whose faults wait for protocol events.
-pub(super) const EVENT_THEME: &str = "held-steps";
 
 /// Returns the built-in themes, in the order of [`THEMES`].
 pub(crate) fn built_in_themes() -> Vec<Theme> {

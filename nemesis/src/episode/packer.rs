@@ -64,7 +64,7 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
     };
     let mut packed = packer.write_pass(0, |_| ALL_ROUNDS);
     if budget.time.is_none() && !budget.is_named {
-        return packer.shorten_default_run(packed.episodes);
+        return packer.shorten_default_run(&packed.episodes);
     }
 
     let listed_time = budget
@@ -106,26 +106,27 @@ impl Packer<'_> {
     }
 
     /// Rewrites the `episodes` of a run without a set time, with fewer rounds if they are too long.
-    /// Themes at protocol events have their own allowance, so that a target that reports events
-    /// loses no rounds of the others.
-    fn shorten_default_run(&self, episodes: Vec<Episode>) -> Packed {
-        let is_at_events = |episode: &Episode| {
-            let mut themes = self.themes.iter();
-            themes.any(|theme| theme.name == episode.theme && holds_events(theme))
+    /// Each theme for protocol events has its own allowance, so that a target that reports events
+    /// loses no rounds of the others. Some of their situations need five nodes, so a larger cluster
+    /// keeps all their rounds.
+    fn shorten_default_run(&self, episodes: &[Episode]) -> Packed {
+        let estimate_of = |theme: &Theme| {
+            let own = episodes.iter().find(|episode| episode.theme == theme.name);
+            self.estimate(own.map_or(&[], std::slice::from_ref))
         };
-        let (at_events, others): (Vec<_>, Vec<_>) = episodes.into_iter().partition(is_at_events);
+        let general = self.themes.iter().filter(|theme| !theme.for_events);
+        let general_estimate = general.map(estimate_of).sum();
 
         let nodes = self.subject.model.topology.count();
         let share_max = ratio(USUAL_NODES, nodes.into()).powi(2);
         self.write_pass(0, |theme| {
-            let peers = if holds_events(theme) {
-                &at_events
+            if theme.for_events {
+                ESTIMATE_MAX.div_duration_f64(estimate_of(theme))
             } else {
-                &others
-            };
-            ESTIMATE_MAX
-                .div_duration_f64(self.estimate(peers))
-                .min(share_max)
+                ESTIMATE_MAX
+                    .div_duration_f64(general_estimate)
+                    .min(share_max)
+            }
         })
     }
 
@@ -222,10 +223,6 @@ impl Packer<'_> {
 
 fn has_line(theme: &Theme, start: &str) -> bool {
     theme.lines().any(|line| line.starts_with(start))
-}
-
-fn holds_events(theme: &Theme) -> bool {
-    theme.lines().any(|line| line.contains(" at event "))
 }
 
 /// Returns true if `theme` damages files. A node may notice that only at a later start, and is then

@@ -28,6 +28,9 @@ pub struct Theme {
     pub(super) requires: Vec<Requirement>,
     #[serde(default)]
     pub(super) required: bool,
+    /// Whether default runs have it only if the target reports protocol events.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) for_events: bool,
     #[serde(default)]
     pub(super) workloads: Vec<String>,
     #[serde(default)]
@@ -188,6 +191,11 @@ impl Theme {
             extends: true,
             ..self
         }
+    }
+
+    /// Returns true if default runs have the theme only if the target reports protocol events.
+    pub fn is_for_events(&self) -> bool {
+        self.for_events
     }
 
     /// Returns the names of the workloads that suit the theme.
