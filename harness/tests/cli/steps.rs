@@ -10,6 +10,7 @@ tests! {
     every_example_runs_in_a_theme,
     controls_run_in_a_scenario: Cluster(10),
     aimed_write_reaches_a_restarted_node: Cluster(5),
+    flood_sends_more_writes_than_a_node_has_clients,
     controls_run_in_a_theme: Cluster(10),
     controls_that_fall_short_are_recorded_in_their_round: Cluster(5),
     generated_round_is_stored_as_the_steps_that_it_took: Cluster(15),
@@ -141,6 +142,23 @@ fn aimed_write_reaches_a_restarted_node() {
         .rfind(|event| event["time"].as_u64().unwrap() <= step_end);
     let is_refused = last.unwrap()["type"] == "fail";
     assert!(outcome.contains(" 0 failed") || is_refused, "{outcome}");
+}
+
+fn flood_sends_more_writes_than_a_node_has_clients() {
+    let plan = scenario(&[
+        "hold the workload",
+        "inject pause n1",
+        "flood 6 at n1",
+        "heal all",
+        "resume the workload",
+    ]);
+    let (results, _) = simulated(Behavior::default(), &plan, 0);
+
+    // The node has one client, whose ordinary write would still be pending.
+    let events = results.json_lines("faults.jsonl");
+    let flood = events.iter().rfind(|it| it["text"] == "flood 6 at n1");
+    let outcome = &flood.unwrap()["message"];
+    assert_eq!(outcome, "0 ok, 6 failed or timed out, 0 pending");
 }
 
 fn controls_run_in_a_theme() {

@@ -19,7 +19,7 @@ use crate::{
 /// The words with which a line can begin.
 pub(super) const ACTIONS: &[&str] = &[
     "let", "inject", "admin", "await", "heal", "wait", "expect", "hold", "resume", "gate",
-    "release", "drop", "campaign", "elect", "write", "read",
+    "release", "drop", "campaign", "elect", "write", "flood", "read",
 ];
 /// The words that begin a clause at the end of a line.
 const KEYWORDS: [&str; 4] = ["as", "for", "within", "or"];
@@ -197,6 +197,7 @@ mod tests {
             "campaign $follower",
             "elect $a with $b $c",
             "write 3 at $a",
+            "flood 100 at $a",
             "read at n1",
             "read all at $all",
         ] {
