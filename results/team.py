@@ -44,6 +44,8 @@ UNFIXED = [
     ("no_log_check_in_vote", "--workload set --nemesis isolate --time 5s --rate 40"),
 ]
 TRIES = 7
+# The published figures used this rule for FIXED, which is more lenient than the default.
+ANY_GAIN = ["--rarer", "1"]
 SEEDS_MAX = 30
 COMMITS, BAD_COMMIT = 8, 5
 CAS_CHECK = 'values.get(key, "") != expected'
@@ -134,7 +136,7 @@ def confirm(root: Workplace) -> None:
             arguments = [f"--defect={defect}", f"--seed={seed}", *BLACK_BOX, *flags.split()]
             if place.ordeal("run", *arguments).returncode == 1:
                 break
-        command = ["replay", "results", "--confirm", "--jobs", "1", "--budget", "5m"]
+        command = ["replay", "results", "--confirm", "--jobs", "1", "--budget", "5m", *ANY_GAIN]
         codes = [place.ordeal(*command).returncode for _ in range(TRIES)]
         [rates] = place.directory.glob("results/replays/*/rates.jsonl")
         series = [json.loads(line) for line in rates.read_text().splitlines()]
@@ -161,7 +163,7 @@ def bisect(root: Workplace) -> None:
         place.execute(*git, "commit", "--message", f"commit {number}")
     plan = "--option reads=primary --nodes 3 --nemesis none --time 3s --seed 1"
     place.ordeal("run", "--target", "./kv", *plan.split())
-    replay = [str(place.executable), "replay", "results", "--target", "./kv"]
+    replay = [str(place.executable), "replay", "results", "--target", "./kv", *ANY_GAIN]
     place.execute(*git, "bisect", "start", "HEAD", f"HEAD~{COMMITS - 1}")
     place.execute(*git, "bisect", "run", *replay, "--bisect")
     found = place.execute(*git, "log", "-1", "--format=%s", "refs/bisect/bad").stdout.strip()

@@ -88,7 +88,7 @@ jobs:
           pattern: part-*
           path: parts
       - run: for part in parts/*/; do tar -xzf "$part/campaign.tar.gz" -C "$part"; done
-      # Last night's summary labels the findings as new, recurring or no longer seen.
+      # The last complete night's summary labels the findings as new, recurring or no longer seen.
       - uses: actions/cache/restore@v4
         with:
           path: baseline
@@ -99,7 +99,10 @@ jobs:
           if [ -e baseline/cases.jsonl ]; then flags=(--baseline baseline); fi
           ordeal merge parts/*/nightly --into parts/merged "${flags[@]}" || code=$?
           cat parts/merged/summary.md >> "$GITHUB_STEP_SUMMARY"
-          rm -rf baseline && cp -r parts/merged baseline
+          # A night that lacks a shard would make that shard's findings look new tomorrow.
+          if grep -q '"is_unfinished": false' parts/merged/state.json; then
+            rm -rf baseline && cp -r parts/merged baseline
+          fi
           exit "$code"
       - if: always()
         uses: actions/cache/save@v4

@@ -46,4 +46,4 @@ pub(crate) use shrink::{Shrink, Suspect, promising_plans};
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
 pub(crate) use summary::{Combination, Group, Summary};
-pub(crate) use trend::Trend;
+pub(crate) use trend::{Absence, Trend};

@@ -35,6 +35,7 @@ mod disks;
 mod event_files;
 mod events;
 mod load_monitor;
+mod loaded_files;
 mod log_times;
 mod member_watch;
 mod mortality;
@@ -90,6 +91,7 @@ pub(crate) use watch::FirstViolation;
 
 use crate::evidence::Evidence;
 use crate::plan::{Plan, ResolvedPlan};
+use loaded_files::LoadedFiles;
 use ordeal_nemesis::injector::Stop;
 use recording::Recordings;
 use runner::Runner;
@@ -121,6 +123,7 @@ pub(crate) async fn run(
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let capabilities = plan.capabilities();
+    let mut loaded = LoadedFiles::new(&plan, setting);
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
         if capabilities.has_test_commands {
@@ -137,6 +140,7 @@ async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> 
         if let Err(error) = started.await {
             return runner.explain_failed_start(error).await;
         }
+        loaded.observe(setting.site.processes()).await?;
         runner.warm_up().await?;
         runner.main_phase().await?;
         runner.recover().await?;
@@ -148,6 +152,11 @@ async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> 
     }
     // The final reads may have shown the first violation. No faults are left to stop.
     runner.pause_if_violated(Stop::new()).await?;
-    let (plan, record) = runner.stop().await?;
+
+    loaded.observe(setting.site.processes()).await?;
+    let (plan, mut record) = runner.stop().await?;
+    if let Some(build) = &mut record.build {
+        build.loaded = loaded.finish();
+    }
     Ok(recordings.finish(plan, record)?)
 }

@@ -40,7 +40,7 @@ A finding recurs if a run has one of the same kind, and with the same message if
 runs are kept in RESULTS/replays, and so is the rate that --confirm needs.
 
 Exit codes:
-  0   the finding did not recur; with --confirm, its absence is significant at 99%
+  0   the finding did not recur; with --confirm, it is gone or --rarer times rarer, at 99%
   1   the finding recurred
   2   every run was undecided; with --confirm, the budget ended first
   64  invalid arguments, or RUN is valid
@@ -75,6 +75,14 @@ pub(crate) struct ReplayArgs {
     /// Like --confirm, with the exit codes of `git bisect run`
     #[arg(long, conflicts_with = "times")]
     pub(crate) bisect: bool,
+    /// For a fix, require enough runs to exclude a finding that only became this many times rarer
+    #[arg(
+        long,
+        value_name = "FACTOR",
+        default_value_t = 4,
+        value_parser = clap::value_parser!(u32).range(1..=100)
+    )]
+    pub(crate) rarer: u32,
     /// Run one at a time until a violation is certain, then freeze all nodes and open a prompt
     #[arg(long, conflicts_with_all = ["confirm", "bisect", "jobs", "budget"])]
     pub(crate) pause_on_violation: bool,

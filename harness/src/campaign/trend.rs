@@ -3,6 +3,7 @@
 use super::summary::{Group, Summary};
 use crate::finding::signature::Signature;
 use ordeal_checker::finding::Validity;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The relation of a finding to an earlier campaign.
@@ -21,10 +22,27 @@ impl fmt::Display for Trend {
     }
 }
 
+/// What it shows that a campaign lacks a finding of an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Absence {
+    /// Every run that had the finding was repeated, with a definite result.
+    NoLongerSeen,
+    NotRetested,
+}
+
+impl Absence {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Absence::NoLongerSeen => "no longer seen",
+            Absence::NotRetested => "not retested",
+        }
+    }
+}
+
 impl Group {
     /// Returns true if this is the finding with `symptom` in `target`.
     pub(crate) fn is(&self, target: &str, symptom: &Signature) -> bool {
-        self.target == target && self.symptom == *symptom
+        self.target == target && (self.symptom.repeats(symptom) || symptom.repeats(&self.symptom))
     }
 
     /// Returns whether `baseline` had this finding.
@@ -56,26 +74,33 @@ impl Summary {
         own.any(|group| group.signatures.contains_key(signature))
     }
 
-    /// Returns the findings of `baseline` that this campaign lacks, although it tested their
-    /// target.
-    pub(crate) fn no_longer_seen<'a>(&self, baseline: &'a Summary) -> Vec<&'a Group> {
-        let is_gone = |old: &&Group| {
-            let rows = self.rows.iter().filter(|row| row.target == old.target);
-            let mut exits = rows.flat_map(|row| &row.exits);
-            let is_tested = exits.any(|exit| exit.validity() != Validity::Unknown);
-            is_tested && !self.findings().any(|new| new.is(&old.target, &old.symptom))
+    /// Returns the findings of `baseline` that this campaign lacks, each with what that shows.
+    pub(crate) fn absences<'a>(&self, baseline: &'a Summary) -> Vec<(&'a Group, Absence)> {
+        // The hash of a plan changes with the files of its target, so only the names are compared.
+        let runs = self.runs.iter();
+        let decided = runs.filter(|run| run.ended().validity() != Validity::Unknown);
+        let decided = BTreeSet::from_iter(decided.map(|run| &run.case));
+        let absence = |old: &'a Group| {
+            if old.runs.iter().all(|run| decided.contains(&run.case)) {
+                (old, Absence::NoLongerSeen)
+            } else {
+                (old, Absence::NotRetested)
+            }
         };
-        baseline.findings().filter(is_gone).collect()
+
+        let is_absent =
+            |old: &&Group| !self.findings().any(|new| new.is(&old.target, &old.symptom));
+        baseline.findings().filter(is_absent).map(absence).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::sample;
+    use crate::campaign::{CaseOutcome, sample};
 
     #[test]
-    fn findings_are_new_recurring_or_no_longer_seen() {
+    fn findings_are_new_or_recurring() {
         let (cases, outcomes) = sample();
         // Run 2 has a stale read, and run 3 also a lost write.
         let [before, after] = [3, 4].map(|runs| Summary::of(&cases, &outcomes[..runs]));
@@ -85,10 +110,29 @@ mod tests {
         let mut trends = Vec::from_iter(trends);
         trends.sort();
         assert_eq!(trends, ["new lost write", "recurring stale read"]);
-        assert!(after.no_longer_seen(&before).is_empty());
-        let gone = before.no_longer_seen(&after);
-        assert_eq!(gone[0].symptom.to_string(), "lost write");
-        let untested = Summary::of(&cases, &outcomes[1..2]);
-        assert!(untested.no_longer_seen(&after).is_empty());
+        assert!(after.absences(&before).is_empty());
+    }
+
+    #[test]
+    fn finding_is_no_longer_seen_only_if_its_run_was_repeated() {
+        let (cases, outcomes) = sample();
+        let baseline = Summary::of(&cases, &outcomes);
+        // Only run 3 has a lost write.
+        let absence = |exit_of_repetition: Option<u8>| {
+            let mut repeated = outcomes[..3].to_vec();
+            repeated.extend(exit_of_repetition.map(|exit| CaseOutcome {
+                exit,
+                findings: Vec::new(),
+                ..outcomes[3].clone()
+            }));
+            let absences = Summary::of(&cases, &repeated).absences(&baseline);
+            let labels = absences.iter();
+            Vec::from_iter(labels.map(|(old, why)| format!("{}: {}", why.label(), old.symptom)))
+        };
+
+        assert_eq!(absence(Some(0)), ["no longer seen: lost write"]);
+        for exit in [None, Some(2), Some(70)] {
+            assert_eq!(absence(exit), ["not retested: lost write"], "{exit:?}");
+        }
     }
 }

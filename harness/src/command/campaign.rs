@@ -166,12 +166,13 @@ impl Request<'_> {
         let directory = &(self.directory.canonicalize()).map_err(writing(self.directory))?;
         let resume = self.resume_command(directory, &cases);
         let schedule = Schedule::new(&self.campaign, cases, self.shard, targets);
-        let mut state =
+        let state =
             start::resume_or_archive(directory, current, &known, &schedule, &self.campaign)?;
-        let runner = CampaignRunner::new(directory, &self.campaign, options, &state, started)?;
+        let runner = CampaignRunner::new(directory, &self.campaign, options, state, started)?;
         runner.announce(&schedule, &resume);
         let result = runner.work(&schedule)?;
 
+        let mut state = runner.state();
         let done = runner.outcomes();
         let (all_entries, shard_entries) = schedule.entries(&done);
         let summary = Summary::of(&shard_entries, &done);

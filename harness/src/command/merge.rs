@@ -50,7 +50,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
             .flat_map(|part| part.state.known.clone())
             .collect(),
         finished: BTreeSet::new(),
-        is_unfinished: !missing.is_empty(),
+        is_unfinished: !missing.is_empty() || summary.exits().contains(&Exit::Harness),
         ..first.state.clone()
     };
     let files = [
@@ -66,7 +66,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
 }
 
 /// Checks that two shards, each with the path that names it, have the same runs and tested the same
-/// source. They may have compiled it separately, so a different digest only gets a note.
+/// source. They may have compiled it separately, so different files only get a note.
 fn require_same_campaign(
     first_path: &Path,
     first: &StoredCampaign,
@@ -89,16 +89,21 @@ fn require_same_campaign(
         )));
     }
     for (target, build) in builds {
-        let Some(other) = other_builds.get(target).filter(|other| *other != build) else {
+        let Some(other) = other_builds.get(target) else {
             continue;
         };
         let builds =
             format!("{first_shown} tested {target} with {build}, and {shown} with {other}");
-        if !build.has_source_of(other) {
+        if !build.has_revision_of(other) {
             let why = format!("{builds}; run all shards on the same version and commit");
             return Err(Failure::usage(why));
         }
-        print_error_line(format_args!("ordeal: note: {builds}"));
+        if !build.is_same_as(other) {
+            let changes = build.describe_changes(other);
+            let changes =
+                changes.map_or_else(String::new, |files| format!("; they differ in {files}"));
+            print_error_line(format_args!("ordeal: note: {builds}{changes}"));
+        }
     }
     if first.cases != part.cases {
         return Err(Failure::usage(format!(

@@ -1,6 +1,7 @@
 //! `ordeal replay` measures how often a finding recurs or confirms its fix, and `ordeal shrink`
 //! minimizes its plan.
 
+mod comparison;
 mod confirm;
 mod paused;
 mod rates;

@@ -80,6 +80,7 @@ impl<'a> CampaignView<'a> {
             Vec::from_iter(builds(self.state).into_iter().map(|build| ("build", build)));
         if let Some((summary, state)) = &self.baseline {
             let mut parts = vec![counted(summary.runs.len(), "run")];
+            parts.extend(state.is_unfinished.then(|| "incomplete".to_owned()));
             parts.extend(state.started.iter().map(|time| format!("started {time}")));
             parts.extend(builds(state));
             lines.push(("compared with", parts.join("; ")));
@@ -159,11 +160,11 @@ impl<'a> CampaignView<'a> {
         let mut lines = Vec::new();
         if let Some((baseline, _)) = &self.baseline {
             let all = counted(baseline.runs.len(), "run");
-            for group in self.summary.no_longer_seen(baseline) {
+            for (group, absence) in self.summary.absences(baseline) {
                 let subject = self.subject(group);
                 let runs = group.runs.len();
                 lines.push((
-                    "no longer seen",
+                    absence.label(),
                     format!("{subject}, which {runs} of {all} had"),
                 ));
             }
@@ -296,13 +297,13 @@ mod tests {
         });
         let state: State = crate::tests::parse(state);
         let mut earlier = outcomes[..3].to_vec();
-        earlier[1] = CaseOutcome {
+        earlier[0] = CaseOutcome {
             exit: 3,
             ground: None,
-            ..earlier[1].clone()
+            ..earlier[0].clone()
         };
         let outage = serde_json::json!({ "axis": "progress", "kind": "outage", "count": 1 });
-        earlier[1].findings.push(crate::tests::parse(outage));
+        earlier[0].findings.push(crate::tests::parse(outage));
         let baseline = StoredCampaign {
             directory: "earlier".into(),
             state: State::default(),

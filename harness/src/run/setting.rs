@@ -88,6 +88,11 @@ pub(crate) trait Site {
     /// Returns the source of the CPU times by which overload is detected.
     fn cpu_meter(&self) -> CpuMeter;
 
+    /// Returns the ids of the run's processes, if its nodes are among them.
+    fn processes(&self) -> Vec<i32> {
+        Vec::new()
+    }
+
     /// Returns true if the nodes are processes of this run.
     fn has_local_nodes(&self) -> bool {
         false

@@ -1,17 +1,24 @@
 //! The identity of the build of a target that a run tested.
+//!
+//! A build has a source, which is a commit and the changes to it, and code. Part of the code is
+//! known before a run, and has a digest. The rest is what the run's processes turn out to load.
 
-use flate2::Crc;
+mod checksums;
+
+pub(crate) use checksums::{Checksum, Checksums};
+
+use crate::output::printable;
 use hmac_sha256::Hash;
+use ordeal_checker::render::counted;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read as _};
-use std::path::Path;
 
 /// The number of hexadecimal digits of a commit that are shown.
 const COMMIT_DIGITS: usize = 12;
 /// The number of bytes in a digest.
 const DIGEST_BYTES: usize = 6;
+/// The number of changed files that a message names.
+const NAMES_MAX: usize = 5;
 
 /// One build of a target.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,27 +29,90 @@ pub(crate) struct Build {
     /// The commit under test, from the environment or from the repository of the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
-    /// A digest of the target's files, and of the programs that its commands name. It is empty for
-    /// a run of a release that recorded none.
+    /// The tracked files of that repository that differ from its commit, if it could be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) uncommitted: Option<Checksums>,
+    /// A digest of `files`. It is empty for a run of a release that recorded none.
     pub(crate) digest: String,
+    /// The target's own files, and the programs that its commands name. Version 0.1.1 recorded only
+    /// a digest, which may cover other files.
+    #[serde(default, skip_serializing_if = "Checksums::is_empty")]
+    pub(crate) files: Checksums,
+    /// The files of this machine that runs were seen to execute or read. Two runs of one build need
+    /// not load the same files, so only those that both have are compared.
+    #[serde(default, skip_serializing_if = "Checksums::is_empty")]
+    pub(crate) loaded: Checksums,
 }
 
 impl Build {
-    /// Returns true if both builds run the same code, as far as a version and a digest can show.
+    /// Returns true if both builds run the same code, as far as their versions and files can show.
     pub(crate) fn has_code_of(&self, other: &Build) -> bool {
-        !self.digest.is_empty() && self.digest == other.digest && self.version == other.version
+        !self.digest.is_empty()
+            && self.digest == other.digest
+            && self.version == other.version
+            && self.can_load_files_of(other)
     }
 
-    /// Like [`Build::has_code_of`], and also compares the commits if both are known. Another commit
-    /// may have changed code that the digest does not cover.
+    /// Returns true if every file that both builds have loaded is the same.
+    pub(crate) fn can_load_files_of(&self, other: &Build) -> bool {
+        self.loaded.conflicts(&other.loaded).next().is_none()
+    }
+
+    /// Like [`Build::has_code_of`], and also compares the sources. Another source may have changed
+    /// code that no run was seen to load.
     pub(crate) fn is_same_as(&self, other: &Build) -> bool {
-        let commits = self.commit.as_ref().zip(other.commit.as_ref());
-        self.has_code_of(other) && commits.is_none_or(|(own, other)| own == other)
+        self.has_code_of(other) && !self.has_other_source(other)
     }
 
-    /// Returns true if both builds come from the same source, which may have been compiled twice.
-    pub(crate) fn has_source_of(&self, other: &Build) -> bool {
+    /// Returns true if the commits or the uncommitted changes are known, and differ.
+    pub(crate) fn has_other_source(&self, other: &Build) -> bool {
+        let commits = self.commit.as_ref().zip(other.commit.as_ref());
+        let changes = self.uncommitted.as_ref().zip(other.uncommitted.as_ref());
+        commits.is_some_and(|(own, other)| own != other)
+            || changes.is_some_and(|(own, other)| own != other)
+    }
+
+    /// Returns true if both builds have the same version and commit. Compiling them may still have
+    /// produced different files.
+    pub(crate) fn has_revision_of(&self, other: &Build) -> bool {
         self.version == other.version && self.commit == other.commit
+    }
+
+    /// Returns a digest of everything that is known about the build.
+    pub(crate) fn fingerprint(&self) -> String {
+        let mut digest = Digest::default();
+        digest.add_text(&serde_json::to_string(self).expect("a build can be represented as JSON"));
+        digest.finish()
+    }
+
+    /// Returns the files in which the code of the builds differs, or else their sources.
+    fn changed_files<'a>(&'a self, other: &'a Build) -> Vec<&'a str> {
+        let mut names = Vec::new();
+        if !self.files.is_empty() && !other.files.is_empty() {
+            names.extend(self.files.differences(&other.files));
+        }
+        for name in self.loaded.conflicts(&other.loaded) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+
+        match (&self.uncommitted, &other.uncommitted) {
+            (Some(own), Some(other)) if names.is_empty() => own.differences(other).collect(),
+            _ => names,
+        }
+    }
+
+    /// Lists the files in which the builds differ, if any are known.
+    pub(crate) fn describe_changes(&self, other: &Build) -> Option<String> {
+        let names = self.changed_files(other);
+        let (named, others) = names.split_at(names.len().min(NAMES_MAX));
+        let named = printable::line(&named.join(", ")).into_owned();
+        match others.len() {
+            _ if names.is_empty() => None,
+            0 => Some(named),
+            count => Some(format!("{named} and {}", counted(count, "other file"))),
+        }
     }
 }
 
@@ -57,6 +127,12 @@ impl fmt::Display for Build {
                 format!("commit {commit}")
             });
         }
+
+        let uncommitted = self.uncommitted.iter().flat_map(Checksums::names).count();
+        if uncommitted > 0 {
+            parts.push(counted(uncommitted, "uncommitted file"));
+        }
+
         parts.push(match self.digest.as_str() {
             "" => "no digest recorded".to_owned(),
             digest => format!("digest {digest}"),
@@ -65,7 +141,7 @@ impl fmt::Display for Build {
     }
 }
 
-/// A digest of texts and files that is being computed. It does not depend on the files' paths.
+/// A digest of texts and checksums that is being computed.
 #[derive(Default)]
 pub(crate) struct Digest(Hash);
 
@@ -75,14 +151,8 @@ impl Digest {
         self.0.update(text);
     }
 
-    /// Adds the contents of the file at `path`, or the fact that it cannot be read.
-    pub(crate) fn add_file(&mut self, path: &Path) {
-        self.add_checksum(checksum(path).unwrap_or(0));
-    }
-
-    /// Adds a result of [`checksum`].
-    pub(crate) fn add_checksum(&mut self, checksum: u64) {
-        self.0.update(checksum.to_le_bytes());
+    pub(crate) fn add_checksum(&mut self, checksum: Checksum) {
+        self.0.update(checksum.0.to_le_bytes());
     }
 
     /// Returns the digest in hexadecimal.
@@ -92,44 +162,15 @@ impl Digest {
     }
 }
 
-/// Returns the length of a regular file in the upper 32 bits, and its CRC-32 in the lower. Every
-/// run reads hundreds of megabytes, for which a cryptographic hash would take seconds.
-///
-/// # Errors
-/// If the file cannot be read, or is not a regular file.
-pub(crate) fn checksum(path: &Path) -> io::Result<u64> {
-    let metadata = path.metadata()?;
-    if !metadata.is_file() {
-        return Err(io::ErrorKind::InvalidInput.into());
-    }
-    // The files of /proc have no length, so their changing contents do not count.
-    let mut file = File::open(path)?.take(metadata.len());
-    let mut crc = Crc::new();
-    let mut buffer = vec![0; 1 << 16];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(u64::from(crc.amount()) << 32 | u64::from(crc.sum())),
-            count => crc.update(&buffer[..count]),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::parse;
+    use serde_json::{Value, json};
 
-    #[test]
-    fn digest_follows_the_contents_and_not_the_path() {
-        let directory = tempfile::tempdir().unwrap();
-        let digest = |name: &str, contents: &str| {
-            let path = directory.path().join(name);
-            std::fs::write(&path, contents).unwrap();
-            let mut digest = Digest::default();
-            digest.add_file(&path);
-            digest.finish()
-        };
-        assert_eq!(digest("one", "server"), digest("two", "server"));
-        assert_ne!(digest("one", "server"), digest("one", "served"));
+    fn build(mut parts: Value) -> Build {
+        parts["digest"] = "ab".into();
+        parse(parts)
     }
 
     #[test]
@@ -138,28 +179,52 @@ mod tests {
     }
 
     #[test]
-    fn another_commit_is_another_build_even_with_the_same_digest() {
-        let at = |commit: Option<&str>| Build {
-            version: None,
-            commit: commit.map(Into::into),
-            digest: "ab".into(),
+    fn another_source_is_another_build_with_the_same_code() {
+        let clean = build(json!({ "commit": "1", "uncommitted": {} }));
+        let next = build(json!({ "commit": "2", "uncommitted": {} }));
+        let edited = build(json!({ "commit": "1", "uncommitted": { "log.py": "7" } }));
+
+        for other in [&next, &edited] {
+            assert!(clean.has_code_of(other) && !clean.is_same_as(other));
+        }
+        assert!(edited.is_same_as(&build(json!({}))));
+        assert_eq!(clean.describe_changes(&edited).unwrap(), "log.py");
+        assert_eq!(
+            edited.to_string(),
+            "commit 1, 1 uncommitted file, digest ab"
+        );
+    }
+
+    #[test]
+    fn only_files_that_both_builds_loaded_are_compared() {
+        let old = build(json!({ "loaded": { "/server": "1", "/plugin": "1" } }));
+        let same = build(json!({ "loaded": { "/server": "1", "/tool": "1" } }));
+        let new = build(json!({ "loaded": { "/server": "2" } }));
+
+        assert!(old.is_same_as(&same) && !old.has_code_of(&new));
+        assert_eq!(old.describe_changes(&same), None);
+        assert_eq!(old.describe_changes(&new).unwrap(), "/server");
+    }
+
+    #[test]
+    fn changed_files_are_named_only_if_both_builds_list_theirs() {
+        let with = |names: &[&str]| Build {
+            files: (names.iter().map(|name| (name, Checksum::default()))).collect(),
+            ..Build::default()
         };
-        assert!(!at(Some("1")).is_same_as(&at(Some("2"))));
-        assert!(at(Some("1")).is_same_as(&at(None)));
+        let many = with(&["a", "b", "c", "d", "e", "f", "g"]);
+
+        let changes = many.describe_changes(&with(&["a", "h"]));
+        assert_eq!(changes.unwrap(), "b, c, d, e, f and 2 other files");
+        assert_eq!(many.describe_changes(&with(&[])), None);
     }
 
     #[test]
     fn only_a_hash_is_abbreviated() {
-        let shown = |commit: &str| {
-            let build = Build {
-                version: Some("kv 1.0".into()),
-                commit: Some(commit.into()),
-                digest: "ab".into(),
-            };
-            build.to_string()
-        };
-        let hash = shown(&"1f".repeat(20));
+        let shown = |commit: &str| build(json!({ "version": "kv 1.0", "commit": commit }));
+        let hash = shown(&"1f".repeat(20)).to_string();
         assert_eq!(hash, "kv 1.0, commit 1f1f1f1f1f1f, digest ab");
-        assert!(shown("release-2027-01-01").contains("release-2027-01-01"));
+        let name = shown("release-2027-01-01").to_string();
+        assert!(name.contains("release-2027-01-01"));
     }
 }

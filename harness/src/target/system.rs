@@ -29,6 +29,7 @@ pub(crate) mod template;
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
 pub(crate) use description::{External, Role, embeddable, key_prefix};
 pub(crate) use host::{SHARED_MEMORY, bind_opened, mentioned_in, open_path};
+pub(crate) use identity::{installed_file, words_of};
 pub(crate) use installation::search_path;
 pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};

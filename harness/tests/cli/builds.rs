@@ -1,16 +1,22 @@
 //! A verdict belongs to one build: campaigns test each build, and compare it with the last.
 
-use crate::script::assert_contains;
-use crate::simulation::{EARLY_ACK, STALE_READS};
-use crate::{Finish, Results, has_text, read, stderr, stdout};
+use crate::own_target::StarterTarget;
+use crate::script::{assert_contains, assert_error, wait_until};
+use crate::simulation::{EARLY_ACK, STALE_READS, simulated_ordeal};
+use crate::{Finish, Results, edit, has_text, prerequisite, read, source, stderr, stdout, words};
 use serde_json::Value;
-use std::process::Command;
+use std::fs;
+use std::process::{Command, Stdio};
 
 tests! {
     replaced_server_is_tested_although_the_campaign_is_unfinished,
+    build_covers_what_a_script_executes_but_not_its_log: Cluster(8),
+    campaign_stops_and_names_a_file_that_changes,
+    uncommitted_change_is_another_build,
     run_records_the_commit_of_its_target,
     shards_that_were_built_separately_merge,
     campaign_reports_a_new_bug_next_to_an_old_one,
+    night_without_a_shard_does_not_become_the_baseline,
     regressions_run_first_on_the_current_build,
 }
 
@@ -24,12 +30,23 @@ pub(crate) fn set_plan() -> String {
     format!("seed = 1\nworkload = 'set'\n{plan}")
 }
 
+/// The variables with which a CI job that runs these tests would override the commit.
+pub(crate) const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_SHA"];
+
+/// Runs git with the words of `line` in the directory `at`, and returns its output.
+pub(crate) fn git(at: &std::path::Path, line: &str) -> String {
+    let mut git = Command::new(prerequisite::program("git"));
+    git.args(["-c", "user.name=a", "-c", "user.email=a@b.invalid"]);
+    git.args(["-c", "commit.gpgsign=false"]);
+    stdout(&git.args(words(line)).current_dir(at).exits(0))
+}
+
 /// Makes the campaign in `directory` look as if it had been interrupted after its last run.
 pub(crate) fn mark_unfinished(directory: &std::path::Path) {
     let path = directory.join("state.json");
     let mut state: Value = serde_json::from_str(&read(&path)).unwrap();
     (state["finished"], state["is_unfinished"]) = (serde_json::json!([]), true.into());
-    std::fs::write(&path, state.to_string()).unwrap();
+    fs::write(&path, state.to_string()).unwrap();
 }
 
 fn write_campaign(results: &Results) {
@@ -61,7 +78,8 @@ fn replaced_server_is_tested_although_the_campaign_is_unfinished() {
     assert_contains(&stdout(&first), &[&old_digest]);
     resume(0);
     results.program("installed/server", "#!/bin/sh\nexit 0\n");
-    assert_contains(&stderr(&resume(2)), &["another build", &old_digest]);
+    let reason = ["another build", &old_digest, &server];
+    assert_contains(&stderr(&resume(2)), &reason);
     assert_ne!(digest(), old_digest);
     let earlier = results.at("results/campaigns/nightly/earlier/1");
     for file in ["index.html", "summary.md", "junit.xml"] {
@@ -69,27 +87,97 @@ fn replaced_server_is_tested_although_the_campaign_is_unfinished() {
     }
 }
 
+fn build_covers_what_a_script_executes_but_not_its_log() {
+    let starter = StarterTarget::new();
+    let results = &starter.0;
+    let server = results.write("installed/server.py", read(results.at("kv/server.py")));
+    let log = results.write("starts.log", "");
+    let root = results.at("installed").display().to_string();
+    let script = format!("date >>{log}\nROOT={root}\nexec python3 \"$ROOT/server.py\" \"$@\"\n");
+    results.write("kv/start.sh", script);
+    let command = r#""python3", "{dir}/server.py""#;
+    starter.change("target.toml", command, r#""sh", "{dir}/start.sh""#);
+    let run = "nodes = 1\ntime = '1s'\nrate = 100\nnemesis = 'none'";
+    let campaign = format!("seeds = 2\njobs = 1\ntargets = ['./kv']\n[run]\n{run}");
+    results.write("nightly.toml", campaign);
+
+    results.assert_no_failure("campaign nightly.toml");
+    assert!(read(&log).lines().count() >= 2);
+
+    let resume = || {
+        mark_unfinished(&results.at("results/campaigns/nightly"));
+        results.assert_no_failure("campaign nightly.toml --budget 0s")
+    };
+    fs::write(&log, "rotated").unwrap();
+    assert_contains(&resume(), &["2 already finished"]);
+    edit(server.as_ref(), "def apply", "# corrected\ndef apply");
+    let reason = format!("changed since: {server})");
+    assert_contains(&resume(), &[&reason, "0 already finished"]);
+}
+
+impl Results {
+    /// Executes the words of `line`, which must pass or, on a busy machine, be undecided. Returns
+    /// the progress lines.
+    fn assert_no_failure(&self, line: &str) -> String {
+        let output = self.ordeal(line).finish();
+        assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
+        stderr(&output)
+    }
+}
+
+fn campaign_stops_and_names_a_file_that_changes() {
+    let results = Results::new();
+    results.build_kv(&[]);
+    let settings = results.write("installed/kv.conf", "sync = on");
+    let arguments = format!("/server', '--settings={settings}'");
+    edit(&results.at("kv/target.toml"), "/server'", &arguments);
+    let search = format!("budget = '5m'\njobs = 1\ntargets = ['./kv']\n[run]\n{PLAN}");
+    results.write("search.toml", search);
+
+    let mut command = results.enter(simulated_ordeal(&["campaign", "search.toml"]));
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let campaign = command.spawn().unwrap();
+    let state = results.at("results/campaigns/search/state.json");
+    wait_until("a run has loaded the file", || has_text(&state, &settings));
+    fs::write(&settings, "sync = off").unwrap();
+
+    let message = format!("changed during the campaign ({settings})");
+    assert_error(&campaign.wait_with_output().unwrap(), 70, &[&message]);
+}
+
+fn uncommitted_change_is_another_build() {
+    let results = Results::new();
+    results.build_kv(&[]);
+    results.write("lib/log.py", "sync = False");
+    results.write("kv/known.toml", "");
+    write_campaign(&results);
+    for line in ["init --quiet", "add .", "commit --quiet --message=first"] {
+        git(results.path(), line);
+    }
+    results.simulated("campaign nightly.toml", 0);
+
+    let resume = |code| {
+        mark_unfinished(&results.at("results/campaigns/nightly"));
+        stderr(&results.simulated("campaign nightly.toml --budget 0s", code))
+    };
+    results.write("untracked.log", "started");
+    results.write("kv/known.toml", "# Nothing is known.");
+    assert_contains(&resume(0), &["1 already finished"]);
+    results.write("lib/log.py", "sync = True");
+    let reason = ["changed since: lib/log.py", "1 uncommitted file"];
+    assert_contains(&resume(2), &reason);
+}
+
 fn run_records_the_commit_of_its_target() {
     let results = Results::new();
     results.build_kv(&[]);
-    let git = |line: &str| {
-        let mut git = Command::new("git");
-        git.args(["-c", "user.name=a", "-c", "user.email=a@b.invalid"]);
-        stdout(
-            &git.args(line.split(' '))
-                .current_dir(results.at("kv"))
-                .exits(0),
-        )
-    };
-    if Command::new("git").arg("--version").output().is_err() {
-        crate::prerequisite::missing("git", "the test creates a repository");
-    }
+    let git = |line| git(&results.at("kv"), line);
     git("init --quiet");
-    git("commit --quiet --allow-empty --no-gpg-sign --message=first");
+    git("commit --quiet --allow-empty --message=first");
     let commit = git("rev-parse HEAD");
     let flags = "run --target ./kv --results . --nodes 1 --nemesis none --time 1s --rate 100";
-    let mut command = results.enter(crate::simulation::simulated_ordeal(&crate::words(flags)));
-    for variable in ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_SHA"] {
+    let mut command = results.enter(simulated_ordeal(&words(flags)));
+    for variable in COMMIT_VARIABLES {
         command.env_remove(variable);
     }
     let output = command.exits(0);
@@ -118,7 +206,7 @@ fn shards_that_were_built_separately_merge() {
         results.simulated(&format!("campaign {shard}/a.toml {flags}"), 2);
     }
     let merged = results.simulated("merge 1/campaigns/a 2/campaigns/a --into merged", 2);
-    assert_contains(&stderr(&merged), &["note:", "digest"]);
+    assert_contains(&stderr(&merged), &["note:", "digest", "differ in stamp"]);
 }
 
 fn campaign_reports_a_new_bug_next_to_an_old_one() {
@@ -149,6 +237,40 @@ fn campaign_reports_a_new_bug_next_to_an_old_one() {
         &["recurring: lost write"],
     );
     results.simulated("campaign nightly.toml --baseline kv", 64);
+}
+
+/// Returns the script of the step of the GitHub template that merges the shards.
+fn merge_step() -> String {
+    let template = read(source("../docs/ci/github.yml"));
+    let mut steps = template.split("\n      - ");
+    let step = steps.find(|step| step.contains("ordeal merge")).unwrap();
+    step.strip_prefix("run: |").unwrap().to_owned()
+}
+
+fn night_without_a_shard_does_not_become_the_baseline() {
+    let results = Results::new();
+    let settings = set_plan().replace("seed = 1\n", "");
+    let matrix = format!("seeds = 1\ntargets = ['simulated']\ndefects = ['none', '{EARLY_ACK}']");
+    results.write("nightly.toml", format!("{matrix}\n[run]\n{settings}"));
+    results.simulated("campaign nightly.toml --shard 1/2 --results 1", 0);
+    results.simulated("campaign nightly.toml --shard 2/2 --results 2", 1);
+
+    let night = |shards: &str, code| {
+        let download = format!(
+            "ordeal() {{ '{}' \"$@\"; }}; rm -rf parts; mkdir parts\n\
+             for shard in {shards}; do cp -r $shard/campaigns parts/$shard; done",
+            env!("CARGO_BIN_EXE_ordeal")
+        );
+        let mut job = results.enter(Command::new(prerequisite::program("bash")));
+        job.args(["-ec", &(download + &merge_step())]);
+        job.env("GITHUB_STEP_SUMMARY", "/dev/null").exits(code);
+        read(results.at("parts/merged/summary.md"))
+    };
+    night("1 2", 1);
+    let incomplete = night("1", 2);
+    assert_contains(&incomplete, &["not retested: lost write"]);
+    assert!(!incomplete.contains("no longer seen"), "{incomplete}");
+    assert_contains(&night("1 2", 1), &["recurring: lost write"]);
 }
 
 fn regressions_run_first_on_the_current_build() {

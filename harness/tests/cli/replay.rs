@@ -1,10 +1,11 @@
 //! `ordeal replay` reproduces a violation, and `ordeal shrink` minimizes its plan.
 
-use crate::builds::set_plan;
+use crate::builds::{COMMIT_VARIABLES, git, set_plan};
 use crate::script::{assert_contains, assert_exit};
-use crate::simulation::{EARLY_ACK, STALE_READS};
-use crate::{Results, read, stderr, stdout};
+use crate::simulation::{EARLY_ACK, STALE_READS, simulated_ordeal};
+use crate::{Finish, Results, prerequisite, read, source, stderr, stdout};
 use std::fs;
+use std::process::Command;
 
 tests! {
     replay_keeps_the_violation_and_shrink_only_its_fault,
@@ -12,6 +13,8 @@ tests! {
     changed_option_counts_as_another_build,
     confirmation_needs_enough_runs_of_the_fixed_build,
     bisection_gets_the_exit_codes_of_git,
+    documented_bisection_rebuilds_and_finds_the_commit,
+    bisection_without_a_rebuild_warns_at_every_commit,
     shrink_of_episodes_shows_progress_and_leaves_a_plan,
 }
 
@@ -57,7 +60,12 @@ fn replay_says_which_code_it_runs() {
     let fixed = stdout(&replay("--target ./kv", 0));
     assert_contains(
         &fixed,
-        &["the build differs", "does not show a fix", "2 of 2"],
+        &[
+            "the build differs",
+            "changed server",
+            "does not show a fix",
+            "2 of 2",
+        ],
     );
 }
 
@@ -90,11 +98,14 @@ fn confirmation_needs_enough_runs_of_the_fixed_build() {
     assert_contains(
         &confirm("", 0),
         &[
-            "FIXED: lost write did not recur in 4 runs",
+            "FIXED: lost write did not recur in 23 runs",
+            "over 4 times rarer, and recurs in at most 1 run in 5",
             "5 of 5",
             "remove its entry",
         ],
     );
+    let lenient = ["did not recur in 4 runs", "at most 69% of runs"];
+    assert_contains(&confirm("--rarer 1", 0), &lenient);
     results.build_kv(&[STALE_READS, EARLY_ACK]);
     assert_contains(&confirm("", 1), &["NOT FIXED"]);
 }
@@ -110,12 +121,75 @@ fn bisection_gets_the_exit_codes_of_git() {
     results.build_kv(&[STALE_READS, EARLY_ACK]);
     bisect("results", 1);
     results.build_kv(&[]);
-    bisect("results", 0);
+    bisect("results --rarer 1", 0);
     bisect("results --budget 0s", 125);
     fs::remove_file(results.at("kv/server")).unwrap();
     bisect("results", 125);
     bisect("absent", 192);
     bisect("results --times 3", 192);
+}
+
+/// Returns a repository whose server is built from `source`, and loses writes since the third of
+/// four commits. It has a run of the last, and `bin` has `make` and a simulated `ordeal`.
+fn with_history() -> Results {
+    let results = Results::new();
+    git(results.path(), "init --quiet");
+    for number in 1..=4 {
+        results.build_kv(if number < 3 { &[] } else { &[EARLY_ACK] });
+        let source = read(results.at("kv/server")) + &format!("# commit {number}\n");
+        results.write("source", &source);
+        results.write("kv/server", &source);
+        git(results.path(), "add source kv/target.toml");
+        git(
+            results.path(),
+            &format!("commit --quiet --message={number}"),
+        );
+    }
+
+    let simulated = simulated_ordeal(&[]);
+    let ordeal = format!("#!/bin/sh\nexec {:?} \"$@\"\n", simulated.get_program());
+    results.program("bin/ordeal", &ordeal);
+    results.program("bin/make", "#!/bin/sh\ncp source kv/server\n");
+    results.write("plan.toml", set_plan());
+    shell(&results, "ordeal run plan.toml --target ./kv", 1);
+    git(results.path(), "bisect start HEAD HEAD~3");
+    results
+}
+
+/// Executes `line` in the repository of [`with_history`], and returns its output.
+fn shell(results: &Results, line: &str, code: i32) -> String {
+    let mut shell = results.enter(Command::new("sh"));
+    for (name, value) in simulated_ordeal(&[]).get_envs() {
+        shell.env(name, value.unwrap());
+    }
+    for variable in COMMIT_VARIABLES {
+        shell.env_remove(variable);
+    }
+    let path = format!("{}:{}", results.at("bin").display(), prerequisite::path());
+    stdout(&shell.env("PATH", path).args(["-c", line]).exits(code))
+}
+
+fn documented_bisection_rebuilds_and_finds_the_commit() {
+    let results = with_history();
+    let page = read(source("../docs/replay-and-shrink.md"));
+    let mut commands = page.lines().filter_map(|line| line.strip_prefix("$ "));
+    let command = commands.find(|line| line.starts_with("git bisect run"));
+
+    let output = shell(&results, &command.unwrap().replace("my-system", "kv"), 0);
+    let blamed = git(results.path(), "log -1 --format=%s refs/bisect/bad");
+    assert_eq!(blamed, "3\n", "{output}");
+    assert!(!output.contains("warning"), "{output}");
+}
+
+fn bisection_without_a_rebuild_warns_at_every_commit() {
+    let results = with_history();
+    let command = "git bisect run ordeal replay results --target ./kv --bisect --jobs 1";
+
+    let output = shell(&results, command, 0);
+    let steps = output.matches("NOT FIXED").count();
+    let warnings = output.matches("may belong to another commit").count();
+    assert!(steps > 0 && warnings == steps, "{output}");
+    assert!(!output.contains("the build differs"), "{output}");
 }
 
 fn shrink_of_episodes_shows_progress_and_leaves_a_plan() {

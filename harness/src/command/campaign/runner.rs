@@ -1,12 +1,13 @@
 //! Executes the runs of a campaign, and records their outcomes in its journal.
 
+use super::super::build;
 use super::super::report::regenerate;
 use super::super::summary::writing;
 use super::schedule::{Schedule, with_verdict};
 use crate::args::CampaignOptions;
 use crate::campaign::{
     self, Campaign, Case, CaseOutcome, ChildOptions, ChildRun, JOURNAL, JobResult, Journal,
-    Parallelism, RunPool, State,
+    Parallelism, RunPool, STATE, State,
 };
 use crate::config::span::Span;
 use crate::evidence::StoredRun;
@@ -21,6 +22,7 @@ use ordeal_checker::verdict::Validity;
 use parking_lot::Mutex;
 use std::fs;
 use std::path::Path;
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 /// The maximum number of attempts for a run that is undecided because the machine was overloaded.
@@ -75,12 +77,15 @@ pub(super) struct CampaignRunner<'a> {
     directory: &'a Path,
     campaign: &'a Campaign,
     options: &'a CampaignOptions,
-    state: State,
+    /// The state, whose builds gain the files that each run has loaded.
+    state: Mutex<State>,
     pub(super) pool: RunPool,
     journal: Journal<CaseOutcome>,
     /// The time by which every run must have its verdict.
     end: Option<Instant>,
     counts: Mutex<RunCounts>,
+    /// Prints that the source has changed, which every later run would repeat.
+    source_note: Once,
 }
 
 /// The numbers in the progress lines.
@@ -97,7 +102,7 @@ impl<'a> CampaignRunner<'a> {
         directory: &'a Path,
         campaign: &'a Campaign,
         options: &'a CampaignOptions,
-        state: &State,
+        state: State,
         started: Instant,
     ) -> Result<Self, Failure> {
         let limit = options.limit.map(|limit| limit.0);
@@ -108,12 +113,17 @@ impl<'a> CampaignRunner<'a> {
             directory,
             campaign,
             options,
-            state: state.clone(),
+            state: Mutex::new(state),
             pool: RunPool::new(until.and_then(|until| started.checked_add(until))),
             journal: Journal::open(directory.join(JOURNAL)).map_err(writing(directory))?,
             end: limit.and_then(|limit| started.checked_add(limit - SUMMARY_TIME)),
             counts: Mutex::default(),
+            source_note: Once::new(),
         })
+    }
+
+    pub(super) fn state(&self) -> State {
+        self.state.lock().clone()
     }
 
     pub(super) fn outcomes(&self) -> Vec<CaseOutcome> {
@@ -151,7 +161,7 @@ impl<'a> CampaignRunner<'a> {
         print_error_line(format_args!(
             "ordeal: {extent}, {finished} already finished"
         ));
-        for (target, build) in &self.state.builds {
+        for (target, build) in &self.state.lock().builds {
             print_error_line(format_args!("ordeal: build of {target}: {build}"));
         }
         print_error_line(format_args!(
@@ -226,7 +236,7 @@ impl<'a> CampaignRunner<'a> {
             ChildRun::Checked(checked) => {
                 let (opened, verdict) = &*checked;
                 let load_ratio = opened.evidence.record.load_ratio();
-                if let Err(failure) = self.require_same_build(&case, verdict) {
+                if let Err(failure) = self.add_to_build(&case, verdict) {
                     // A resumed campaign would take a violation in this directory for its own.
                     drop(fs::rename(
                         &directory,
@@ -289,21 +299,46 @@ impl<'a> CampaignRunner<'a> {
         }
     }
 
-    /// Checks that the run of `case` tested the campaign's build. Options can select other
-    /// programs, so a regression that has its own is exempt.
-    fn require_same_build(&self, case: &Case, verdict: &Verdict) -> Result<(), Failure> {
+    /// Checks that the run of `case` tested the campaign's build, and stores the files that it has
+    /// loaded. That must precede its outcome, which a resumed campaign would otherwise trust.
+    fn add_to_build(&self, case: &Case, verdict: &Verdict) -> Result<(), Failure> {
         let target = &case.plan.cluster.target;
-        let tested = verdict.build.as_ref();
-        let expected = self.state.builds.get(target);
-        match expected.zip(tested) {
-            Some((expected, tested)) if !case.is_regression && expected.digest != tested.digest => {
-                Err(Failure::harness(format!(
-                    "the build of {target} changed during the campaign, from {expected} to \
-                     {tested}; repeat the command to test the new one"
-                )))
-            }
-            _ => Ok(()),
+        let mut state = self.state.lock();
+        let Some((known, tested)) = state.builds.get_mut(target).zip(verdict.build.as_ref()) else {
+            return Ok(());
+        };
+        let mut expected = known.clone();
+        build::add_loaded_files(&mut expected, tested);
+
+        // A regression may have options of its own, which select other programs.
+        let has_other_digest = !case.is_regression && expected.digest != tested.digest;
+        if has_other_digest || !expected.can_load_files_of(tested) {
+            let changes = tested.describe_changes(&expected);
+            let changes = changes.unwrap_or_else(|| format!("from {expected} to {tested}"));
+            return Err(Failure::harness(format!(
+                "the build of {target} changed during the campaign ({changes}); repeat the \
+                 command to test the new one"
+            )));
         }
+
+        // Work on the source usually leaves the code of the nodes alone until it is compiled.
+        if tested.has_other_source(&expected) {
+            let changes = tested.describe_changes(&expected);
+            let changes = changes.unwrap_or_else(|| tested.to_string());
+            self.source_note.call_once(|| {
+                print_error_line(format_args!(
+                    "ordeal: warning: the source of {target} changed during the campaign \
+                     ({changes}); if its nodes read it, repeat the command"
+                ));
+            });
+        }
+
+        if *known != expected {
+            *known = expected;
+            let path = self.directory.join(STATE);
+            confined::replace(&path, state.to_json()).map_err(writing(&path))?;
+        }
+        Ok(())
     }
 
     fn outcome(&self, case: &Case, opened: &StoredRun, verdict: &Verdict) -> CaseOutcome {

@@ -11,6 +11,7 @@ use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::store::confined;
 use crate::target::Targets;
+use crate::target::build::Build;
 use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
@@ -60,6 +61,13 @@ pub(super) fn resume_or_archive(
 ) -> Result<State, Failure> {
     if StoredCampaign::is_at(directory) || directory.join(campaign::JOURNAL).exists() {
         let stored = StoredCampaign::read(directory).ok();
+        let before_first_run = current.builds.clone();
+        for (target, tested) in stored.iter().flat_map(|stored| &stored.state.builds) {
+            if let Some(current) = current.builds.get_mut(target) {
+                build::add_loaded_files(current, tested);
+            }
+        }
+
         let resumable = stored.as_ref().filter(|stored| {
             let has_open_runs = schedule.has_open_runs(&stored.outcomes);
             (stored.state).can_resume(schedule.shard, &current.builds, has_open_runs)
@@ -78,6 +86,8 @@ pub(super) fn resume_or_archive(
                 "ordeal: testing again, because {reason}; its results are now in {}",
                 printable::path(&archived)
             ));
+            // The new build need not load the same files.
+            current.builds = before_first_run;
         }
     }
     let write = || {
@@ -93,17 +103,23 @@ pub(super) fn resume_or_archive(
 }
 
 fn reason_to_repeat(stored: Option<State>, current: &State) -> String {
-    match stored.filter(|stored| !stored.builds.is_empty()) {
-        None => "the previous campaign did not record its build".to_owned(),
-        Some(stored) if stored.builds == current.builds => {
-            "the previous campaign has finished".to_owned()
-        }
-        Some(stored) => {
-            let builds = Vec::from_iter(stored.builds.values().map(ToString::to_string));
-            let builds = builds.join("; ");
-            format!("the previous campaign tested another build ({builds})")
-        }
+    let stored = stored.map(|stored| stored.builds).unwrap_or_default();
+    if stored.values().all(|build| build.files.is_empty()) {
+        return "the previous campaign did not record the files of its build".to_owned();
     }
+    if stored == current.builds {
+        return "the previous campaign has finished".to_owned();
+    }
+
+    let describe = |(target, build): (&String, &Build)| {
+        let now = current.builds.get(target);
+        match now.and_then(|now| now.describe_changes(build)) {
+            Some(files) => format!("{build}; changed since: {files}"),
+            None => build.to_string(),
+        }
+    };
+    let builds = Vec::from_iter(stored.iter().map(describe)).join("; ");
+    format!("the previous campaign tested another build ({builds})")
 }
 
 /// Checks that no killed run in `directory` has left faults in an external cluster.

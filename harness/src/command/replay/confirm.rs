@@ -1,6 +1,7 @@
 //! Replays a finding on one build, and decides whether its absence shows a fix.
 
 use super::super::build;
+use super::comparison::{compare, warn_if_not_rebuilt};
 use super::rates::Rates;
 use super::subject::Subject;
 use crate::args::ReplayArgs;
@@ -61,7 +62,9 @@ impl<'a> Replay<'a> {
         plan: Plan,
         targets: &Targets,
     ) -> Result<Self, Failure> {
+        let original = subject.run.evidence.record.tested_build();
         let mut build = build::of_plan(&plan, targets)?;
+        build::add_loaded_files(&mut build, &original);
         if let Some(options) = changed_options(args, subject.plan()) {
             // Another configuration counts as another build, so that their rates stay apart.
             let mut digest = Digest::default();
@@ -74,7 +77,7 @@ impl<'a> Replay<'a> {
             subject,
             replays,
             build,
-            original: subject.run.evidence.record.tested_build(),
+            original,
             rates: Rates::open(&replays.directory, subject.sought.clone(), args.disk)?,
             plan,
         })
@@ -82,15 +85,7 @@ impl<'a> Replay<'a> {
 
     /// Says whether the tested build is that of the run, and whether it is today's.
     pub(super) fn describe_builds(&self) -> String {
-        let build = &self.build;
-        let original = &self.original;
-        let mut text = if build.is_same_as(original) {
-            format!("the build is the same as the run's: {original}\n")
-        } else if original.digest.is_empty() && original.version == build.version {
-            format!("the build may differ from the run's, which has no digest: {build}\n")
-        } else {
-            format!("the build differs from the run's\n  run     {original}\n  replay  {build}\n")
-        };
+        let mut text = compare(&self.original, &self.build);
         if let Some(options) = changed_options(self.args, self.subject.plan()) {
             let _ = writeln!(text, "changed options: {options}");
         }
@@ -139,22 +134,36 @@ impl<'a> Replay<'a> {
         if self.build.is_same_as(&self.original) {
             String::new()
         } else {
-            format!("{}-", self.build.digest)
+            format!("{}-", self.build.fingerprint())
         }
     }
 
     /// Says how much `runs` runs without the finding show.
     pub(super) fn describe_absence(&self, runs: u32) -> String {
         let before = self.rates.before_fix(&self.original);
-        match before.and_then(|rate| Some((rate, rate.absences_needed()?))) {
-            Some((Rate { hits, runs: all }, needed)) if runs >= needed => {
-                format!("that is significant at 99%, since it recurred in {hits} of {all} before\n")
-            }
+        match before.and_then(|rate| Some((rate, rate.absences_needed(self.args.rarer)?))) {
+            Some((Rate { hits, runs: all }, needed)) if runs >= needed => format!(
+                "that is significant at 99%, since it recurred in {hits} of {all} before\n{}",
+                self.describe_remainder(runs)
+            ),
             Some((Rate { hits, runs: all }, needed)) => format!(
                 "that does not show a fix: it recurred in {hits} of {all} runs before, so that \
                  takes {needed} runs; use --confirm\n"
             ),
             None => "that does not show a fix, because its rate is unknown; use --confirm\n".into(),
+        }
+    }
+
+    /// Says what remains possible after a significant number of `runs` without the finding.
+    fn describe_remainder(&self, runs: u32) -> String {
+        let remainder = Rate::describe_remainder(runs);
+        match self.args.rarer {
+            1 => format!("if it remains, it is rarer, and recurs in {remainder}\n"),
+            factor => {
+                format!(
+                    "if it remains, it is over {factor} times rarer, and recurs in {remainder}\n"
+                )
+            }
         }
     }
 
@@ -181,12 +190,25 @@ impl<'a> Replay<'a> {
     /// Runs the plan until the finding recurs or its absence is significant. Returns the text that
     /// states the result, and the exit status.
     pub(super) fn confirm(&self, targets: &Targets) -> (String, Exit) {
+        let earlier = [vec![self.original.clone()], self.rates.builds()].concat();
+        // The runs of a confirmation end at a hit, and so give no rate. The next step of a
+        // bisection needs only the build.
+        if let Err(failure) = self.rates.record(&self.build, Rate::default()) {
+            return (String::new(), failure.report());
+        }
+
+        let (mut text, exit) = self.decide(targets);
+        text.extend(warn_if_not_rebuilt(&self.build, &earlier));
+        (text, exit)
+    }
+
+    fn decide(&self, targets: &Targets) -> (String, Exit) {
         let sought = &self.replays.sought;
         let before = match self.rate_before_fix(targets) {
             Ok(before) => before,
             Err(failure) => return (String::new(), failure.report()),
         };
-        let needed = before.and_then(Rate::absences_needed);
+        let needed = before.and_then(|rate| rate.absences_needed(self.args.rarer));
         let (tally, result) = self.look_for_recurrence(needed.unwrap_or(RUNS_WITHOUT_RATE));
         let Rate { hits, runs } = tally.rate;
         if needed.is_none() && hits == 0 && runs >= RUNS_WITHOUT_RATE {
@@ -206,7 +228,8 @@ impl<'a> Replay<'a> {
             Some((before, needed)) if runs >= needed => {
                 let text = format!(
                     "FIXED: {sought} did not recur in {runs} runs, which is significant at 99%\n\
-                     before, it recurred in {before}\n"
+                     before, it recurred in {before}\n{}",
+                    self.describe_remainder(runs)
                 );
                 (text + self.advise_on_known_entry(), Exit::Valid)
             }
@@ -243,39 +266,65 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Returns the rate of the bug. First measures it on the run's build, if that is still
-    /// available and has too few hits on record.
+    /// Returns the rate of the bug. First measures it with the run's copy of the target, if that
+    /// may still have the bug and too few hits are on record.
     fn rate_before_fix(&self, targets: &Targets) -> Result<Option<Rate>, Failure> {
-        let sought = &self.replays.sought;
         let original = &self.original;
+        if self.rates.on(original).hits >= Rate::PRECISE_HITS {
+            return Ok(self.rates.before_fix(original));
+        }
+
         let stored = match self.args.disk {
             Some(disk) => self.subject.plan().clone().move_to(disk)?.0,
             None => self.subject.plan().clone(),
         };
-        let is_precise = || self.rates.on(original).hits >= Rate::PRECISE_HITS;
-        // If the tested build has the same files as the run, a fix can lie only in something that
-        // the digest does not cover. The stored plan would then run the fixed code too.
-        let has_other_files = !self.build.has_code_of(original);
-        let is_on_record = self.rates.before_fix(original).is_some();
-        let can_measure = !is_precise()
-            && (has_other_files || (!is_on_record && self.build.is_same_as(original)))
-            && build::of_plan(&stored, targets)?.has_code_of(original);
-        while can_measure && !is_precise() && !self.replays.pool.is_over() {
-            let before = self.rates.on(original);
+        let mut stored_build = build::of_plan(&stored, targets)?;
+        build::add_loaded_files(&mut stored_build, original);
+
+        // If the tested build has the same files as the stored plan, a fix can lie only in
+        // something that they do not cover. The stored plan would then run the fixed code too.
+        let has_other_files = !stored_build.has_code_of(&self.build);
+        let is_unknown = self.rates.before_fix(original).is_none();
+        if stored_build.has_code_of(original) {
+            if has_other_files || (is_unknown && self.build.is_same_as(original)) {
+                self.measure_precisely(&stored, original, u32::MAX)?;
+            }
+        } else if has_other_files && is_unknown {
+            // What has changed since the run, such as a library, may or may not be the fix.
+            self.measure_precisely(&stored, &stored_build, RUNS_WITHOUT_RATE)?;
+        }
+        Ok(self.rates.before_fix(original))
+    }
+
+    /// Runs `stored`, which tests `build`, until its rate is precise or the budget ends. Gives up
+    /// if the first `patience` runs lack the finding.
+    fn measure_precisely(
+        &self,
+        stored: &Plan,
+        build: &Build,
+        patience: u32,
+    ) -> Result<(), Failure> {
+        let sought = &self.replays.sought;
+        loop {
+            let before = self.rates.on(build);
+            let is_hopeless = before.hits == 0 && before.runs >= patience;
+            if before.hits >= Rate::PRECISE_HITS || is_hopeless || self.replays.pool.is_over() {
+                return Ok(());
+            }
+
             let report = |tally: &Tally| {
                 let Rate { hits, runs } = before + tally.rate;
                 let line =
-                    format!("on the run's build, {sought} recurred in {hits} of {runs} runs");
+                    format!("with the run's files, {sought} recurred in {hits} of {runs} runs");
                 print_error_line(line);
                 false
             };
             let jobs = u32::from(self.replays.parallelism.lock().jobs);
             let times = jobs.max(Rate::PRECISE_HITS - before.hits);
-            let (tally, result) = self.replays.measure(&stored, "", times, report);
-            self.rates.record(original, tally.rate)?;
+            let (tally, result) = self.replays.measure(stored, "", times, report);
+            self.rates.record(build, tally.rate)?;
             result?;
         }
-        Ok(self.rates.before_fix(original))
     }
 
     /// Runs the plan until the finding recurs, or `needed` runs have lacked it. No more runs start

@@ -72,6 +72,11 @@ impl Rates {
         all
     }
 
+    /// Returns the builds on which the finding has been sought.
+    pub(super) fn builds(&self) -> Vec<Build> {
+        self.own().into_iter().map(|entry| entry.build).collect()
+    }
+
     /// Returns the sum of all measurements on the code of `build`.
     pub(super) fn on(&self, build: &Build) -> Rate {
         let own = self.own().into_iter();

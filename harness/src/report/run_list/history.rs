@@ -1,7 +1,7 @@
 //! The page that follows the findings of a campaign over all the times that it ran.
 
 use super::{encode_path, wrap_page};
-use crate::campaign::{StoredCampaign, Summary, Trend};
+use crate::campaign::{Absence, StoredCampaign, Summary, Trend};
 use crate::finding::signature::Signature;
 use crate::report::html::status_class;
 use crate::report::sentence::title;
@@ -64,9 +64,8 @@ fn cell(
     baseline: Option<&Summary>,
 ) -> Markup {
     let met = summary.findings().filter(|group| group.is(target, symptom));
-    let mut gone = baseline
-        .into_iter()
-        .flat_map(|old| summary.no_longer_seen(old));
+    let mut absences = baseline.into_iter().flat_map(|old| summary.absences(old));
+    let absence = absences.find(|(group, _)| group.is(target, symptom));
     html! {
         @for group in met {
             p {
@@ -77,6 +76,8 @@ fn cell(
                 @if group.known.is_some() { ", known" }
             }
         }
-        @if gone.any(|group| group.is(target, symptom)) { span.answer.valid { "no longer seen" } }
+        @if let Some((_, absence)) = absence {
+            span.answer.valid[absence == Absence::NoLongerSeen] { (absence.label()) }
+        }
     }
 }

@@ -59,6 +59,12 @@ impl LocalSite {
     }
 }
 
+/// Returns true if the process `pid` has the run's `mark`. A run without one has a pid namespace,
+/// in which no other process is visible.
+fn is_of_run(mark: Option<Mark>, pid: i32) -> bool {
+    mark.is_none_or(|mark| mark.includes(pid))
+}
+
 impl Site for LocalSite {
     fn deploy(
         &self,
@@ -133,9 +139,14 @@ impl Site for LocalSite {
     }
 
     fn cpu_meter(&self) -> CpuMeter {
-        // In a pid namespace, only the processes of the run are visible.
         let mark = self.mark();
-        meter_of(move |pid| mark.is_none_or(|mark| mark.includes(pid)))
+        meter_of(move |pid| is_of_run(mark, pid))
+    }
+
+    fn processes(&self) -> Vec<i32> {
+        let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        pids.filter(|pid| is_of_run(self.mark(), *pid)).collect()
     }
 
     fn has_local_nodes(&self) -> bool {

@@ -3,26 +3,47 @@
 use super::installation::find_executable;
 use super::{Description, System};
 use crate::store::TemporaryDirectory;
-use crate::target::build::Digest;
+use crate::target::build::{Checksum, Checksums, Digest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// The characters that separate the words of a command or a script that may name a program.
+/// The characters other than white space that separate a path from the rest of an argument.
 const SEPARATORS: &str = "\"'`=:,;|&()<>";
+/// The name under which the keys of a description are listed among its files.
+const DESCRIPTION_FILE: &str = "target.toml";
 
 impl Description {
-    /// Returns a digest of the description and of the files that it brings.
-    pub(crate) fn files_digest(&self) -> Digest {
+    /// Returns the digest and the checksums of the description, the files that it brings, and the
+    /// installed programs that its commands name.
+    pub(crate) fn identify(&self, options: &BTreeMap<String, String>) -> (Digest, Checksums) {
+        let (mut digest, mut files) = self.identify_own_files();
+        for (name, path) in self.installed_files(options) {
+            // Any other file may be a log, which only a run can show.
+            if find_executable(&name).is_some() {
+                add_file(&mut digest, &mut files, &name, &path);
+            }
+        }
+        (digest, files)
+    }
+
+    fn identify_own_files(&self) -> (Digest, Checksums) {
+        let text_of = |description: &Description| {
+            toml::to_string(description).expect("a description serializes to TOML")
+        };
         let mut description = self.clone();
         // Each run has its own copy of these files, so only their contents count.
         let programs = std::mem::take(&mut description.programs);
         let mut digest = Digest::default();
-        digest.add_text(&toml::to_string(&description).expect("a description serializes to TOML"));
+        digest.add_text(&text_of(&description));
+
+        let embedded = std::mem::take(&mut description.embedded_files).into_iter();
+        let embedded = embedded.map(|(name, text)| (name, Checksum::of_text(&text)));
+        let mut files = Checksums::from_iter(embedded);
+        files.insert(DESCRIPTION_FILE, Checksum::of_text(&text_of(&description)));
         for (name, path) in &programs {
-            digest.add_text(name);
-            digest.add_file(path);
+            add_file(&mut digest, &mut files, name, path);
         }
-        digest
+        (digest, files)
     }
 
     /// Returns true if `other` has the same keys and files, apart from the digests of images that a
@@ -30,11 +51,10 @@ impl Description {
     pub(crate) fn has_files_of(&self, other: &Description) -> bool {
         let mut other = other.clone();
         other.image_digests.clone_from(&self.image_digests);
-        self.files_digest().finish() == other.files_digest().finish()
+        self.identify_own_files().1 == other.identify_own_files().1
     }
 
-    /// Returns the files of this machine that the commands and the shell scripts name, by that
-    /// name: executables in `PATH`, and files with an absolute path.
+    /// Returns the files of this machine that the commands and the variables name, by that name.
     pub(crate) fn installed_files(
         &self,
         options: &BTreeMap<String, String>,
@@ -42,27 +62,23 @@ impl Description {
         let roles = self.roles();
         let commands = self.host_commands(&roles);
         let arguments = commands.into_iter().flat_map(|(_, arguments)| arguments);
-        let mut variables = Vec::new();
-        let mut files = Vec::new();
-        // With images, these may name files of a container instead of this machine.
-        if !self.has_images() {
-            variables = Vec::from_iter(self.env.values());
-            files = Vec::from_iter(&self.embedded_files);
-        }
-        let scripts = files
-            .into_iter()
-            .filter(|(name, text)| is_shell_script(name, text));
+        // With images, the variables may name files of a container instead of this machine.
+        let variables = self.env.values().filter(|_| !self.has_images());
+
         let options = self.resolve_options(options).unwrap_or_default();
-        let texts = arguments
-            .chain(variables)
-            .map(|template| with_options(template, &options))
-            .chain(scripts.map(|(_, script)| without_comments(script)));
-        let texts = Vec::from_iter(texts);
-        let is_separator = |c: char| c.is_whitespace() || SEPARATORS.contains(c);
-        let words = BTreeSet::from_iter(texts.iter().flat_map(|text| text.split(is_separator)));
+        let texts = arguments.chain(variables);
+        let texts = Vec::from_iter(texts.map(|template| with_options(template, &options)));
+        let words = BTreeSet::from_iter(texts.iter().flat_map(|text| words_of(text)));
         let locate = |word: &str| Some((word.to_owned(), installed_file(word)?));
         words.into_iter().filter_map(locate).collect()
     }
+}
+
+fn add_file(digest: &mut Digest, files: &mut Checksums, name: &str, path: &Path) {
+    let checksum = Checksum::of_file(path);
+    digest.add_text(name);
+    digest.add_checksum(checksum);
+    files.insert(name, checksum);
 }
 
 fn with_options(template: &str, options: &BTreeMap<String, String>) -> String {
@@ -72,27 +88,22 @@ fn with_options(template: &str, options: &BTreeMap<String, String>) -> String {
     options.iter().fold(template.to_owned(), fill)
 }
 
-fn is_shell_script(name: &str, text: &str) -> bool {
-    let first_line = text.lines().next().unwrap_or_default();
-    let mut interpreter = first_line.strip_prefix("#!").unwrap_or_default().split(' ');
-    name.ends_with(".sh") || interpreter.any(|word| word.ends_with("sh"))
+/// Returns the parts of `argument` that may name a file: all of it, and each of its words.
+pub(crate) fn words_of(argument: &str) -> impl Iterator<Item = &str> {
+    let words = argument.split(|c: char| c.is_whitespace() || SEPARATORS.contains(c));
+    words.chain([argument])
 }
 
-fn without_comments(script: &str) -> String {
-    let lines = script.lines();
-    let code = lines.filter(|line| !line.trim_start().starts_with('#'));
-    Vec::from_iter(code).join("\n")
-}
-
-/// Returns the file that `word` names on this machine, whatever the working directory is.
-fn installed_file(word: &str) -> Option<PathBuf> {
-    let path = Path::new(word);
+/// Returns the file that `name` stands for on this machine, whatever the working directory is: the
+/// one with that absolute path, or a program in `PATH`.
+pub(crate) fn installed_file(name: &str) -> Option<PathBuf> {
+    let path = Path::new(name);
     if path.is_absolute() {
         path.is_file().then(|| path.to_owned())
-    } else if word.is_empty() || word.contains('/') {
+    } else if name.is_empty() || name.contains('/') {
         None
     } else {
-        find_executable(word)
+        find_executable(name)
     }
 }
 
@@ -116,24 +127,26 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn programs_are_found_in_commands_options_and_scripts() {
+    fn commands_name_files_but_only_programs_are_in_the_digest() {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name).display().to_string();
-        for name in ["a.jar", "b.jar", "server", "unused"] {
+        for name in ["a.log", "b.log", "start.sh"] {
             fs::write(path(name), name).unwrap();
         }
-        let script = format!("# {}\nexec {} \"$@\"\n", path("unused"), path("server"));
-        fs::write(path("start.sh"), script).unwrap();
         let text = format!(
             "name = 'kv'\nworkloads = ['set']\nport = 80\n\
-             command = ['sh', '{{dir}}/start.sh', '--classes=/absent:{}']\n\
-             options.jar.values = ['a', 'b']\nclient.command = ['cat']\n",
-            path("{jar}.jar")
+             command = ['sh', '{{dir}}/start.sh', '--logs=/absent:{}']\n\
+             options.log.values = ['a', 'b']\nclient.command = ['cat']\n",
+            path("{log}.log")
         );
         fs::write(path("target.toml"), text).unwrap();
         let description = Description::read(directory.path()).unwrap();
-        let options = [("jar".to_owned(), "b".to_owned())].into();
-        let found = Vec::from_iter(description.installed_files(&options).into_keys());
-        assert_eq!(found, [&path("b.jar"), &path("server"), "cat", "sh"]);
+        let options = [("log".to_owned(), "b".to_owned())].into();
+
+        let named = Vec::from_iter(description.installed_files(&options).into_keys());
+        assert_eq!(named, [&path("b.log"), "cat", "sh"]);
+        let (_, files) = description.identify(&options);
+        let covered = Vec::from_iter(files.names());
+        assert_eq!(covered, ["cat", "sh", "start.sh", "target.toml"]);
     }
 }
