@@ -40,7 +40,14 @@ use crate::{
 /// Readers of logs and exits for the `ordeal` crate. Not a stable API.
 #[doc(hidden)]
 pub mod internal {
-    pub use super::{crash_message::last_panic, ending::Ending, log::log_excerpt};
+    pub use super::{
+        crash_message::{
+            LoggedFailure, failure_at, is_recent_format, last_panic, split_function, with_function,
+            without_colors,
+        },
+        ending::Ending,
+        log::log_excerpt,
+    };
     pub use crate::process_tree::family_of;
 }
 

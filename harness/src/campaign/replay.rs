@@ -78,7 +78,7 @@ impl Tally {
         let findings = verdict.findings.iter();
         let new = findings.filter(|finding| finding.known.is_none());
         let mut others = BTreeSet::from_iter(new.map(|finding| finding.signature.symptom()));
-        others.remove(sought);
+        others.retain(|other| !other.repeats(sought));
         let mut tally = Tally::default();
         if !is_hit && verdict.signal.is_some() {
             return tally;
@@ -112,7 +112,7 @@ fn has_recurred(verdict: &Verdict, sought: &Signature) -> bool {
             check.validity == Validity::Invalid
                 && anomalies.any(|anomaly| AnomalyKind::named(&anomaly.kind) == sought.kind)
         });
-    has_failed_check || (problems(verdict).iter()).any(|problem| problem.symptom() == *sought)
+    has_failed_check || (problems(verdict).iter()).any(|problem| problem.repeats(sought))
 }
 
 impl Replays<'_> {

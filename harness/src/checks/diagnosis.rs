@@ -10,6 +10,7 @@
 
 mod consequence;
 mod counter;
+mod early;
 mod excerpt;
 mod lock;
 mod proof;
@@ -19,6 +20,7 @@ mod subject;
 mod tests;
 mod wrong_sum;
 
+pub(crate) use early::{early_kinds, may_become};
 pub(crate) use proof::Proof;
 pub(crate) use register::written;
 pub(crate) use subject::Subject;
@@ -86,18 +88,8 @@ fn as_stored(verdict: &Verdict) -> Vec<Diagnosis<'_>> {
     for (axis, result) in verdict.all_axes() {
         let findings = result.findings.iter().enumerate();
         for (index, finding) in findings.filter(|(_, finding)| finding.validity > Validity::Valid) {
-            let anomalies = finding.anomalies.iter().enumerate();
-            diagnoses.extend(anomalies.map(|(number, anomaly)| Diagnosis {
-                axis,
-                position: (index, number),
-                finding,
-                anomaly,
-                kind: AnomalyKind::named(&anomaly.kind),
-                writes: Vec::new(),
-                missed: None,
-                possibly_lost_at: None,
-                root: None,
-            }));
+            let diagnosis = |number| Diagnosis::as_stored(axis, (index, number), finding);
+            diagnoses.extend((0..finding.anomalies.len()).map(diagnosis));
         }
     }
     diagnoses
@@ -165,7 +157,23 @@ enum Unexpected {
     AttemptedLater,
 }
 
-impl Diagnosis<'_> {
+impl<'a> Diagnosis<'a> {
+    /// Returns the anomaly of `finding` at `position`, with only the kind that its check gave it.
+    fn as_stored(axis: Axis, position: (usize, usize), finding: &'a Finding) -> Self {
+        let anomaly = &finding.anomalies[position.1];
+        Diagnosis {
+            axis,
+            position,
+            finding,
+            anomaly,
+            kind: AnomalyKind::named(&anomaly.kind),
+            writes: Vec::new(),
+            missed: None,
+            possibly_lost_at: None,
+            root: None,
+        }
+    }
+
     /// Replaces the stored kind by a more specific one, and finds the writes that went wrong.
     fn refine(&mut self, excerpt: &Excerpt) {
         let anomaly = self.anomaly;

@@ -189,10 +189,9 @@ fn of_finding(
     }
     let of_group = |&(index, group): &(usize, &Group)| Occurrence {
         signature: Signature {
-            kind: group.anomaly_kind(),
-            message: None,
             workload: group.workload.clone(),
             cause: cause_class(group, evidence),
+            ..Signature::of_kind(group.anomaly_kind())
         },
         axis,
         count: group.count,

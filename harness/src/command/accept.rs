@@ -77,6 +77,7 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         confined::replace(&resolved, file.text()).map_err(Failure::writing(path))?;
         text += &closing_advice(&destination);
     }
+    text.insert_str(0, &narrowings(&runs));
     Ok(exit_after_printing(print(&text), Exit::Valid))
 }
 
@@ -203,7 +204,19 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
             kinds.join(", ")
         );
     }
+    if entry.log.is_none() && signatures.iter().any(|it| it.remarks.is_guess) {
+        text += "  warning the entry may hide other crashes, because the log has no report of what \
+                 failed;\n          narrow it with --log and a line that only this bug prints\n";
+    }
     text
+}
+
+/// Says how to narrow the entries that cover findings of `runs` by a less exact message.
+fn narrowings(runs: &[FailedRun]) -> String {
+    let findings = runs.iter().flat_map(|run| &run.verdict.findings);
+    let advice = findings.filter_map(|it| it.known.as_ref()?.narrowing(&it.signature));
+    let lines = advice.map(|advice| format!("note: {}\n", printable::line(&advice)));
+    String::from_iter(BTreeSet::from_iter(lines))
 }
 
 fn closing_advice(destination: &Destination) -> String {

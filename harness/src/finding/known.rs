@@ -11,8 +11,9 @@ pub(crate) use proposal::{Observed, propose};
 pub(crate) use side_effects::side_effects;
 
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::finding::signature::{Signature, identifying_part};
+use crate::finding::signature::{Signature, former_identifying_part, identifying_part};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::process::internal::split_function;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
 
@@ -144,9 +145,39 @@ impl KnownEntry {
     /// Returns true if the kind and the message of `signature` are the entry's. During a run,
     /// nothing else is known of a finding yet.
     pub(crate) fn has_symptom(&self, signature: &Signature) -> bool {
+        self.kind == signature.kind
+            && (self.has_message(signature) || self.has_former_message(signature))
+    }
+
+    fn has_message(&self, signature: &Signature) -> bool {
         let message = signature.message.as_deref().unwrap_or_default();
-        let has_message = |pattern: &String| matches_wildcards(message, &identifying_part(pattern));
-        self.kind == signature.kind && self.message.iter().all(has_message)
+        (self.message.iter()).all(|pattern| matches_wildcards(message, &identifying_part(pattern)))
+    }
+
+    /// Returns true if the entry has the message that version 0.1.1 gave the finding. An entry that
+    /// names a function is newer.
+    fn has_former_message(&self, signature: &Signature) -> bool {
+        let former = signature.remarks.former_message.as_ref();
+        former
+            .zip(self.message.as_ref())
+            .is_some_and(|(former, pattern)| {
+                split_function(pattern).1.is_none()
+                    && matches_wildcards(former, &former_identifying_part(pattern))
+            })
+    }
+
+    /// Says how to narrow the entry, if it covers `signature` only by a less exact message.
+    pub(crate) fn narrowing(&self, signature: &Signature) -> Option<String> {
+        if !self.has_symptom(signature) || self.has_message(signature) {
+            return None;
+        }
+        let old = self.message.as_ref()?;
+        let new = signature.message.as_ref()?;
+        Some(format!(
+            "the entry with the message {old:?} may hide other bugs; to narrow it, set \
+             message = {}",
+            serde_json::Value::from(new.as_str())
+        ))
     }
 
     /// Describes the findings that the entry covers: `every stale read in register`.
@@ -231,6 +262,62 @@ mod tests {
         assert!(covers("log.rs:4: entry # is not there") && covers("*entry 12 is not*"));
         assert!(!covers("entry 9 is not there") && !covers("log.rs:3: entry 9 is not"));
         assert!(!covers("*entry 9 is corrupt"));
+    }
+
+    /// Returns the signature of a process that exits with `status` after it has printed `log`.
+    fn crash(status: &str, log: &str) -> Signature {
+        let tail = Vec::from_iter(log.lines());
+        let panic = ordeal_nemesis::process::internal::last_panic(log);
+        let exit =
+            json!({ "node": "n1", "pid": 9, "status": status, "panic": panic, "log_tail": tail });
+        Signature::of_crash(&parse(exit))
+    }
+
+    fn entry_with(message: &str) -> KnownEntry {
+        KnownEntry {
+            message: Some(message.to_owned()),
+            ..KnownEntry::new(AnomalyKind::Crash, "r")
+        }
+    }
+
+    #[test]
+    fn older_entry_still_matches_and_is_told_how_to_narrow() {
+        let go = "panic: nil\n\ngoroutine 1 [running]:\nmain.NAME()\n\t./a.go:5\n";
+        let long = go.replace("nil", &"nil ".repeat(99));
+        let redis = "=== REDIS BUG REPORT START\n7:M # ==> a.c:5 'NAME' is not true\n\
+                     === REDIS BUG REPORT END\n  Suspect RAM error?\n";
+        let segfault = "*** SIGSEGV (@0x0) received by PID 7\n    @ 0x55 NAME()\n";
+        let colored = "fatal: \u{1b}[1mNAME\u{1b}[0m";
+        for (status, log, old) in [
+            ("exit status: 2", go, "panic: nil"),
+            ("exit status: 2", &long, &long[..200]),
+            ("signal: 6 (SIGABRT)", redis, "Suspect RAM error?"),
+            ("signal: 11 (SIGSEGV)", segfault, "signal: # (SIGSEGV)"),
+            ("exit status: 1", colored, "fatal: \u{1b}[#\u{1b}[#"),
+        ] {
+            let [own, other] = ["apply", "send"].map(|it| crash(status, &log.replace("NAME", it)));
+            let message = own.message.as_deref().unwrap();
+            let advice = entry_with(old).narrowing(&own).expect(old);
+            assert!(
+                advice.ends_with(&format!("message = {message:?}")),
+                "{advice}"
+            );
+
+            let narrowed = entry_with(message);
+            assert!(
+                narrowed.has_symptom(&own) && !narrowed.has_symptom(&other),
+                "{message}"
+            );
+            assert_eq!(narrowed.narrowing(&own), None);
+        }
+    }
+
+    #[test]
+    fn entry_for_an_orderly_exit_does_not_hide_a_panic() {
+        let exit = crash("exit status: 1", "error: stopping\n");
+        let panic = crash("exit status: 2", "panic: nil\nerror: stopping\n");
+        assert!(exit.remarks.is_guess && !panic.remarks.is_guess);
+        assert!(!entry_with(&exit.message.unwrap()).has_symptom(&panic));
     }
 
     #[test]

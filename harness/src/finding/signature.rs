@@ -1,19 +1,17 @@
 //! The identity of a finding, which is the same in every run and build that has it.
 
+mod mask;
+
+pub(crate) use mask::{former_identifying_part, identifying_part, masked};
+
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::{NodeEvent, NodeEventKind};
 use crate::output::printable;
-use ordeal_nemesis::process::UnexpectedExit;
+use ordeal_nemesis::process::internal::{is_recent_format, split_function};
+use ordeal_nemesis::process::{UnexpectedExit, most_relevant_line};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
-
-/// The number of characters of a message that identify a finding.
-const MESSAGE_CHARS_MAX: usize = 200;
-/// The names of months and days in the timestamps of logs.
-const DATE_WORDS: [&str; 19] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
-    "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
-];
 
 /// A description of a violation without the details of one run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,7 +26,41 @@ pub(crate) struct Signature {
     /// The class of the fault that is the likely cause, if there is no message and one stands out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<String>,
+    #[serde(flatten)]
+    pub(crate) remarks: Remarks,
 }
+
+/// What is known about a message without being part of the identity. All remarks are equal.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Remarks {
+    /// The message that version 0.1.1 gave the finding, if it was another. The known findings, runs
+    /// and campaigns of that version have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) former_message: Option<String>,
+    /// Whether the message of a crash is only a logged line or the status, for lack of a report.
+    #[serde(skip)]
+    pub(crate) is_guess: bool,
+}
+
+impl Ord for Remarks {
+    fn cmp(&self, _: &Self) -> Ordering {
+        Ordering::Equal
+    }
+}
+
+impl PartialOrd for Remarks {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Remarks {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Remarks {}
 
 impl Signature {
     /// Returns a signature that has only its `kind`.
@@ -38,27 +70,43 @@ impl Signature {
             message: None,
             workload: None,
             cause: None,
+            remarks: Remarks::default(),
         }
     }
 
     /// Returns the signature of an error that a node reported with `message`.
     pub(crate) fn with_message(kind: AnomalyKind, message: &str) -> Self {
-        Signature {
-            message: Some(identifying_part(message)),
-            ..Signature::of_kind(kind)
-        }
+        Signature::with_messages(kind, message, message)
     }
 
-    /// Returns the signature of a crash. The last output of a process that a signal killed says
-    /// nothing about the reason, so such a crash has only its status.
+    /// Like [`Signature::with_message`], for an error that version 0.1.1 identified by `former`.
+    fn with_messages(kind: AnomalyKind, message: &str, former: &str) -> Self {
+        let message = identifying_part(message);
+        let former = former_identifying_part(former);
+
+        let mut signature = Signature::of_kind(kind);
+        signature.remarks.former_message = (former != message).then_some(former);
+        signature.message = Some(message);
+        signature
+    }
+
+    /// Returns the signature of a crash: the report in its log, or else a guess.
     pub(crate) fn of_crash(exit: &UnexpectedExit) -> Self {
-        let has_explained = exit.panic.is_some() || exit.is_self_terminated();
-        let message = if has_explained {
-            exit.exit_message()
-        } else {
-            None
+        // The last output of a process that a signal killed says nothing about the reason.
+        let tail = exit.log_tail.iter().map(String::as_str);
+        let line = most_relevant_line(tail).filter(|_| exit.is_self_terminated());
+        let guess = line.unwrap_or(&exit.status);
+
+        let report = exit.panic.as_deref();
+        let former = match report {
+            Some(report) if !is_recent_format(report) => split_function(report).0,
+            _ => guess.to_owned(),
         };
-        Signature::with_message(AnomalyKind::Crash, message.unwrap_or(&exit.status))
+
+        let message = report.unwrap_or(guess);
+        let mut signature = Signature::with_messages(AnomalyKind::Crash, message, &former);
+        signature.remarks.is_guess = report.is_none();
+        signature
     }
 
     /// Returns the signature of evidence from inside a node, if it can be a violation.
@@ -66,7 +114,9 @@ impl Signature {
         let (kind, property) = event.kind.anomaly()?;
         let kind = AnomalyKind::named(kind);
         Some(match (&event.kind, property) {
-            (NodeEventKind::LogFailure { line, .. }, _) => Signature::with_message(kind, line),
+            (NodeEventKind::LogFailure { line, report, .. }, _) => {
+                Signature::with_messages(kind, report.as_ref().unwrap_or(line), line)
+            }
             (_, Some(property)) => Signature::with_message(kind, property),
             (_, None) => Signature::of_kind(kind),
         })
@@ -77,8 +127,16 @@ impl Signature {
     pub(crate) fn symptom(&self) -> Signature {
         Signature {
             message: self.message.clone(),
+            remarks: self.remarks.clone(),
             ..Signature::of_kind(self.kind.clone())
         }
+    }
+
+    /// Returns true if this has the symptom of `earlier`, which version 0.1.1 may have stored.
+    pub(crate) fn repeats(&self, earlier: &Signature) -> bool {
+        let former = &self.remarks.former_message;
+        self.kind == earlier.kind
+            && (self.message == earlier.message || former.is_some() && *former == earlier.message)
     }
 
     /// Describes the workload and the cause: `in set, after partition`. It may be empty.
@@ -102,69 +160,11 @@ impl fmt::Display for Signature {
     }
 }
 
-/// Returns the start of the [`masked`] `message`.
-pub(crate) fn identifying_part(message: &str) -> String {
-    let start = String::from_iter(masked(message).chars().take(MESSAGE_CHARS_MAX));
-    start.trim_end().to_owned()
-}
-
-/// Removes what differs between runs from `message`: the run directory in paths, and each number,
-/// identifier with a digit, and date. A list of these becomes a single `#`.
-///
-/// For example, `Jan 5 12:00:01 lost peer n3` becomes `# lost peer #`.
-pub(crate) fn masked(message: &str) -> String {
-    let words = message.split_whitespace();
-    let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
-    let text = Vec::from_iter(words).join(" ");
-    let mut masked = String::new();
-    let mut rest = text.as_str();
-    while let Some(first) = rest.chars().next() {
-        // A token is a run of letters and digits, or a single other character.
-        let length = rest.find(|c: char| !c.is_alphanumeric());
-        let (token, after) = rest.split_at(length.unwrap_or(rest.len()).max(first.len_utf8()));
-        rest = after;
-        let has_digit = token.contains(|c: char| c.is_ascii_digit());
-        if has_digit || token == "#" || DATE_WORDS.contains(&token) {
-            let before_gap = masked.trim_end_matches([' ', ',', '.', ':', '-', '+', '/']);
-            if before_gap.ends_with('#') {
-                masked.truncate(before_gap.len());
-            } else {
-                masked.push('#');
-            }
-        } else {
-            masked.push_str(token);
-        }
-    }
-    masked
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tests::parse;
     use serde_json::json;
-
-    #[test]
-    fn masking_removes_what_differs_between_runs() {
-        for (one, other) in [
-            ("index 12, length 7", "index 3, length 100"),
-            ("peer 8e9e05c52164694d at 0x7fa0", "peer a1b2 at 0x55dd"),
-            ("voters [1, 2, 3] differ", "voters [4] differ"),
-            (
-                "7:M 31 Dec 2026 12:00:01.5 full",
-                "9:M 1 Jan 2027 3:04:05.6 full",
-            ),
-            (
-                "/a/nodes/n2/data/7.wal is bad",
-                "/b/c/nodes/n1/data/12.wal is bad",
-            ),
-        ] {
-            assert_eq!(masked(one), masked(other));
-            assert_eq!(masked(&masked(one)), masked(one));
-        }
-        assert_ne!(masked("n1 is down"), masked("n1 is gone"));
-        assert_eq!(masked("größe 3 → é"), "größe # → é");
-    }
 
     #[test]
     fn killed_process_is_identified_by_its_signal() {
@@ -174,5 +174,20 @@ mod tests {
         };
         assert_eq!(message("signal: 11 (SIGSEGV)"), "signal: # (SIGSEGV)");
         assert_eq!(message("exit status: 1"), "term #");
+    }
+
+    #[test]
+    fn crash_repeats_the_one_that_an_older_version_stored() {
+        let crash = |panic: &str| {
+            let status = "exit status: 2";
+            let exit =
+                json!({ "node": "n1", "pid": 9, "status": status, "panic": panic, "log_tail": [] });
+            let signature = Signature::of_crash(&parse(exit));
+            parse::<Signature>(json!(signature))
+        };
+        let old = crash("panic: nil");
+        let [apply, send] = ["panic: nil [in main.apply]", "panic: nil [in main.send]"].map(crash);
+        assert!(apply.repeats(&old) && apply.repeats(&apply));
+        assert!(!apply.repeats(&send) && !old.repeats(&apply));
     }
 }

@@ -142,6 +142,7 @@ impl<'a> CampaignView<'a> {
         let signatures = Vec::from_iter(group.signatures.iter().filter_map(describe));
         let mut lines = Vec::from_iter((!signatures.is_empty()).then(|| signatures.join("; ")));
         lines.extend(group.known.iter().map(|entry| format!("accepted: {entry}")));
+        lines.extend((group.known.as_ref()).and_then(|entry| entry.narrowing(&group.symptom)));
         // A symptom's message has its numbers masked. The summary of the shortest run has them, but
         // only if this group is that run's first finding.
         let run = &group.runs[0];

@@ -2,7 +2,7 @@
 
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Verdict};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the labeled remarks on the findings of `verdict`, and on its limit.
 pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
@@ -25,6 +25,11 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     for (reason, findings) in by_reason {
         notes.push(("known", format!("{} ({reason})", listed(&findings))));
     }
+    let advice = BTreeSet::from_iter(verdict.findings.iter().filter_map(|finding| {
+        let entry = finding.known.as_ref()?;
+        entry.narrowing(&finding.signature)
+    }));
+    notes.extend(advice.into_iter().map(|advice| ("too broad", advice)));
     if let Some(limit) = verdict.limit {
         notes.push(("limit", format!("{limit} left no time for the whole plan")));
     }

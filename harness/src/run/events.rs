@@ -9,6 +9,7 @@
 
 mod assertions;
 mod digests;
+mod failures;
 mod monitor;
 mod sdk_output;
 mod tail;
@@ -41,10 +42,19 @@ impl EventStream {
 
     /// Timestamps an event of `node`, and passes it to all subscribers.
     pub(super) fn publish(&self, node: Node, kind: NodeEventKind) {
+        self.publish_earlier(&self.stamp(node, kind));
+    }
+
+    /// Returns an event of `node` that happens now.
+    fn stamp(&self, node: Node, kind: NodeEventKind) -> NodeEvent {
         let time = self.clock.now();
-        let event = NodeEvent { time, node, kind };
+        NodeEvent { time, node, kind }
+    }
+
+    /// Passes an `event` that already has its time to all subscribers.
+    fn publish_earlier(&self, event: &NodeEvent) {
         self.subscribers
             .iter()
-            .for_each(|subscriber| subscriber(&event));
+            .for_each(|subscriber| subscriber(event));
     }
 }

@@ -32,7 +32,7 @@ use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
 use super::revival::Revival;
 use super::setting::RunSetting;
-use super::watch::watch;
+use super::watch::{Watcher, watch};
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::checks::Symptom;
 use crate::evidence::{FaultLine, RunRecord};
@@ -122,9 +122,9 @@ impl<'a> Runner<'a> {
         if plan.watches_for_violations()
             && let Some(watched) = plan.monitor(&*setting.workload)
         {
-            let known = setting.known.clone();
-            let violation = setting.violation.clone();
-            let events = watch(watched, known, live.clone(), violation);
+            let is_built_in = plan.capabilities().has_built_in_operations;
+            let watcher = Watcher::new(watched, setting.known.clone(), is_built_in);
+            let events = watch(watcher, live.clone(), setting.violation.clone());
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
         let context = context(&plan, setting, &deployed, history);

@@ -1,42 +1,40 @@
 //! Checks the history while it is being recorded, and reports the first definite violation.
 
 use super::live::Live;
+use crate::checks::diagnosis::{early_kinds, may_become};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::known::{KnownEntry, side_effects};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Event;
-use ordeal_workloads::check::Monitor;
+use ordeal_workloads::check::{HistoryError, Monitor};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use tokio::sync::SetOnce;
 
+/// The size of the history up to which violations are diagnosed, in bytes.
+const HISTORY_BYTES_MAX: usize = 64 << 20;
+
 /// The description of the first definite violation, which tasks can wait for.
 pub(crate) type FirstViolation = Arc<SetOnce<String>>;
 
-/// Starts a thread that feeds events to `monitor`, and returns the sender for those events. The
-/// thread exits at the first error or violation that is not `known`, or when the sender is dropped.
+/// Starts a thread that feeds events to `watcher`, and returns the sender for those events. The
+/// thread exits at the first error or new violation, or when the sender is dropped.
 ///
 /// # Errors
 /// If the thread cannot be started.
 pub(super) fn watch(
-    mut monitor: Box<dyn Monitor>,
-    known: Vec<KnownEntry>,
+    mut watcher: Watcher,
     live: Arc<Live>,
     first_violation: FirstViolation,
 ) -> io::Result<Sender<Event>> {
     let (sender, events) = channel();
     let check_all = move || {
-        let mut results = events.iter().map(|event| monitor.observe(&event));
-        let new_violation = |result: Result<Option<Finding>, _>| {
-            let new = result.map(|found| found.filter(|finding| !may_be_known(finding, &known)));
-            new.transpose()
-        };
-        match results.find_map(new_violation) {
+        let mut results = events.iter().map(|event| watcher.observe(event));
+        match results.find_map(Result::transpose) {
             None => {}
-            Some(Ok(finding)) => {
-                drop(first_violation.set(finding.anomalies[0].details.to_string()));
-            }
+            Some(Ok(description)) => drop(first_violation.set(description)),
             Some(Err(error)) => live.log(
                 "warning",
                 format!(
@@ -51,27 +49,124 @@ pub(super) fn watch(
     Ok(sender)
 }
 
-/// Returns true if the verdict may find that `known` covers all anomalies of `finding`. Only the
-/// verdict diagnoses an anomaly, and so can give it a more specific kind than a monitor does.
-fn may_be_known(finding: &Finding, known: &[KnownEntry]) -> bool {
-    finding.anomalies.iter().all(|anomaly| {
-        let kind = AnomalyKind::named(&anomaly.kind);
-        let may_cover = |entry: &KnownEntry| {
-            let applies_to =
-                |workload| entry.workload.is_empty() || entry.workload.contains(workload);
-            finding.workload.as_ref().is_none_or(applies_to)
-                && may_turn_out_to_be(&kind, &entry.kind)
-        };
-        known.iter().any(may_cover)
-    })
+/// A monitor that reports only the violations that the verdict will not find to be known.
+pub(super) struct Watcher {
+    monitor: Box<dyn Monitor>,
+    known: Vec<KnownEntry>,
+    /// The number of events so far.
+    count: u64,
+    /// The events so far as JSON, which is several times smaller, while they can serve a diagnosis.
+    history: Option<Vec<u8>>,
+    /// The workloads whose violation may be known. A monitor repeats its first one.
+    dismissed: BTreeSet<Option<String>>,
 }
 
-/// Returns true if an anomaly that a monitor calls `reported` may be `known` in the verdict.
-fn may_turn_out_to_be(reported: &AnomalyKind, known: &AnomalyKind) -> bool {
-    let is_write_anomaly =
-        |kind: &AnomalyKind| kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite;
-    reported == known
-        || side_effects(known).contains(reported)
-        // Any other anomaly can be a consequence of a lost or duplicated write.
-        || is_write_anomaly(known) && !is_write_anomaly(reported)
+impl Watcher {
+    /// Returns a watcher that diagnoses violations only if the run `has_built_in_operations`.
+    pub(super) fn new(
+        monitor: Box<dyn Monitor>,
+        known: Vec<KnownEntry>,
+        has_built_in_operations: bool,
+    ) -> Self {
+        Watcher {
+            history: (has_built_in_operations && !known.is_empty()).then(Vec::new),
+            monitor,
+            known,
+            count: 0,
+            dismissed: BTreeSet::new(),
+        }
+    }
+
+    /// Consumes the next `event`, and returns the description of a new violation if there is one.
+    fn observe(&mut self, mut event: Event) -> Result<Option<String>, HistoryError> {
+        // An anomaly names its events by index, but they get theirs only when they are stored.
+        event.index = self.count;
+        self.count += 1;
+
+        self.history.take_if(|json| json.len() > HISTORY_BYTES_MAX);
+        if let Some(json) = &mut self.history {
+            serde_json::to_writer(json, &event).expect("events are serializable");
+        }
+
+        let Some(finding) = self.monitor.observe(&event)? else {
+            return Ok(None);
+        };
+        if !self.dismissed.insert(finding.workload.clone()) {
+            return Ok(None);
+        }
+        let mut anomalies = finding.anomalies.iter().zip(self.kinds(&finding));
+        let new = anomalies.find(|(_, kind)| !self.may_be_known(kind, &finding));
+        Ok(new.map(|(anomaly, _)| anomaly.details.to_string()))
+    }
+
+    /// Returns the kind of each anomaly of `finding`, with a diagnosis if that is possible.
+    fn kinds(&self, finding: &Finding) -> Vec<AnomalyKind> {
+        let diagnosed = self.history.as_ref().and_then(|json| {
+            let events = || Ok(serde_json::Deserializer::from_slice(json).into_iter::<Event>());
+            early_kinds(finding, events).ok()
+        });
+        let anomalies = finding.anomalies.iter();
+        diagnosed.unwrap_or_else(|| anomalies.map(|it| AnomalyKind::named(&it.kind)).collect())
+    }
+
+    /// Returns true if an entry may cover an anomaly of `finding` that has this `kind` so far.
+    fn may_be_known(&self, kind: &AnomalyKind, finding: &Finding) -> bool {
+        self.known.iter().any(|entry| {
+            let is_about = |name| entry.workload.is_empty() || entry.workload.contains(name);
+            let is_side_effect = entry.side_effects && side_effects(&entry.kind).contains(kind);
+            finding.workload.as_ref().is_none_or(is_about)
+                && (is_side_effect || may_become(kind, &entry.kind))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::events_of;
+    use ordeal_checker::history::Time;
+    use ordeal_workloads::WorkloadName;
+
+    /// Returns true if the register history `script` stops a run that has an entry with `keys`.
+    fn stops(script: &str, keys: &str) -> bool {
+        let entry = toml::from_str(&format!("reason = 'r'\n{keys}")).unwrap();
+        let workload = "register".parse::<WorkloadName>().unwrap().build(2);
+        let mut watcher = Watcher::new(workload.monitor().unwrap(), vec![entry], true);
+
+        // The monitor waits for later events.
+        let events = events_of(&format!("{script}; write 8 ok; write 9 ok"));
+        (1..).zip(events).any(|(seconds, mut event)| {
+            event.time = Time(seconds * 1_000_000_000);
+            event.index = 0;
+            watcher.observe(event).unwrap().is_some()
+        })
+    }
+
+    #[test]
+    fn only_a_violation_that_no_entry_can_cover_stops_a_run() {
+        let stale = "write 1 ok; write 2 ok; read null 1";
+        let unwritten = "write 1 ok; read null 7";
+        let failed = "write 7 fail; read null 7";
+        for (script, kind, is_new) in [
+            (stale, "lost write", false),
+            (stale, "stale read", false),
+            (stale, "read of an unwritten value", true),
+            (stale, "lock held twice", true),
+            (unwritten, "lost write", true),
+            (unwritten, "duplicated write", true),
+            (unwritten, "stale read", true),
+            (unwritten, "read of an unwritten value", false),
+            (unwritten, "future read", false),
+            (failed, "lost write", true),
+            (failed, "duplicated write", true),
+        ] {
+            let keys = format!("kind = '{kind}'");
+            assert_eq!(stops(script, &keys), is_new, "{script}, {kind}");
+        }
+        assert!(!stops(
+            failed,
+            "kind = 'duplicated write'\nside_effects = true"
+        ));
+        assert!(stops(stale, "kind = 'stale read'\nworkload = 'set'"));
+    }
 }

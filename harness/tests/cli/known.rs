@@ -2,7 +2,7 @@
 
 use crate::builds::{PLAN, mark_unfinished};
 use crate::script::{assert_contains, assert_error, assert_exit};
-use crate::simulation::{Behavior, EARLY_ACK, Incident, STALE_READS};
+use crate::simulation::{Behavior, EARLY_ACK, Incident, PANIC, STALE_READS};
 use crate::{Array, Results, edit, read, stderr, stdout};
 use ordeal_nemesis::Node;
 use std::time::Duration;
@@ -10,6 +10,8 @@ use std::time::Duration;
 tests! {
     accepted_bug_passes_until_another_appears,
     known_findings_stop_neither_a_run_nor_a_campaign,
+    known_loss_lets_only_an_unrelated_finding_stop_a_run,
+    crash_entry_names_the_function_or_gets_a_warning,
     side_effect_is_known_only_next_to_its_finding,
     expired_entry_no_longer_applies,
     known_crash_is_restarted_and_the_run_goes_on,
@@ -96,6 +98,65 @@ fn known_findings_stop_neither_a_run_nor_a_campaign() {
     assert_contains(&junit, &["failures=\"0\" errors=\"0\" skipped=\"2\""]);
     results.simulated("accept campaigns/seeds-1 --reason r", 0);
     assert_contains(&read(results.at("kv/known.toml")), &["stale read"]);
+}
+
+fn known_loss_lets_only_an_unrelated_finding_stop_a_run() {
+    let results = Results::new();
+    let entry = "[[finding]]\nkind = 'lost write'\nreason = 'r'\nside_effects = true\n";
+    results.write("known.toml", entry);
+    let file = results.at("known.toml");
+    let plan = results.plan(&format!("seed = 1\nworkload = 'register'\n{PLAN}"));
+    let stopping = [&*plan, "--stop-on-violation"];
+    let with_entry = [&stopping[..], &["--known", file.to_str().unwrap()]].concat();
+    let has_stopped = |behavior, flags: &[&str]| {
+        results.simulate_with(behavior, flags);
+        results.verdict()["interrupted"].is_string()
+    };
+
+    // Clients see the loss as a stale read before the final reads prove it.
+    assert!(has_stopped(Behavior::with(EARLY_ACK), &stopping));
+    assert!(!has_stopped(Behavior::with(EARLY_ACK), &with_entry));
+
+    let inventing = Behavior {
+        invents_values_from: Some(Duration::from_secs(2)),
+        ..Behavior::default()
+    };
+    assert!(has_stopped(inventing, &with_entry));
+    let kind = &results.verdict()["findings"][0]["kind"];
+    assert_eq!(kind, "read of an unwritten value");
+}
+
+fn crash_entry_names_the_function_or_gets_a_warning() {
+    let results = Results::new();
+    let behavior = Behavior {
+        incidents: vec![(Duration::from_millis(2500), Incident::Crash(Node(2)))],
+        ..Behavior::default()
+    };
+    assert_exit(&results.simulate_plan(behavior, PLAN), 3);
+    let course = read(results.latest("course.json"));
+    let crash_with = |report: &str| {
+        let edited = course.replace(&format!("\"panic\": \"{PANIC}\","), report);
+        assert_ne!(edited, course);
+        std::fs::write(results.latest("course.json"), edited).unwrap();
+    };
+    let crash_in = |function| crash_with(&format!("\"panic\": \"panic: nil [in {function}]\","));
+    let accept = || stdout(&results.exits("accept runs/latest --reason r", 0));
+    let check = |code| stdout(&results.exits("check runs/latest --known known.toml", code));
+
+    crash_in("main.apply");
+    assert!(!accept().contains("may hide"));
+    assert!(!check(0).contains("may hide"));
+    crash_in("main.send");
+    check(3);
+
+    // Version 0.1.1 wrote no function.
+    edit(&results.at("known.toml"), " [in main.apply]", "");
+    for printed in [check(0), accept()] {
+        assert_contains(&printed, &["to narrow it", "main.send"]);
+    }
+
+    crash_with("");
+    assert_contains(&accept(), &["may hide other crashes"]);
 }
 
 fn side_effect_is_known_only_next_to_its_finding() {

@@ -1,117 +1,174 @@
-//! Extracts the panic or fatal error message from the log of a crashed process.
+//! Finds the report of a panic, a failed assertion or a memory error in a log, and reduces it to
+//! one line that says what failed, and in which of the program's functions.
+//!
+//! Each format has a reader in a module of its own. A message must be the same whenever its bug
+//! strikes, apart from numbers, because findings are identified by it.
 
-use std::ops::Range;
+mod color;
+mod erlang;
+mod go;
+mod java;
+mod location;
+mod native;
+mod python;
+mod redis;
+mod report;
+mod rust;
+mod sanitizer;
+mod symbol;
 
-use super::stack_trace::{Line, LineKind, classify};
+pub use self::{
+    color::without_colors,
+    location::{split_function, with_function},
+};
+use self::{
+    location::failing_function,
+    report::{Fatality, Log, Report, TRAILING_MESSAGES_MAX, label},
+};
+use super::stack_trace::Line;
 
 /// The number of characters after which a quoted message is truncated.
 const MESSAGE_MAX: usize = 600;
 
-/// The maximum number of log messages that may follow a Python or logged Java exception that counts
-/// as the cause of the exit. If more follow, the server is assumed to have handled the exception.
-const TRAILING_MESSAGES_MAX: usize = 3;
+/// A function that returns the report that a line starts or states, if it has that format.
+type Reader = fn(&Log<'_>, usize) -> Option<Report>;
 
-/// A crash message, and the indexes of the log lines that it was assembled from.
-struct Crash {
-    message: String,
-    lines: Range<usize>,
+const READERS: [Reader; 14] = [
+    rust::read,
+    go::read,
+    python::read_exception,
+    python::read_fatal_error,
+    java::read_exception,
+    java::read_fatal_error,
+    native::read_library_error,
+    native::read_failed_check,
+    native::read_signal,
+    sanitizer::read,
+    sanitizer::read_undefined_behavior,
+    sanitizer::read_go_race,
+    redis::read,
+    erlang::read,
+];
+
+/// Returns the message of the failure that ended the process that wrote `log`, if it reported one.
+/// An ordinary error before a deliberate exit is no such report.
+pub fn last_panic(log: &str) -> Option<String> {
+    let plain = without_colors(log);
+    find_crash(&Log::new(log, &plain, true)).map(|crash| message(&crash))
 }
 
-/// Returns the last crash message in `log`, on one line and without its stack trace.
-///
-/// Recognizes Rust and Go panics, Java and Python exceptions, uncaught C++ exceptions and failed C
-/// assertions.
-pub fn last_panic(log: &str) -> Option<String> {
-    find_crash(&classify(log.lines())).map(|crash| crash.message)
+/// Returns true if `message` comes from a format that version 0.1.1 did not recognize.
+pub fn is_recent_format(message: &str) -> bool {
+    const LABELS: [&str; 7] = [
+        label::ERLANG,
+        label::GLOG,
+        label::JVM,
+        label::LIBC,
+        label::PYTHON,
+        label::RACE_DETECTOR,
+        label::REDIS,
+    ];
+    let name = message.split(": ").next().unwrap_or_default();
+    LABELS.contains(&name) || name.ends_with(label::SANITIZER)
+}
+
+/// The failure that a line of a running process is about.
+#[derive(Debug)]
+pub struct LoggedFailure {
+    /// What failed and where, on one line.
+    pub message: String,
+    /// Whether the end of the report is still missing.
+    pub is_unfinished: bool,
+}
+
+/// Returns the failure to whose report the line of `log` with this `index` belongs, if any. A line
+/// that a logged exception directly follows is located by that exception.
+pub fn failure_at(log: &str, index: usize) -> Option<LoggedFailure> {
+    let plain = without_colors(log);
+    let log = Log::new(log, &plain, false);
+
+    let report = enclosing_report(&log, index).or_else(|| {
+        let next = enclosing_report(&log, index + 1)?;
+        matches!(next.fatality, Fatality::IfLast { .. }).then(|| Report {
+            statement: log.text(index).trim().to_owned(),
+            ..next
+        })
+    })?;
+    Some(LoggedFailure {
+        message: message(&report),
+        is_unfinished: report.is_unfinished,
+    })
 }
 
 /// Returns the last `lines_max` lines of `log`, skipping blank lines and stack traces. A crash
 /// message counts as one line.
 pub(super) fn excerpt(log: &str, lines_max: usize) -> Vec<String> {
-    let lines = classify(log.lines());
-    let crash = find_crash(&lines);
+    let plain = without_colors(log);
+    let log = Log::new(log, &plain, true);
+    let crash = find_crash(&log);
+
     let quote = |(index, line): (usize, &Line<'_>)| match &crash {
-        Some(crash) if index == crash.lines.start => Some(crash.message.clone()),
+        Some(crash) if index == crash.lines.start => Some(message(crash)),
         Some(crash) if crash.lines.contains(&index) => None,
         _ => line.is_message().then(|| truncate(line.text.to_owned())),
     };
-    let newest_first = lines.iter().enumerate().rev().filter_map(quote);
+    let newest_first = log.lines.iter().enumerate().rev().filter_map(quote);
     let mut excerpt: Vec<String> = newest_first.take(lines_max).collect();
     excerpt.reverse();
     excerpt
 }
 
-fn find_crash(lines: &[Line<'_>]) -> Option<Crash> {
-    let mut trailing = 0;
-    for (index, line) in lines.iter().enumerate().rev() {
-        if !line.is_message() || is_nested_exception(line.text) {
-            continue;
-        }
-        let next = lines.get(index + 1);
-        let is_python = index > 0 && lines[index - 1].kind == LineKind::PythonFrame;
-        let is_java = next.is_some_and(|next| next.kind == LineKind::JavaFrame)
-            && (line.text.contains("Exception") || line.text.contains("Error"));
-        let is_unhandled = (is_python || is_java) && trailing <= TRAILING_MESSAGES_MAX;
-        if starts_crash(line.text) || is_unhandled {
-            return Some(assemble(lines, index, is_python));
-        }
-        trailing += 1;
-    }
-    None
+fn read(log: &Log<'_>, at: usize) -> Option<Report> {
+    log.lines.get(at).filter(|line| line.is_message())?;
+    READERS.iter().find_map(|reader| reader(log, at))
 }
 
-/// Joins the crash message that starts at `lines[start]` with its continuation lines and, for
-/// Java, its root cause.
-fn assemble(lines: &[Line<'_>], start: usize, is_python: bool) -> Crash {
-    let first = lines[start].text.trim();
-    // Rust prints the location on the first line and the message on the following ones. Go indents
-    // continuation lines with a tab, and C++ prints the exception's `what()`.
-    let is_multiline = is_python || first.ends_with(':');
-    let continues = |line: &&Line<'_>| {
-        let is_marked = line.text.starts_with('\t') || line.text.starts_with("  what():");
-        line.is_message() && (is_multiline || is_marked)
+/// Returns the last report in `log` that the process did not survive.
+fn find_crash(log: &Log<'_>) -> Option<Report> {
+    let newest_first = (0..log.lines.len()).rev();
+    let mut reports = newest_first.filter_map(|at| read(log, at));
+    let last = reports.find(|report| match report.fatality {
+        Fatality::Certain | Fatality::Abort => true,
+        Fatality::IfLast { from, messages_max } => !has_more(&log.lines[from..], messages_max),
+        Fatality::Never => false,
+    })?;
+    if last.fatality != Fatality::Abort {
+        return Some(last);
+    }
+
+    let is_reason = |report: &Report| {
+        let between = log.lines.get(report.lines.end..last.lines.start);
+        report.fatality == Fatality::Certain
+            && !has_more(between.unwrap_or_default(), TRAILING_MESSAGES_MAX)
     };
-    let mut parts = vec![first];
-    let rest = lines[start + 1..].iter().take_while(continues);
-    parts.extend(rest.map(|line| line.text.trim()));
-    let mut end = start + parts.len();
-
-    let mut root_cause = None;
-    while let Some(line) = lines.get(end)
-        && (line.kind == LineKind::JavaFrame || is_nested_exception(line.text))
-    {
-        root_cause = line.text.strip_prefix("Caused by: ").or(root_cause);
-        end += 1;
-    }
-    let mut message = parts.join(" ");
-    if let Some(cause) = root_cause {
-        message = format!("{message}; caused by {cause}");
-    }
-    Crash {
-        message: truncate(message),
-        lines: start..end,
-    }
+    let Some(mut reason) = reports.next().filter(is_reason) else {
+        return Some(last);
+    };
+    reason.functions.extend(last.functions);
+    reason.lines.end = last.lines.end;
+    Some(reason)
 }
 
-/// Returns true if `line` is the first line that a language runtime prints for a crash.
-fn starts_crash(line: &str) -> bool {
-    // Go indents the later panics of one crash with a tab.
-    let line = line.trim_start_matches(' ');
-    let rust = line.starts_with("thread '")
-        && (line.contains(" panicked at ") || line.ends_with(" has overflowed its stack"));
-    let go = ["panic: ", "fatal error: ", "SIGSEGV: "]
-        .iter()
-        .any(|start| line.starts_with(start));
-    let runtime = line.starts_with("terminate called ") || line.starts_with("Exception in thread ");
-    let memory = line.starts_with("memory allocation of ") && line.ends_with(" failed");
-    let assert = line.contains("Assertion `") && line.ends_with("failed.");
-    rust || go || runtime || memory || assert
+/// Returns true if `lines` have more than `messages_max` log messages.
+fn has_more(lines: &[Line<'_>], messages_max: usize) -> bool {
+    let counts = |line: &&Line<'_>| line.is_message() && !java::is_nested_exception(line.text);
+    lines.iter().filter(counts).nth(messages_max).is_some()
 }
 
-/// Returns true if `line` introduces a Java exception within the trace of another one.
-fn is_nested_exception(line: &str) -> bool {
-    let line = line.trim_start();
-    line.starts_with("Caused by: ") || line.starts_with("Suppressed: ")
+/// Returns the report that includes the line with this `index`.
+fn enclosing_report(log: &Log<'_>, index: usize) -> Option<Report> {
+    // Python states an exception after its traceback.
+    let next_message = (index..log.lines.len()).find(|at| log.lines[*at].is_message());
+    let candidates = next_message.into_iter().chain((0..index).rev());
+    let mut reports = candidates.filter_map(|at| read(log, at));
+    reports.find(|report| report.lines.contains(&index))
+}
+
+fn message(report: &Report) -> String {
+    // Any allocation can be the one that exhausts the memory.
+    let function = failing_function(&report.statement, &report.functions)
+        .filter(|_| !is_out_of_memory(&report.statement));
+    with_function(&truncate(report.statement.clone()), function)
 }
 
 fn truncate(mut message: String) -> String {
@@ -161,6 +218,20 @@ mod tests {
 
     use super::*;
 
+    /// Returns the name and the text of each log of a real program.
+    fn samples() -> Vec<(String, String)> {
+        let text = include_str!("crash_message/samples.txt").replace("\\t", "\t");
+        let samples = text.split("@@@ ").skip(1).map(|sample| {
+            let (name, log) = sample.split_once('\n').unwrap();
+            (name.to_owned(), log.to_owned())
+        });
+        samples.collect()
+    }
+
+    fn sample(name: &str) -> String {
+        samples().into_iter().find(|it| it.0 == name).unwrap().1
+    }
+
     /// Generates a log line: either part of a crash report or arbitrary text.
     fn line() -> impl Strategy<Value = String> {
         let known = prop::sample::select(vec![
@@ -173,7 +244,12 @@ mod tests {
             "Caused by: java.io.IOException",
             "",
         ]);
-        prop_oneof![known.prop_map(str::to_owned), any::<String>()]
+        let lines = samples().into_iter().flat_map(|(_, log)| {
+            let lines = log.lines().map(str::to_owned);
+            lines.collect::<Vec<_>>()
+        });
+        let real = prop::sample::select(lines.collect::<Vec<_>>());
+        prop_oneof![known.prop_map(str::to_owned), real, any::<String>()]
     }
 
     proptest! {
@@ -184,8 +260,9 @@ mod tests {
             let log = lines.join("\n");
             is_out_of_memory(&log);
             prop_assert!(excerpt(&log, 3).len() <= 3);
+            (0..=lines.len()).for_each(|index| drop(failure_at(&log, index)));
             if let Some(message) = last_panic(&log) {
-                prop_assert!(message.chars().count() <= MESSAGE_MAX + 1);
+                prop_assert!(split_function(&message).0.chars().count() <= MESSAGE_MAX + 1);
                 prop_assert!(!message.contains('\n'));
             }
         }
@@ -260,14 +337,85 @@ mod tests {
 
     #[test]
     fn quotes_real_crashes_without_their_stack_traces() {
-        let samples = include_str!("crash_message/samples.txt").replace("\\t", "\t");
         let mut report = Vec::new();
-        for sample in samples.split("=== ").skip(1) {
-            let (name, log) = sample.split_once('\n').unwrap();
-            report.push(format!("{name} => {}", last_panic(log).unwrap()));
-            report.extend(excerpt(log, 3).iter().map(|line| format!("    | {line}")));
+        for (name, log) in samples() {
+            let message = last_panic(&log).unwrap_or_else(|| "no crash".to_owned());
+            report.push(format!("{name} => {message}"));
+            report.extend(excerpt(&log, 3).iter().map(|line| format!("    | {line}")));
         }
         insta::assert_snapshot!(report.join("\n"));
+    }
+
+    #[test]
+    fn orderly_exits_have_no_crash_message() {
+        let fatal = "2027/01/02 17:35:13 removed from the cluster\n";
+        for log in [
+            fatal.to_owned(),
+            "FATAL\tremoved\nmain.main\n\t./main.go:9\n".to_owned(),
+            "F0102 11:40:01.229851  42 main.go:8] removed\ngoroutine 1 [running]:\n".to_owned(),
+            sample("glog_signal").replace("SIGSEGV", "SIGTERM"),
+            fatal.to_owned() + &sample("leak_sanitizer"),
+            sample("thread_sanitizer") + fatal,
+            sample("undefined_behavior") + fatal,
+            sample("erlang_server") + &fatal.repeat(TRAILING_MESSAGES_MAX + 1),
+        ] {
+            assert_eq!(last_panic(&log), None, "{log}");
+        }
+    }
+
+    #[test]
+    fn matched_line_gets_the_message_of_its_report() {
+        let matches = [
+            ("go_nil", "panic: "),
+            ("go_race", "DATA RACE"),
+            ("rust_backtrace", "panicked"),
+            ("java_logged", "ERROR"),
+            ("java_uncaught", "Caused by"),
+            ("python_library", "Traceback"),
+            ("python_library", "JSONDecodeError: "),
+            ("erlang_server", "Reason for termination"),
+            ("erlang_process", "Error in process"),
+            ("glog_check", "Check failed"),
+            ("address_sanitizer", "ERROR"),
+            ("leak_sanitizer", "ERROR"),
+            ("thread_sanitizer", "WARNING"),
+            ("redis_assertion", "ASSERTION FAILED"),
+            ("valkey_signal", "BUG REPORT START"),
+        ];
+        let messages = matches.map(|(name, part)| {
+            let log = sample(name) + "an unrelated error\n";
+            let index = log.lines().position(|line| line.contains(part)).unwrap();
+            assert!(
+                failure_at(&log, log.lines().count() - 1).is_none(),
+                "{name}"
+            );
+
+            let failure = failure_at(&log, index).unwrap();
+            assert!(!failure.is_unfinished, "{name}");
+            format!("{name}, {part:?} => {}", failure.message)
+        });
+        insta::assert_snapshot!(messages.join("\n"));
+    }
+
+    #[test]
+    fn colors_do_not_hide_a_report() {
+        let log = sample("glog_check");
+        let colored = log.replace("\nF", "\n\u{1b}[0;31mF");
+        let colored = colored.replace("\n***", "\n\u{1b}[m***");
+        assert_ne!(colored, log);
+        assert_eq!(last_panic(&colored), last_panic(&log));
+    }
+
+    #[test]
+    fn race_has_one_message_whichever_access_is_first() {
+        let race = |first: &str, second: &str| {
+            let log = sample("go_race").replacen("vote", first, 1);
+            failure_at(&log.replacen("vote", second, 1), 1)
+                .unwrap()
+                .message
+        };
+        assert_eq!(race("get", "set"), race("set", "get"));
+        assert_ne!(race("get", "set"), race("get", "add"));
     }
 
     #[test]

@@ -15,7 +15,8 @@ pub struct UnexpectedExit {
     /// The exit status as formatted by [`std::process::ExitStatus`], such as `exit status: 101` or
     /// `signal: 6 (SIGABRT)`. A comma and a remark may follow.
     pub status: String,
-    /// The panic, exception or fatal error message from the log, if any, on one line.
+    /// The panic, exception, failed assertion or memory error in the log, if any, on one line. If
+    /// the log has a stack trace, the program's failing function follows, as in `[in main.apply]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
     /// The last lines that this process wrote to its log.

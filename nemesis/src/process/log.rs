@@ -140,8 +140,14 @@ mod tests {
             format!("serving\nno entry 9\npanic: corrupt\n{trace}"),
         )
         .unwrap();
-        assert_eq!(panic(&path, 0).as_deref(), Some("panic: corrupt"));
-        assert_eq!(log_excerpt(&path, 2), "no entry 9\npanic: corrupt");
+        assert_eq!(
+            panic(&path, 0).as_deref(),
+            Some("panic: corrupt [in main.serve]")
+        );
+        assert_eq!(
+            log_excerpt(&path, 2),
+            "no entry 9\npanic: corrupt [in main.serve]"
+        );
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn element_name(diagnosis: &Diagnosis<'_>, key: &Value, element: &Value) -> Stri
 
 /// Returns true if a write of the kind `root`, a loss or a duplicate, can make an anomaly of `kind`
 /// appear.
-fn can_explain(root: &AnomalyKind, kind: &AnomalyKind) -> bool {
+pub(super) fn can_explain(root: &AnomalyKind, kind: &AnomalyKind) -> bool {
     match kind {
         _ if kind.is_loss() => false,
         AnomalyKind::DuplicatedWrite

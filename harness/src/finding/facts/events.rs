@@ -24,7 +24,13 @@ pub(crate) enum NodeEventKind {
     /// A line of the node's output matched the pattern `logs.events.NAME`.
     LogEvent { name: String, line: String },
     /// A line of the node's output matched a pattern of `logs.fail`, or is a sanitizer's report.
-    LogFailure { line: String, is_sanitizer: bool },
+    LogFailure {
+        line: String,
+        is_sanitizer: bool,
+        /// What failed and where, if the line is part of a report that says more than it does.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        report: Option<String>,
+    },
     /// An SDK declared or evaluated an assertion.
     Assertion(Assertion),
     /// A process sent Antithesis's `setup_complete`.

@@ -4,6 +4,7 @@ use super::{FailedStep, Overload, Unhealed};
 use ordeal_checker::history::{EventError, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::process::UnexpectedExit;
+use ordeal_nemesis::process::internal::without_colors;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -171,8 +172,12 @@ pub(crate) enum NodeOutput {
 impl From<&UnexpectedExit> for NodeOutput {
     fn from(death: &UnexpectedExit) -> Self {
         match (death.panic.clone(), death.exit_message()) {
-            (Some(message), _) => NodeOutput::Panic { message },
-            (None, Some(line)) => NodeOutput::Line { line: line.into() },
+            (Some(message), _) => NodeOutput::Panic {
+                message: without_colors(&message).into(),
+            },
+            (None, Some(line)) => NodeOutput::Line {
+                line: without_colors(line).into(),
+            },
             (None, None) => NodeOutput::Empty,
         }
     }

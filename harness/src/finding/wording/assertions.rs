@@ -17,7 +17,11 @@ impl Display for NodeEvent {
         let time = timestamp(self.time);
         match &self.kind {
             NodeEventKind::Status { role, .. } => write!(f, "{node} became {role} at {time}"),
-            NodeEventKind::LogEvent { line, .. } | NodeEventKind::LogFailure { line, .. } => {
+            NodeEventKind::LogFailure {
+                report: Some(line), ..
+            }
+            | NodeEventKind::LogFailure { line, .. }
+            | NodeEventKind::LogEvent { line, .. } => {
                 write!(f, "{node} logged {line:?} at {time}")
             }
             NodeEventKind::Assertion(assertion) => {

@@ -2,6 +2,7 @@
 
 use super::EventStream;
 use super::assertions::AssertionReader;
+use super::failures::HeldFailures;
 use super::tail::Tail;
 use crate::finding::facts::NodeEventKind;
 use crate::plan::Plan;
@@ -75,6 +76,7 @@ impl OutputMonitor {
                 log: Tail::default(),
                 echo: plan.shows_node_output().then(|| live.clone()),
                 matches: BTreeMap::new(),
+                failures: HeldFailures::default(),
             }
         }));
         if plan.capabilities().has_node_events
@@ -179,6 +181,7 @@ impl Patterns {
                 NodeEventKind::LogFailure {
                     line: excerpt(),
                     is_sanitizer,
+                    report: None,
                 },
             ));
         }
@@ -206,6 +209,7 @@ struct NodeReader {
     echo: Option<Arc<Live>>,
     /// The number of matches of each pattern.
     matches: BTreeMap<PatternId, u32>,
+    failures: HeldFailures,
     assertions: AssertionReader,
 }
 
@@ -225,7 +229,12 @@ impl NodeReader {
             if let Some(traps) = traps {
                 traps.publish(self.node, &Occurrence::Log(line.to_owned()));
             }
-            for (pattern, event) in patterns.map_or(Vec::new(), |patterns| patterns.matches(line)) {
+            let Some(patterns) = patterns else { return };
+
+            if let Some(failure) = self.failures.push_line(line) {
+                stream.publish_earlier(&failure);
+            }
+            for (pattern, event) in patterns.matches(line) {
                 if let (Some(traps), NodeEventKind::LogEvent { name, .. }) = (traps, &event) {
                     traps.publish(self.node, &Occurrence::Event(name.clone()));
                 }
@@ -235,7 +244,11 @@ impl NodeReader {
                 if *count < MATCHES_MAX || is_first_failure {
                     has_failed |= event.is_violation();
                     *count = count.saturating_add(1);
-                    stream.publish(self.node, event);
+                    if event.is_violation() {
+                        self.failures.hold(stream.stamp(self.node, event));
+                    } else {
+                        stream.publish(self.node, event);
+                    }
                 }
             }
         };
@@ -243,6 +256,13 @@ impl NodeReader {
         let _ = self.log.read(&self.log_path, &mut visit);
         if is_last && !self.log.lines.is_empty() {
             visit(&self.log.lines.take());
+        }
+
+        while let Some(failure) = self.failures.release_due(stream.clock.now()) {
+            stream.publish_earlier(&failure);
+        }
+        while is_last && let Some(failure) = self.failures.release() {
+            stream.publish_earlier(&failure);
         }
     }
 }

@@ -58,6 +58,8 @@ pub(crate) struct Behavior {
     pub(crate) needs_all_links: bool,
     /// Whether a node that would not answer a dequeue reports an empty queue instead.
     pub(crate) guesses_empty_queue: bool,
+    /// The time from which reads of registers return a value that no client wrote.
+    pub(crate) invents_values_from: Option<Duration>,
     /// The additional time that each request takes.
     pub(crate) latency: Duration,
     /// The additional time that a node takes to start.

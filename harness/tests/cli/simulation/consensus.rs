@@ -201,10 +201,11 @@ impl World {
 
     fn read(&mut self, node: Node, request: &Request) -> Response {
         let model = self.request.workload.clone();
-        Response::After(
-            Duration::ZERO,
-            reply(self.replica(node).read(&*model, request)),
-        )
+        let mut result = self.replica(node).read(&*model, request);
+        if (self.behavior.invents_values_from).is_some_and(|from| from <= self.now) {
+            result = result.map(|value| value.as_i64().map_or(value, |_| Value::from(987_654_321)));
+        }
+        Response::After(Duration::ZERO, reply(result))
     }
 }
 

@@ -1,0 +1,61 @@
+//! Reads Go's panics, and the fatal errors of its runtime.
+
+use super::{
+    report::{Log, Report},
+    symbol::without_groups,
+};
+
+const STARTS: [&str; 3] = ["panic: ", "fatal error: ", "SIGSEGV: "];
+
+/// The top-level packages of the standard library. A module's name need not have a dot either.
+const STANDARD_PACKAGES: &str = "bufio bytes compress container context crypto database encoding \
+    errors fmt hash internal io iter log maps math net os path reflect regexp runtime slices sort \
+    strconv strings sync syscall time unicode";
+
+/// The logging libraries that can panic for their caller.
+const LOGGERS: [&str; 3] = [
+    "go.uber.org/zap",
+    "github.com/sirupsen/logrus",
+    "github.com/rs/zerolog",
+];
+
+/// Returns the report that starts at the line `at`, if one does.
+pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
+    if !is_start(log.text(at)) {
+        return None;
+    }
+    let (statement, end) = log.statement(at, 0);
+    Some(Report::fatal(statement, first_goroutine(log, end), at..end))
+}
+
+/// Go indents the later panics of one crash with a tab, so they start no report.
+fn is_start(line: &str) -> bool {
+    let line = line.trim_start_matches(' ');
+    STARTS.iter().any(|start| line.starts_with(start))
+}
+
+/// Returns the functions of the goroutine that failed, which is printed first. Goroutine 0 is the
+/// runtime's own stack.
+fn first_goroutine(log: &Log<'_>, from: usize) -> Vec<String> {
+    let is_heading = |line: &str| line.starts_with("goroutine ") && line.ends_with("]:");
+    let trace = log.texts(from).take_while(|line| !is_start(line));
+    let stack = trace.skip_while(|line| !is_heading(line) || line.starts_with("goroutine 0 "));
+    let stack = stack.skip(1).take_while(|line| !line.is_empty());
+    let calls = Vec::from_iter(stack.filter(|line| !line.starts_with('\t')));
+
+    // The calls above a `panic` are deferred functions that panicked again.
+    let last_panic = calls.iter().rposition(|call| call.starts_with("panic("));
+    let calls = &calls[last_panic.map_or(0, |index| index + 1)..];
+    calls.iter().copied().filter_map(program_function).collect()
+}
+
+/// Returns the program's function in a `call`: `main.(*Log).Sync(0x1)` gives `main.Log.Sync`.
+pub(super) fn program_function(call: &str) -> Option<String> {
+    let (name, _arguments) = call.strip_suffix(')')?.rsplit_once('(')?;
+    let name = without_groups(name, '[', ']').replace(['(', '*', ')'], "");
+
+    let (package, _) = name.split_once(['/', '.'])?;
+    let is_library = STANDARD_PACKAGES.split(' ').any(|other| other == package)
+        || LOGGERS.iter().any(|logger| name.contains(logger));
+    (!is_library && !name.contains(' ')).then_some(name)
+}

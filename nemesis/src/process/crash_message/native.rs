@@ -1,0 +1,108 @@
+//! Reads the reports of the C and C++ libraries, and of glog and Abseil.
+
+use super::{
+    report::{Fatality, Log, Report, label},
+    symbol::program_function,
+};
+
+/// The starts of the messages with which the C library aborts a program.
+const LIBC_ERRORS: [&str; 12] = [
+    "Assertion failed: ",
+    "Fatal glibc error: ",
+    "free(): ",
+    "malloc(): ",
+    "malloc_consolidate(): ",
+    "munmap_chunk(): ",
+    "realloc(): ",
+    "double free or corruption",
+    "corrupted double-linked list",
+    "corrupted size vs. prev_size",
+    "*** buffer overflow detected",
+    "*** stack smashing detected",
+];
+
+const CHECK_TRACE: &str = "*** Check failure stack trace";
+/// The number of lines of a fatal message that may precede [`CHECK_TRACE`].
+const MESSAGE_LINES_MAX: usize = 10;
+/// The signals that show a failure. glog's handler also reports SIGTERM.
+const FAILURE_SIGNALS: [&str; 6] = [
+    "SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP",
+];
+
+/// Returns the uncaught exception, failed assertion or corrupted memory that the line `at` reports,
+/// if it does. These have no stack trace.
+pub(super) fn read_library_error(log: &Log<'_>, at: usize) -> Option<Report> {
+    let line = log.text(at).trim_start_matches(' ');
+    let is_assertion = line.contains("Assertion `") && line.ends_with("failed.");
+    let (statement, end) = if is_assertion || line.starts_with("terminate called ") {
+        log.statement(at, 0)
+    } else if LIBC_ERRORS.iter().any(|start| line.starts_with(start)) {
+        let error = line.replace("***", "");
+        (format!("{}: {}", label::LIBC, error.trim()), at + 1)
+    } else {
+        return None;
+    };
+    Some(Report::fatal(statement, Vec::new(), at..end))
+}
+
+/// Returns the failed check or the fatal message that starts at the line `at`, if one does. Go's
+/// ports of glog have the same prefix, but exit in an orderly way.
+pub(super) fn read_failed_check(log: &Log<'_>, at: usize) -> Option<Report> {
+    let (place, message) = fatal_message(log.text(at))?;
+    let mut following = log.texts(at + 1).take(MESSAGE_LINES_MAX);
+    let heading = following.position(|line| line.starts_with(CHECK_TRACE));
+    if heading.is_none() && !message.contains("Check failed: ") {
+        return None;
+    }
+
+    let (functions, end) = stack(log, at + 1 + heading.map_or(0, |offset| offset + 1));
+    let statement = format!("{}: {place}: {}", label::GLOG, message.trim());
+    Some(Report::fatal(statement, functions, at..end))
+}
+
+/// Returns the place and the message in `F0102 11:40:01.229851  4200 log.cc:88] message`.
+fn fatal_message(line: &str) -> Option<(&str, &str)> {
+    let dated = line.strip_prefix('F')?;
+    let (prefix, message) = dated.split_once("] ")?;
+    let (_, place) = prefix.rsplit_once(' ')?;
+    (dated.starts_with(|c: char| c.is_ascii_digit())).then_some((place, message))
+}
+
+/// Returns the report of the signal handler that starts at the line `at`, if one does.
+pub(super) fn read_signal(log: &Log<'_>, at: usize) -> Option<Report> {
+    let (signal, rest) = log.text(at).strip_prefix("*** ")?.split_once(' ')?;
+    if !FAILURE_SIGNALS.contains(&signal) || !rest.contains("received ") {
+        return None;
+    }
+
+    let is_preamble = |line: &str| line.starts_with("*** Aborted at ") || line.starts_with("PC: @");
+    let before = log.lines[..at].iter().rev();
+    let start = at - before.take_while(|line| is_preamble(line.text)).count();
+    let (functions, end) = stack(log, at + 1);
+
+    let statement = format!("{}: received {signal}", label::GLOG);
+    let mut report = Report::fatal(statement, functions, start..end);
+    if signal == "SIGABRT" {
+        report.fatality = Fatality::Abort;
+    }
+    Some(report)
+}
+
+/// Returns the functions in the frames from the line `start` on, and the index after them.
+fn stack(log: &Log<'_>, start: usize) -> (Vec<String>, usize) {
+    let frames = Vec::from_iter(log.texts(start).map_while(symbol_in_frame));
+    let functions = frames.iter().copied().filter_map(program_function);
+    (functions.collect(), start + frames.len())
+}
+
+/// Returns the symbol in `@  0x7f10aa01d666  kv::Log::Sync()`. Abseil puts the size of the frame
+/// before it.
+fn symbol_in_frame(line: &str) -> Option<&str> {
+    let frame = line
+        .trim_start_matches("PC:")
+        .trim_start()
+        .strip_prefix('@')?;
+    let (_address, rest) = frame.trim_start().split_once(' ')?;
+    let rest = rest.trim_start().trim_start_matches("(unknown)");
+    Some(rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ' '))
+}
