@@ -13,6 +13,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{
     Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands, TraceGap,
 };
+use crate::finding::facts::{CutShort, Share};
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::output::node_names::NodeNames;
@@ -259,6 +260,12 @@ impl Verdict {
     /// holds only for the bundled node.
     pub(crate) fn knows_responders(&self) -> bool {
         self.responders_known.unwrap_or(self.target == "raft")
+    }
+
+    /// Returns the part of its plan that the run tested, if its time cut it short.
+    pub(crate) fn share(&self) -> Option<Share> {
+        let finding = self.coverage.finding(Check::CutShort)?;
+        finding.details.get().map(|facts: CutShort| facts.share)
     }
 
     /// Returns the four axes that every run has, with their results, in display order.

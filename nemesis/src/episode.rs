@@ -11,6 +11,7 @@
 mod check;
 mod choice;
 mod deck;
+mod opening;
 mod pace;
 mod packer;
 mod player;

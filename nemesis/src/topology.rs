@@ -176,6 +176,20 @@ impl Topology {
         self.primary.is_none() && self.reports_leader(group) && self.size(group) >= 3
     }
 
+    /// Returns the groups that hold the clients' data, and can be seen to replace their leader.
+    ///
+    /// If clients connect to a group that has a leader, the other groups only coordinate it.
+    /// Otherwise they connect to routers, and any group that has a leader may hold data.
+    pub fn data_groups_with_failover(&self) -> Vec<&str> {
+        let mut groups = self.groups();
+        groups.retain(|group| self.reports_leader(group));
+        if groups.iter().any(|group| self.serves_clients(group)) {
+            groups.retain(|group| self.serves_clients(group));
+        }
+        groups.retain(|group| self.can_fail_over(group) || self.may_elect(group));
+        groups
+    }
+
     /// Returns true if `group` is still available without any one of its nodes.
     pub fn tolerates_a_failure(&self, group: &str) -> bool {
         let mut roles = self.roles.iter().filter(|role| role.group == group);
@@ -329,6 +343,19 @@ pub(crate) mod tests {
         assert!(is_available(&[1], &[3, 4, 5]));
         assert!(!is_available(&[1, 2], &[3, 4, 5]));
         assert!(!is_available(&[6, 7, 8], &[3, 4, 5]));
+    }
+
+    #[test]
+    fn data_groups_exclude_routers_and_coordinators() {
+        let mut topology = sharded();
+        assert_eq!(topology.data_groups_with_failover(), ["a", "b"]);
+
+        topology.roles[1].serves_clients = true;
+        topology.roles[1].availability = Availability::All;
+        assert_eq!(topology.data_groups_with_failover(), ["a"]);
+
+        topology.roles[1].count = 2;
+        assert!(topology.data_groups_with_failover().is_empty());
     }
 
     #[test]

@@ -8,7 +8,10 @@ const GROUPS: [(&str, &str); 7] = [
         "System",
         "target option nodes defect node-binary node-flag promote-after",
     ),
-    ("Checks", "workload level loss-window recovery-bound known"),
+    (
+        "Checks",
+        "workload level loss-window recovery-bound min-rounds min-operations known",
+    ),
     (
         "Faults",
         "nemesis time fault-duration fault-interval crash-first-start unsurvivable allow-faults",

@@ -5,7 +5,8 @@ use clap::{Arg, Args};
 
 /// The flags of `ordeal run` that choose faults, limit the time or start many runs.
 const INAPPLICABLE: &str = "nemesis fault-duration fault-interval crash-first-start limit runs \
-                            budget jobs stop-at-first shard baseline regressions";
+                            budget jobs stop-at-first shard baseline regressions min-rounds \
+                            min-operations";
 
 pub(super) const EXAMPLE: &str = "\
 Example:
@@ -33,6 +34,8 @@ impl SessionArgs {
             ("--fault-interval", settings.fault_interval.is_some()),
             ("--crash-first-start", settings.crash_first_start.is_some()),
             ("--limit", self.run.campaign.limit.is_some()),
+            ("--min-rounds", settings.min_rounds.is_some()),
+            ("--min-operations", settings.min_operations.is_some()),
             ("--runs", self.run.runs.is_some()),
             ("--budget", self.run.campaign.budget.is_some()),
         ];

@@ -6,7 +6,7 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{EpisodeCoverage, ReachedEvents, ReachedSituations};
+use crate::finding::facts::{EpisodeCoverage, ReachedEvents, ReachedSituations, Share};
 use crate::finding::signature::{Signature, masked};
 use crate::plan::SandboxSetting;
 use crate::verdict::{AxisVerdict, DistinctFinding, Exit, Verdict, WithKnown};
@@ -52,6 +52,9 @@ pub(crate) struct CaseOutcome {
     /// The themes of which a round counted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) themes: BTreeSet<String>,
+    /// The part of its plan that the run tested, if its time cut it short.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<Share>,
     /// Whether the run had no namespaces.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unprivileged: bool,
@@ -184,6 +187,7 @@ impl CaseOutcome {
             events: reached_events(verdict),
             situations: reached_situations(verdict),
             themes: counted_themes(verdict),
+            share: verdict.share(),
             unprivileged: opened.evidence.plan.backends.sandbox == SandboxSetting::Unprivileged,
         }
     }

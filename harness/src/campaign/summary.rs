@@ -258,6 +258,7 @@ pub(crate) mod tests {
             operations: 100,
             took_ms,
             themes: ["blackout".into()].into(),
+            share: None,
             unprivileged: exit == 0,
             kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
             ..CaseOutcome::default()

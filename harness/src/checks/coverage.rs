@@ -3,6 +3,8 @@
 
 mod activity;
 mod crash_points;
+mod cut_short;
+mod data_failover;
 mod majority;
 mod request;
 mod rounds;
@@ -29,6 +31,7 @@ use serde_json::json;
 use service::ServiceCoverage;
 
 pub(super) use crash_points::finding as crash_points;
+pub(super) use data_failover::finding as data_failover;
 pub(super) use timing::check_failover as failover;
 
 /// The state of all coverage checks during one pass over a run's history.
@@ -70,6 +73,10 @@ impl<'a> Coverage<'a> {
 
     pub(super) fn episodes(&self) -> Finding {
         self.service.rounds_finding()
+    }
+
+    pub(super) fn cut_short(&self) -> Option<Finding> {
+        cut_short::finding(&self.service)
     }
 
     pub(super) fn activity(&self) -> Option<Finding> {

@@ -56,9 +56,11 @@ pub(super) const CHECKS: &[Row] = &[
     (Coverage,    "faults",           always,            One(faults)),
     (Coverage,    "operations",       has_history,       One(operations)),
     (Coverage,    "failover",         must_fail_over,    Maybe(failover)),
+    (Coverage,    "failover",         is_default_run,    Maybe(data_failover)),
     (Coverage,    "scenario",         needs_every_step,  Maybe(steps::completion)),
     (Coverage,    "triggers",         needs_every_step,  Maybe(triggers)),
     (Coverage,    "episodes",         records_rounds,    One(episodes)),
+    (Coverage,    "cut_short",        always,            Maybe(cut_short)),
     (Coverage,    "activity",         has_history,       Maybe(activity)),
     (Coverage,    "events",           always,            Maybe(assertions::reached)),
     (Coverage,    "crash_points",     always,            Maybe(crash_points)),
@@ -163,6 +165,10 @@ fn must_fail_over(survey: &Survey<'_>) -> bool {
         && plan.has_visible_failover()
 }
 
+fn is_default_run(survey: &Survey<'_>) -> bool {
+    survey.evidence.plan.faults.policy().requires_data_failover
+}
+
 fn is_measured(survey: &Survey<'_>) -> bool {
     survey.measurements.is_some()
 }
@@ -204,6 +210,14 @@ fn operations(survey: &Survey<'_>) -> Finding {
 
 fn failover(survey: &Survey<'_>) -> Option<Finding> {
     coverage::failover(survey.evidence)
+}
+
+fn data_failover(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::data_failover(survey.evidence)
+}
+
+fn cut_short(survey: &Survey<'_>) -> Option<Finding> {
+    survey.coverage.cut_short()
 }
 
 fn triggers(survey: &Survey<'_>) -> Option<Finding> {

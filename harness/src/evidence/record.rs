@@ -102,6 +102,9 @@ pub(crate) struct RunRecord {
     /// The limit on the whole run, if it left no time for a part of the plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) limit: Option<Span>,
+    /// Whether the main phase lasted until its time was up. Older versions did not store it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_time_up: bool,
     /// Whether that limit or an outage ended the recovery probe before its bound.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_probe_cut_short: bool,

@@ -6,6 +6,7 @@
 mod assertions;
 mod clock;
 mod coverage;
+mod cut_short;
 mod episodes;
 mod events;
 mod groups;
@@ -18,9 +19,10 @@ pub(crate) use assertions::{
 pub(crate) use clock::{ClockCause, ClockDoubt, ClockDoubts};
 pub(crate) use coverage::{
     ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage,
-    FaultOutcome, NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome,
-    ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
+    FaultOutcome, NoDataFailover, NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service,
+    ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
 };
+pub(crate) use cut_short::{CutShort, Cutoff, Share, ShareUnit, Tested};
 pub(crate) use episodes::{
     EpisodeCount, EpisodeCoverage, EpisodeOutage, EpisodeRef, Outages, SteeredElections,
 };

@@ -6,6 +6,7 @@
 mod assertions;
 mod clock;
 mod coverage;
+mod cut_short;
 mod denials;
 mod episodes;
 mod progress;

@@ -134,6 +134,14 @@ pub(crate) struct Draft {
     /// target's restart timeout plus 5s if that is longer]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) recovery_bound: Option<Span>,
+    /// Number of rounds that must count in a run that --time or --limit cuts short. With fewer, it
+    /// is undecided [default: 4]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
+    pub(crate) min_rounds: Option<u32>,
+    /// Number of operations that must be acknowledged in a run that --time or --limit cuts short.
+    /// With fewer, it is undecided [default: 100]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
+    pub(crate) min_operations: Option<u32>,
     /// Seed for all random choices [default: random]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) seed: Option<u64>,
@@ -218,6 +226,8 @@ pub(crate) struct Draft {
     pub(crate) theme: Option<Vec<Theme>>,
     #[arg(skip)]
     pub(crate) fills_time: Option<bool>,
+    #[arg(skip)]
+    pub(crate) must_fail_over: Option<bool>,
     #[arg(skip)]
     pub(crate) availability: Option<Demand>,
     #[arg(skip)]

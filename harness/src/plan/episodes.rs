@@ -38,6 +38,8 @@ impl Draft {
         let fills_time_by_default = self.time.is_some() && self.episode.is_none();
         Ok(Episodes {
             fills_time: Some(self.fills_time.unwrap_or(fills_time_by_default)),
+            is_limited: false,
+            must_fail_over: self.must_fail_over,
             availability: self.availability,
             omitted_themes: self.omitted_themes.take().unwrap_or_default(),
             themes: self.theme.take().unwrap_or_default(),
@@ -153,8 +155,7 @@ impl Plan {
             settings: seeds_of_cycle(self.seed)
                 .map(|seed| settings_of(target, seed))
                 .collect(),
-            has_failover: !self.capabilities().needs_promotion
-                || self.cluster.promote_after.is_some(),
+            has_failover: self.gets_new_leaders(),
             // A custom binary may detect less corruption than the target's own node.
             detects_corruption: target.distrusts_disks() && self.cluster.node_binary.is_none(),
             may_exit_when_removed: self
@@ -176,6 +177,7 @@ impl Plan {
     ) -> Result<Faults, PlanError> {
         let budget = Budget {
             time: written.fills_time().then_some(self.phases.time.0),
+            is_limited: written.is_limited,
             is_named: self.injection.nemesis != Nemesis::Mixed,
             election: target.times().elect,
             restart: target.times().serve,
@@ -192,13 +194,35 @@ impl Plan {
         if self.phases.crash_first_start {
             packed.episodes.insert(0, first_crash());
         }
+
+        let shows_failover = target.tells_leader() && !self.data_groups_with_failover().is_empty();
+        let must_fail_over = written.must_fail_over.or(shows_failover.then_some(true));
         let episodes = Episodes {
+            must_fail_over: must_fail_over.filter(|_| !budget.is_named),
             omitted_themes: packed.omitted,
             availability: written.availability.or(self.promised_availability(target)),
             list: packed.episodes,
             ..written
         };
         episodes.checked(self)
+    }
+
+    /// Generates the default episodes again, for a run that has a limit and may not finish them.
+    ///
+    /// # Errors
+    /// As for their first generation.
+    pub(crate) fn pack_for_limit(&mut self, target: &dyn Target) -> Result<(), PlanError> {
+        if let Faults::Episodes(episodes) = &self.faults
+            && self.injection.nemesis == Nemesis::Mixed
+        {
+            let themes = self.selected_themes(&episodes.themes)?;
+            let settings = Episodes {
+                is_limited: true,
+                ..episodes.clone()
+            };
+            self.faults = self.pack(&themes, settings, target)?;
+        }
+        Ok(())
     }
 
     fn promised_availability(&self, target: &dyn Target) -> Option<Demand> {
@@ -262,6 +286,7 @@ impl Plan {
         if let Faults::Episodes(episodes) = &self.faults {
             let edited = Episodes {
                 list,
+                must_fail_over: None,
                 ..episodes.clone()
             };
             self.faults = edited.checked(self)?;
@@ -277,6 +302,7 @@ impl Plan {
         plan.phases.time = plan.phases.time.max(TIME_MAX);
         let alone = Episodes {
             fills_time: Some(false),
+            must_fail_over: None,
             omitted_themes: BTreeMap::new(),
             list: vec![episode],
             ..self.faults.keys().episodes
@@ -367,7 +393,9 @@ fn first_crash() -> Episode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::target::Targets;
     use crate::tests::plan;
+    use std::collections::BTreeSet;
 
     #[test]
     fn every_theme_applies_to_the_bundled_node() {
@@ -442,6 +470,100 @@ mod tests {
             assert_eq!(one.faults.episodes(), std::slice::from_ref(episode));
             assert_eq!(plan(&one.to_toml()).unwrap().faults, one.faults);
         }
+    }
+
+    /// Returns the plan `text` as a run with a limit has it.
+    fn limited(text: &str) -> Plan {
+        let mut plan = plan(text).unwrap();
+        let target = plan.resolve_target(&Targets::default()).target;
+        plan.pack_for_limit(&*target).unwrap();
+        plan
+    }
+
+    #[test]
+    fn consecutive_short_runs_begin_with_every_theme() {
+        let first = |plan: Plan| plan.faults.episodes()[0].theme.clone();
+        // This target has few themes, which keeps the test short.
+        let keys = |seed| format!("target = 'postgres'; nodes = 3; seed = {seed}");
+        let whole = plan(&keys(7)).unwrap();
+        let episodes = whole.faults.episodes();
+        let themes = BTreeSet::from_iter(episodes.iter().map(|episode| episode.theme.clone()));
+        assert_eq!(episodes[0].theme, "blackout");
+        let seeds = (7..).take(themes.len());
+
+        let with_limit = seeds.clone().map(|seed| first(limited(&keys(seed))));
+        assert_eq!(BTreeSet::from_iter(with_limit), themes);
+        let timed = seeds.map(|seed| plan(&format!("{}; time = '5s'", keys(seed))).unwrap());
+        assert_eq!(BTreeSet::from_iter(timed.map(first)), themes);
+    }
+
+    #[test]
+    fn theme_that_must_come_last_has_no_turn_to_begin() {
+        let seed = THEMES.len();
+        let plan = limited(&format!("nodes = 3; node_flags = []; seed = {seed}"));
+        let names = plan.faults.keys().episodes;
+        assert!(THEMES.iter().map(|(name, _)| *name).eq(names.names()));
+    }
+
+    #[test]
+    fn limit_moves_one_episode_and_measures_an_election_for_it() {
+        // These seeds select `leader-churn`, `blackout` and `lagging-node`.
+        for (seed, needs_election) in [(1, false), (3, false), (6, true)] {
+            let text = format!("target = 'etcd'; seed = {seed}");
+            let mut usual = plan(&text).unwrap().faults.episodes().to_vec();
+            let moved = usual.remove(seed - 1);
+            let short = limited(&text);
+            let (first, later) = short.faults.episodes().split_first().unwrap();
+            assert_eq!((&first.rounds, later), (&moved.rounds, &*usual));
+
+            let added = first.setup.strip_suffix(&*moved.setup).unwrap();
+            let wait = "wait leader is not $old".parse().unwrap();
+            assert_eq!(added.contains(&wait), needs_election, "{}", first.theme);
+            let stored = plan(&short.to_toml()).unwrap();
+            assert_eq!(stored.faults.episodes(), short.faults.episodes());
+        }
+    }
+
+    #[test]
+    fn limit_keeps_the_order_of_named_themes() {
+        let text = "nemesis = 'leader-churn,blackout'; seed = 2";
+        assert_eq!(limited(text), plan(text).unwrap());
+    }
+
+    #[test]
+    fn default_run_deposes_a_leader_of_the_data_nodes() {
+        for (target, group) in [("valkey", "data"), ("patroni", "db")] {
+            for seed in 1..=4 {
+                let plan = plan(&format!("target = '{target}'; seed = {seed}")).unwrap();
+                let deposing = &plan.faults.episodes()[1];
+                let steps = Vec::from_iter(deposing.steps().map(ToString::to_string));
+                assert_eq!(steps[0], format!("let $old = $leader of {group}"));
+                assert!(steps.iter().any(|step| step == "wait leader is not $old"));
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_whole_default_run_must_fail_over() {
+        let must = |plan: &Plan| plan.faults.policy().requires_data_failover;
+        for (text, expected) in [
+            ("target = 'valkey'", true),
+            ("target = 'mongodb-sharded'", true),
+            ("target = 'galera'", false),
+            ("target = 'postgres'", false),
+            ("nodes = 1", false),
+            ("node_flags = ['--replication=async']", false),
+            ("nemesis = 'blackout'", false),
+            ("must_fail_over = false", false),
+        ] {
+            assert_eq!(must(&plan(text).unwrap()), expected, "{text}");
+        }
+
+        let mut whole = plan("target = 'etcd'").unwrap();
+        assert!(must(&plan(&whole.to_toml()).unwrap()));
+        assert!(!must(&whole.with_only_episode(1).unwrap()));
+        whole.retain_rounds(|index, _| index == 0).unwrap();
+        assert!(!must(&whole));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The rounds whose steps are generated during a run.
 
+use super::faults::{Episodes, FaultSource as _};
 use super::themes::built_in_themes;
 use super::{Draft, Plan};
 use ordeal_nemesis::internal::{Episode, EpisodeRecord, Theme};
@@ -42,7 +43,15 @@ impl Plan {
         if episodes == self.faults.episodes() {
             return None;
         }
-        self.with_episodes(episodes)
+
+        let listed = Episodes {
+            list: episodes,
+            ..self.faults.keys().episodes
+        };
+        Some(Plan {
+            faults: listed.checked(self).ok()?,
+            ..self.clone()
+        })
     }
 }
 
@@ -65,6 +74,7 @@ mod tests {
         assert!(extends(&search));
         assert!(!extends(&first_plan("budget = '9m'\nnemeses = ['terms']")));
         let stored = search.with_generated_steps(&[]).unwrap();
+        assert!(stored.faults.policy().requires_data_failover);
         assert_eq!(
             stored.faults.episodes(),
             first_plan("seeds = 1").faults.episodes()

@@ -70,6 +70,8 @@ pub(super) struct PlanFile {
     #[serde(default = "unset")]
     full_read_timeout: Span,
     recovery_bound: Span,
+    min_rounds: Option<u32>,
+    min_operations: Option<u32>,
     seed: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     stop_on_violation: bool,
@@ -132,6 +134,8 @@ impl From<Plan> for PlanFile {
             op_timeout: plan.clients.op_timeout,
             full_read_timeout: plan.clients.full_read_timeout,
             recovery_bound: plan.phases.recovery_bound,
+            min_rounds: plan.checks.min_rounds,
+            min_operations: plan.checks.min_operations,
             seed: plan.seed,
             stop_on_violation: plan.phases.stop_on_violation,
             defects: plan.cluster.defects,
@@ -218,6 +222,8 @@ impl From<PlanFile> for Plan {
                 level: file.level,
                 loss_window: file.loss_window,
                 guarantees: file.guarantees,
+                min_rounds: file.min_rounds,
+                min_operations: file.min_operations,
             },
             faults: faults.into(),
         }

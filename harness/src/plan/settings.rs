@@ -125,7 +125,7 @@ pub(crate) struct InjectionSettings {
     pub(crate) admin_commands: bool,
 }
 
-/// The standard to which the history is held.
+/// The standard to which the run is held.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CheckSettings {
     /// The levels that the user requested. `guarantees` already reflects them.
@@ -134,4 +134,8 @@ pub(crate) struct CheckSettings {
     pub(crate) loss_window: Option<Span>,
     /// The guarantees that the run is checked for.
     pub(crate) guarantees: Guarantees,
+    /// The rounds that a run needs if its time cuts it short, if the user set them.
+    pub(crate) min_rounds: Option<u32>,
+    /// The acknowledged operations that such a run needs, if the user set them.
+    pub(crate) min_operations: Option<u32>,
 }

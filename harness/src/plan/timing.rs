@@ -67,9 +67,22 @@ impl Plan {
         let topology = self.topology();
         let groups = topology.groups();
         let can_fail_over = groups.iter().any(|group| topology.can_fail_over(group));
-        let gets_new_leader =
-            !self.capabilities().needs_promotion || self.cluster.promote_after.is_some();
-        can_fail_over && gets_new_leader
+        can_fail_over && self.gets_new_leaders()
+    }
+
+    /// Returns the groups of data nodes that can be seen to replace their leader.
+    pub(crate) fn data_groups_with_failover(&self) -> Vec<String> {
+        if !self.gets_new_leaders() {
+            return Vec::new();
+        }
+        let topology = self.topology();
+        let groups = topology.data_groups_with_failover();
+        groups.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns true if either the target or the harness replaces a leader that fails.
+    pub(super) fn gets_new_leaders(&self) -> bool {
+        !self.capabilities().needs_promotion || self.cluster.promote_after.is_some()
     }
 
     /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for

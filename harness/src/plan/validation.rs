@@ -105,6 +105,8 @@ impl Draft {
                 guarantees: self.resolve_guarantees(clients.workload)?,
                 level: self.level.clone(),
                 loss_window: self.loss_window,
+                min_rounds: self.min_rounds,
+                min_operations: self.min_operations,
             },
             injection: InjectionSettings {
                 nemesis: self.nemesis(&model, &episodes, policy)?,

@@ -243,7 +243,21 @@ impl<'a> CampaignView<'a> {
             0 => String::new(),
             count => format!("; {count} had no namespaces, and so no power loss or file damage"),
         };
-        (word, format!("{done}: {}{caveat}", tally(&exits)))
+        let cut_short = self.cut_short().unwrap_or_default();
+        (
+            word,
+            format!("{done}: {}{cut_short}{caveat}", tally(&exits)),
+        )
+    }
+
+    /// Returns the part of the headline on the runs that their time cut short, if there are any.
+    fn cut_short(&self) -> Option<String> {
+        let shares = Vec::from_iter(self.summary.runs.iter().filter_map(|run| run.share));
+        let smallest = shares.iter().min_by_key(|share| share.percent())?;
+        Some(match shares.len() {
+            1 => format!("; 1 was cut short to {smallest}"),
+            count => format!("; {count} were cut short, to as little as {smallest}"),
+        })
     }
 }
 

@@ -29,23 +29,15 @@ pub(super) fn title(exit: Exit) -> &'static str {
 /// Returns the phrase that follows the [`title`] of a run.
 pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: Check| failed(&verdict.progress).any(|found| check.produced(found));
-    let commands = verdict.coverage.finding(Check::TestCommands);
-    let command_facts = commands.and_then(|finding| finding.details.get::<CommandCoverage>());
+    let share = verdict.share();
+    let scope = share.map_or_else(String::new, |share| format!(" in {share}"));
     let reason = match verdict.status() {
-        Exit::Known => "all findings are known",
+        Exit::Known => return format!("all findings{scope} are known"),
         Exit::Undecided if verdict.with_known.is_some() => {
-            return format!("all findings are known, but {}", undecided_reason(verdict));
+            let reason = undecided_reason(verdict);
+            return format!("all findings{scope} are known, but {reason}");
         }
-        Exit::Valid if command_facts.is_some_and(|facts| facts.assertions == 0) => {
-            "no test command failed, but no assertion was seen and no history was checked"
-        }
-        Exit::Valid if commands.is_some() => {
-            "no assertion or test command failed; no history was checked"
-        }
-        Exit::Valid if verdict.consistency.finding(Check::NoHistory).is_some() => {
-            "every node recovered; without a workload, there is no verdict on consistency"
-        }
-        Exit::Valid => NO_VIOLATIONS,
+        Exit::Valid => return valid_headline(verdict, &scope),
         Exit::Violated => {
             let first_axis = verdict.groups.first().map(|group| group.axis);
             return match violations(&verdict.consistency, Some(&verdict.durability)) {
@@ -65,9 +57,28 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         Exit::NoProgress if has_failed(Check::Expectations) => "an expectation failed",
         Exit::NoProgress if has_failed(Check::Availability) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",
-        _ => return format!("{NO_VIOLATIONS}, but {}", undecided_reason(verdict)),
+        _ => return format!("{NO_VIOLATIONS}{scope}, but {}", undecided_reason(verdict)),
     };
     reason.to_owned()
+}
+
+/// Says what a valid run has shown. `scope` names its share of the plan, or is empty.
+fn valid_headline(verdict: &Verdict, scope: &str) -> String {
+    let commands = verdict.coverage.finding(Check::TestCommands);
+    let command_facts = commands.and_then(|finding| finding.details.get::<CommandCoverage>());
+    if command_facts.is_some_and(|facts| facts.assertions == 0) {
+        format!(
+            "no test command failed{scope}, but no assertion was seen and no history was checked"
+        )
+    } else if commands.is_some() {
+        format!("no assertion or test command failed{scope}; no history was checked")
+    } else if verdict.consistency.finding(Check::NoHistory).is_some() {
+        format!(
+            "every node recovered{scope}; without a workload, there is no verdict on consistency"
+        )
+    } else {
+        format!("{NO_VIOLATIONS}{scope}")
+    }
 }
 
 /// Returns the headline for a history that was checked without the rest of its run.

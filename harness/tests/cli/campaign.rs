@@ -188,7 +188,10 @@ fn either_kind_of_violation_stops_a_campaign() {
 
 fn summary_lists_the_pairs_of_theme_and_setting() {
     let results = Results::new();
-    let output = run(&results, "--runs 2 --seed 1 --time 3s --concurrency 5").exits(0);
+    let flags = "--runs 2 --seed 1 --time 3s --concurrency 5 --min-rounds 1 --min-operations 20";
+    let output = run(&results, flags).exits(0);
+    let headline = "2 valid; 2 were cut short, to as little as ";
+    assert!(stdout(&output).contains(headline), "{}", stdout(&output));
     assert!(stdout(&output).contains("pairs"), "{}", stdout(&output));
     let summary = read(results.at("campaigns/seeds-1/summary.md"));
     // These seeds select 3 and 5 nodes, and their time is too short for most themes.

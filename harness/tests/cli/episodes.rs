@@ -13,6 +13,7 @@ tests! {
     late_restart_counts_only_on_a_busy_machine,
     target_without_a_leader_gets_every_required_theme,
     leader_is_replaced_even_if_service_needs_all_nodes,
+    default_run_without_a_failover_is_undecided,
     single_node_gets_rounds_that_count,
     short_run_gives_every_workload_something_to_check,
     violation_names_the_episode_that_repeats_it,
@@ -120,6 +121,17 @@ fn leader_is_replaced_even_if_service_needs_all_nodes() {
         let episodes = Vec::from_iter(episodes.filter(replaces_the_primary));
         assert!(!episodes.is_empty(), "{plan}");
         assert!(episodes.iter().all(|it| it["required"] != true), "{plan}");
+    }
+}
+
+fn default_run_without_a_failover_is_undecided() {
+    for (victim, code) in [("$follower", 2), ("$leader", 0)] {
+        let plan = format!(
+            "nodes = 3\nconcurrency = 3\nrate = 30\nmust_fail_over = true\n[[episode]]\n\
+             theme = 'cut'\nround = [{{ steps = ['inject isolate {victim}', 'wait ok 30'] }}]"
+        );
+        let (_, output) = simulated(Behavior::default(), &plan, code);
+        assert_eq!(stdout(&output).contains("no node took over"), code == 2);
     }
 }
 
@@ -310,7 +322,8 @@ fn theme_runs_alone_by_name_or_from_a_file() {
     let results = Results::new();
     let file = results.plan(THEME);
     for (nemesis, name) in [("blackout", "blackout"), (&file, "mine")] {
-        let output = results.simulate(&["--nemesis", nemesis, "--nodes", "3", "--time", "3s"]);
+        let flags = words("--nodes 3 --time 3s --min-rounds 1 --nemesis");
+        let output = results.simulate(&[&flags[..], &[nemesis]].concat());
         assert_exit(&output, 0);
         assert_eq!(results.verdict()["nemesis"], name);
         assert!(episodes(&results).iter().all(|it| it["theme"] == name));

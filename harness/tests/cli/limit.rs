@@ -1,13 +1,17 @@
 //! `--limit` bounds a whole run, and gives a verdict on what fitted into it.
 
-use crate::script::assert_exit;
+use crate::script::{assert_contains, assert_exit};
 use crate::simulation::Behavior;
-use crate::{Results, stdout};
+use crate::{Array, Results, stdout, words};
 use std::time::Duration;
 
 tests! {
     limit_cuts_the_episodes_short_and_keeps_the_verdict,
     limit_that_cuts_recovery_short_is_no_violation,
+    every_headline_names_the_share_of_a_short_run,
+    run_below_the_minimum_is_undecided,
+    schedule_names_its_share_of_the_time,
+    limit_reorders_new_episodes_but_not_stored_ones,
 }
 
 /// Returns the time of the last operation of the latest run.
@@ -23,6 +27,80 @@ fn limit_cuts_the_episodes_short_and_keeps_the_verdict() {
     assert_eq!(results.verdict()["limit"], "10s", "{}", stdout(&output));
     assert!(results.main_ms() > 3000 && last_operation(&results) <= Duration::from_secs(9));
     assert_exit(&results.run(&["--limit", "1s"]), 64);
+}
+
+fn every_headline_names_the_share_of_a_short_run() {
+    let results = Results::new();
+    let output = results.simulate(&words("--limit 15s --rate 40 --concurrency 5"));
+    assert_exit(&output, 0);
+
+    let coverage = results.finding("episodes");
+    let episodes = coverage["details"]["episodes"].items();
+    let tested = episodes.iter().filter(|it| it["counted"] != 0).count();
+    let planned = episodes.len();
+    assert!((1..planned).contains(&tested), "{coverage}");
+
+    let headline = format!("no violations found in {tested} of {planned} episodes");
+    assert_contains(&stdout(&output), &[&format!("VALID: {headline} (exit 0)")]);
+    for file in ["report.html", "summary.md", "junit.xml"] {
+        assert_contains(&results.read(file), &[&headline]);
+    }
+}
+
+fn run_below_the_minimum_is_undecided() {
+    let results = Results::new();
+    let run = |flags: &str| {
+        let behavior = Behavior {
+            latency: Duration::from_millis(400),
+            ..Behavior::default()
+        };
+        let flags = format!("--limit 10s --rate 10 --concurrency 3 {flags}");
+        results.simulate_with(behavior, &words(&flags))
+    };
+
+    let output = run("");
+    assert_exit(&output, 2);
+    let remedies = ["`--limit`", "`--min-rounds`", "`--min-operations`"];
+    assert_contains(&stdout(&output), &remedies);
+    assert_contains(&stdout(&output), &["no violations found in 1 of "]);
+
+    assert_exit(&run("--min-rounds 1"), 2);
+    assert_exit(&run("--min-rounds 1 --min-operations 10"), 0);
+    // The plan stores the minimum, so a later check agrees.
+    results.exits("check runs/latest", 0);
+}
+
+fn schedule_names_its_share_of_the_time() {
+    let results = Results::new();
+    for (nemesis, code) in [("none", 0), ("pause", 2)] {
+        let flags = format!("--nemesis {nemesis} --time 60s --limit 10s --concurrency 5");
+        let output = results.simulate(&words(&flags));
+        assert_exit(&output, code);
+        assert_eq!(
+            results.finding("cut_short")["validity"] == "valid",
+            code == 0
+        );
+        assert_contains(&stdout(&output), &["found in 5 of 60 seconds"]);
+    }
+}
+
+fn limit_reorders_new_episodes_but_not_stored_ones() {
+    let results = Results::new();
+    let planned = |flags: &[&str]| stdout(&results.run(&[flags, &["--dry-run"]].concat()));
+    let first_theme = |plan: &str| {
+        let plan: serde_json::Value = toml::from_str(plan).unwrap();
+        plan["episode"][0]["theme"].clone()
+    };
+
+    let whole = planned(&["--seed", "3"]);
+    let short = planned(&["--seed", "3", "--limit", "2m"]);
+    assert_eq!(first_theme(&whole), "leader-churn");
+    assert_eq!(first_theme(&short), "blackout");
+
+    let stored = results.plan(&whole);
+    assert_eq!(planned(&[&stored, "--limit", "2m"]), whole);
+    // A campaign passes each plan that it has generated in this way.
+    assert_eq!(planned(&[&stored, "--limit", "2m", "--drawn"]), short);
 }
 
 fn limit_that_cuts_recovery_short_is_no_violation() {

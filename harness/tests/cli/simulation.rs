@@ -217,7 +217,8 @@ fn deadlock_fails_instead_of_hanging() {
 fn seed_determines_all_evidence() {
     let evidence = |seed| {
         let results = Results::new();
-        let output = results.simulate(&["--time", "4s", "--rate", "40", "--seed", seed]);
+        let flags = format!("--time 4s --rate 40 --min-rounds 1 --seed {seed}");
+        let output = results.simulate(&words(&flags));
         assert_exit(&output, 0);
         let files = words("plan.toml history.jsonl faults.jsonl cluster.jsonl");
         Vec::from_iter(files.iter().map(|file| results.read(file)))

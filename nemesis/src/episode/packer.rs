@@ -6,6 +6,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
     deck::{Variety, variety},
+    opening::begin_with_theme_of_seed,
     round::Episode,
     theme::{STEPS_MAX, Theme},
     writer::{Subject, Writer},
@@ -36,6 +37,8 @@ const ALL_ROUNDS: f64 = 1.0;
 pub struct Budget {
     /// The time to fill, or `None` for one episode of each theme.
     pub time: Option<Duration>,
+    /// Whether a limit on the whole run may end it before its episodes do.
+    pub is_limited: bool,
     /// Whether the user named the themes, so that each is required.
     pub is_named: bool,
     /// The target's election timeout.
@@ -62,24 +65,12 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
         budget,
         seed,
     };
-    let mut packed = packer.write_pass(0, |_| ALL_ROUNDS);
-    if budget.time.is_none() && !budget.is_named {
-        return packer.shorten_default_run(&packed.episodes);
-    }
+    let mut packed = packer.write_in_order();
 
-    let listed_time = budget
-        .time
-        .map(|time| time / extension_factor(&packed.episodes));
-    // A fast system takes half of the estimate.
-    let wanted = listed_time.map(|time| (2 * time).min(PLANNED_MAX));
-    // The share of each theme's rounds for which there is time.
-    let share = wanted
-        .unwrap_or(ESTIMATE_MAX)
-        .div_duration_f64(packer.estimate(&packed.episodes));
-    if share < ALL_ROUNDS {
-        return packer.write_pass(0, |_| share);
+    let may_be_short = budget.time.is_some() || budget.is_limited;
+    if may_be_short && !budget.is_named {
+        begin_with_theme_of_seed(&mut packed.episodes, themes, subject, seed);
     }
-    packer.fill(&mut packed.episodes, wanted.unwrap_or(NAMED_ESTIMATE));
     packed
 }
 
@@ -101,6 +92,30 @@ struct Position {
 }
 
 impl Packer<'_> {
+    /// Generates as many episodes and rounds as suit the budget, in the order of the themes.
+    fn write_in_order(&self) -> Packed {
+        let budget = self.budget;
+        let mut packed = self.write_pass(0, |_| ALL_ROUNDS);
+        if budget.time.is_none() && !budget.is_named {
+            return self.shorten_default_run(&packed.episodes);
+        }
+
+        let listed_time = budget
+            .time
+            .map(|time| time / extension_factor(&packed.episodes));
+        // A fast system takes half of the estimate.
+        let wanted = listed_time.map(|time| (2 * time).min(PLANNED_MAX));
+        // The share of each theme's rounds for which there is time.
+        let share = wanted
+            .unwrap_or(ESTIMATE_MAX)
+            .div_duration_f64(self.estimate(&packed.episodes));
+        if share < ALL_ROUNDS {
+            return self.write_pass(0, |_| share);
+        }
+        self.fill(&mut packed.episodes, wanted.unwrap_or(NAMED_ESTIMATE));
+        packed
+    }
+
     fn estimate(&self, episodes: &[Episode]) -> Duration {
         estimate(episodes, self.budget.election, self.budget.restart)
     }
@@ -154,7 +169,7 @@ impl Packer<'_> {
     fn write_pass(&self, pass: u64, share: impl Fn(&Theme) -> f64) -> Packed {
         // Random faults are drawn last, so that they can add the varieties that the others lack.
         let mut themes = Vec::from_iter((0_u64..).zip(self.themes));
-        themes.sort_by_key(|(_, theme)| has_line(theme, "inject random"));
+        themes.sort_by_key(|(_, theme)| theme.has_line("inject random"));
         let mut seen = Vec::new();
         let mut written = BTreeMap::new();
         let mut omitted = BTreeMap::new();
@@ -170,7 +185,7 @@ impl Packer<'_> {
                         }
                     }
                     // An extension depends on the time that the earlier episodes took.
-                    written.insert((must_come_last(theme), theme.extends, index), episode);
+                    written.insert((theme.must_come_last(), theme.extends, index), episode);
                 }
                 Err(reason) => {
                     omitted.insert(theme.name.clone(), reason);
@@ -192,7 +207,7 @@ impl Packer<'_> {
         seen: &[Variety],
     ) -> Result<(Episode, Vec<FaultSpec>), String> {
         let themes_repeat = self.budget.time.is_some() || self.budget.is_named;
-        if must_come_last(theme) && themes_repeat && self.themes.len() > 1 {
+        if theme.must_come_last() && themes_repeat && self.themes.len() > 1 {
             return Err("it must come last, so it cannot repeat among other themes".to_owned());
         }
         // Seed 1 begins with turn 0. Each later seed or pass is one turn further.
@@ -203,8 +218,14 @@ impl Packer<'_> {
             usize::try_from(first_group).expect("the remainder is less than a length"),
         );
         // A group that reports no leader may have no elections, so it is the last choice.
+        let topology = &self.subject.model.topology;
         if theme.needs_election() {
-            groups.sort_by_key(|group| !self.subject.model.topology.reports_leader(group));
+            groups.sort_by_key(|group| !topology.reports_leader(group));
+        }
+        // The other themes may all go to coordinators, so this one provides the run's failover.
+        if theme.needs_election() && theme.required {
+            let data_groups = topology.data_groups_with_failover();
+            groups.sort_by_key(|group| !data_groups.contains(group));
         }
         let mut result = Err("no fault can affect any group of nodes".to_owned());
         for group in groups {
@@ -219,16 +240,6 @@ impl Packer<'_> {
         }
         result
     }
-}
-
-fn has_line(theme: &Theme, start: &str) -> bool {
-    theme.lines().any(|line| line.starts_with(start))
-}
-
-/// Returns true if `theme` damages files. A node may notice that only at a later start, and is then
-/// right to stop.
-fn must_come_last(theme: &Theme) -> bool {
-    has_line(theme, "inject damage")
 }
 
 /// Returns the whole number that is nearest to `share` of the theme's rounds, within its minimum.

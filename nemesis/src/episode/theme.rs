@@ -184,6 +184,24 @@ impl Theme {
         self.setup.iter().chain(&self.steps).flat_map(Item::lines)
     }
 
+    pub(super) fn has_line(&self, start: &str) -> bool {
+        self.lines().any(|line| line.starts_with(start))
+    }
+
+    /// Returns true if the theme damages files. A node may notice that only at a later start, and
+    /// is then right to stop.
+    pub(super) fn must_come_last(&self) -> bool {
+        self.has_line("inject damage")
+    }
+
+    /// Returns true if the theme has times such as `0.5 elections`, and its setup causes no
+    /// election by which they are measured.
+    pub(super) fn relies_on_earlier_election(&self) -> bool {
+        let mut setup = self.setup.iter().flat_map(Item::lines);
+        let has_own = setup.any(|line| line.starts_with("wait leader is not"));
+        !has_own && self.lines().any(|line| line.contains("election"))
+    }
+
     /// Returns the theme with `extends` set.
     #[must_use]
     pub fn extended(self) -> Self {

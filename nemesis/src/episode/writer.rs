@@ -20,7 +20,7 @@ use super::{
     deck::{self, Variety, variety},
     rotation::{Rotation, Turns},
     round::{Episode, Round},
-    theme::{Item, Theme},
+    theme::{Item, Requirement, Theme},
 };
 use crate::{
     fault::{ClusterModel, FaultSpec},
@@ -48,6 +48,15 @@ const CHOSEN: [&str; 7] = [
 ];
 /// The other words by which a fault selects among the nodes of a group.
 const SELECTORS: [&str; 2] = ["ahead", "that"];
+
+/// The steps that cause one election, and leave the cluster as it was.
+const ONE_FAILOVER: [&str; 5] = [
+    "let $old = $leader",
+    "inject isolate $old",
+    "wait leader is not $old",
+    "heal all",
+    "wait serves $all",
+];
 
 /// The system for which episodes are generated.
 pub struct Subject<'a> {
@@ -162,6 +171,15 @@ impl<'a> Writer<'a> {
             .into_iter()
             .map(|injected| injected.fault);
         Ok((episode, faults.collect()))
+    }
+
+    /// Returns the steps by which a run measures an election, or the reason why the group has none.
+    pub(super) fn measured_election(mut self) -> Result<Vec<Step>, String> {
+        self.require(Requirement::Failover)?;
+        for line in ONE_FAILOVER {
+            self.write_line(line)?;
+        }
+        Ok(self.steps)
     }
 
     /// Returns the theme's best workload and one other. More would dilute each of them.

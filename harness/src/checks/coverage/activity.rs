@@ -38,14 +38,19 @@ pub(super) struct Leadership<'a> {
 }
 
 impl Leadership<'_> {
+    /// Returns the leader, unless the record names no valid node.
+    pub(super) fn node(&self) -> Option<Node> {
+        self.node.parse().ok()
+    }
+
     /// Returns true if the leader is one of `nodes`.
     pub(super) fn is_among(&self, nodes: &[Node]) -> bool {
-        self.node.parse().is_ok_and(|node| nodes.contains(&node))
+        self.node().is_some_and(|node| nodes.contains(&node))
     }
 
     /// Returns the group that the node led.
     pub(super) fn group<'t>(&self, topology: &'t Topology) -> &'t str {
-        &topology.role_of(self.node.parse().unwrap_or(Node(1))).group
+        &topology.role_of(self.node().unwrap_or(Node(1))).group
     }
 }
 

@@ -116,7 +116,7 @@ fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
 }
 
 /// Returns the nodes whose processes are paused or may have exited while the fault is active.
-fn stopped_nodes(record: &FaultReport) -> &[Node] {
+pub(super) fn stopped_nodes(record: &FaultReport) -> &[Node] {
     let fault = &record.planned.fault;
     // A custom fault may do anything to its nodes.
     let is_custom = fault.class() == FaultKind::Custom;
@@ -128,7 +128,7 @@ fn stopped_nodes(record: &FaultReport) -> &[Node] {
 }
 
 /// Returns the directed edges on which the fault lets no message pass.
-fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
+pub(super) fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
     let dropped = match record.effect.proof() {
         Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
             Some(dropped)

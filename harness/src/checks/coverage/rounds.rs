@@ -39,7 +39,7 @@ impl<'a> ServiceCoverage<'a> {
     /// theme counts instead. Nor is it if an outage ended it, because it held its faults for as
     /// long as any run would. Outages must excuse fewer than half of the required episodes, or else
     /// they excuse none.
-    fn episodes(&self) -> Vec<Series<'a, &'a str>> {
+    pub(super) fn episodes(&self) -> Vec<Series<'a, &'a str>> {
         let planned = &self.evidence.plan.faults;
         let record = &self.evidence.record;
         let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));

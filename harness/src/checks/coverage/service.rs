@@ -24,7 +24,7 @@ pub(in crate::checks) struct ServiceCoverage<'a> {
     outage_end: Option<u64>,
     /// The times at which a confirmed fault was active.
     faults: Intervals,
-    ok: u64,
+    pub(super) ok: u64,
     pub(in crate::checks) ok_during_faults: u64,
 }
 

@@ -5,6 +5,8 @@ use ordeal_nemesis::internal::{EpisodeRecord, Halt, Outage, RoundRecord};
 
 const COVERED: &str = "0 coverage.episodes";
 const UNCOVERED: &str = "2 coverage.episodes?";
+const SHORT: &str = "0 coverage.episodes coverage.cut_short";
+const TOO_SHORT: &str = "2 coverage.episodes coverage.cut_short?";
 
 /// Gives a clean run two episodes, from 2 s to 4 s and from 4 s to 6 s. Each has one round with one
 /// fault. The plan has the extra `keys`, and its second episode the keys `second`.
@@ -106,11 +108,10 @@ fn round_that_ends_before_its_last_fault_does_not_count() {
 
 #[test]
 fn promised_service_that_is_missing_at_the_end_leaves_the_run_undecided() {
-    for (outcome, keys) in [
-        (UNCOVERED, "availability = 'clean-partitions'"),
-        (COVERED, ""),
-    ] {
+    let silent = "2 coverage.episodes? coverage.cut_short";
+    for (outcome, keys) in [(silent, "availability = 'clean-partitions'"), (SHORT, "")] {
         play(outcome, [keys, ""], |run| {
+            run.evidence.plan.checks.min_rounds = Some(1);
             run.record().episodes[1].halt = Some(Halt::Silent);
         });
     }
@@ -135,15 +136,102 @@ fn round_needs_answers_of_the_relevant_kinds() {
 
 #[test]
 fn only_a_set_time_excuses_an_episode_that_never_began() {
+    let unfinished = "2 coverage.episodes? coverage.cut_short";
     for (outcome, keys, interrupted) in [
-        (COVERED, "fills_time = true", None),
+        (SHORT, "fills_time = true", None),
         (UNCOVERED, "fills_time = true", Some("Ctrl-C".into())),
-        (UNCOVERED, "fills_time = false", None),
+        (unfinished, "fills_time = false", None),
     ] {
         play(outcome, [keys, "required = true"], |run| {
-            run.record().episodes.pop();
-            run.record().episodes[0].halt = Some(Halt::Stopped);
+            stop_in_first_episode(run);
+            run.evidence.plan.checks.min_rounds = Some(1);
             run.record().interrupted = interrupted;
+        });
+    }
+}
+
+fn stop_in_first_episode(run: &mut Run) {
+    run.record().is_time_up = true;
+    run.record().episodes.pop();
+    run.record().episodes[0].halt = Some(Halt::Stopped);
+}
+
+#[test]
+fn short_run_needs_a_minimum_of_rounds_and_operations() {
+    // The run has one round, and 200 operations.
+    for (outcome, min_rounds, min_operations, flag) in [
+        (SHORT, Some(1), None, None),
+        (SHORT, Some(1), Some(200), None),
+        (TOO_SHORT, Some(1), Some(201), Some("--min-operations")),
+        (TOO_SHORT, Some(2), None, Some("--min-rounds")),
+        (TOO_SHORT, None, None, Some("--min-rounds")),
+    ] {
+        let verdict = play(outcome, ["fills_time = true", ""], |run| {
+            stop_in_first_episode(run);
+            run.evidence.plan.checks.min_rounds = min_rounds;
+            run.evidence.plan.checks.min_operations = min_operations;
+        });
+        assert_eq!(verdict.share().unwrap().to_string(), "1 of 2 episodes");
+        for named in ["--min-rounds", "--min-operations"] {
+            let summary = &verdict.coverage.summary;
+            assert_eq!(summary.contains(named), flag == Some(named), "{summary}");
+        }
+    }
+}
+
+#[test]
+fn repetition_that_fills_the_time_is_no_part_of_the_share() {
+    let round = "round = [{ steps = ['inject kill n2', 'heal all'] }]";
+    for (outcome, fills_time) in [(COVERED, true), (TOO_SHORT, false)] {
+        play(outcome, ["", ""], |run| {
+            let episode = format!("{{ theme = 'a', {round} }}");
+            let plan = format!("fills_time = {fills_time}\nepisode = [{episode}, {episode}]");
+            run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
+            run.record().is_time_up = true;
+            run.record().episodes[1].halt = Some(Halt::Stopped);
+        });
+    }
+}
+
+#[test]
+fn share_is_in_rounds_if_every_episode_began() {
+    let unplayed = "[[episode.round]]\nsteps = ['inject kill n2', 'heal all']";
+    let verdict = play(TOO_SHORT, ["", unplayed], |run| {
+        run.record().episodes[1].halt = Some(Halt::Stopped);
+    });
+    assert_eq!(verdict.share().unwrap().to_string(), "2 of 3 rounds");
+}
+
+#[test]
+fn default_run_needs_a_takeover_from_a_faulted_leader() {
+    let missing = "2 coverage.failover? coverage.episodes";
+    // The fault lasts from 7 s to 8 s, and n1 is the first leader.
+    for (outcome, text, successor, ms) in [
+        (COVERED, "kill n1", "n3", 7500),
+        (COVERED, "isolate n1", "n3", 7500),
+        (missing, "kill n1", "n3", 8500),
+        (missing, "isolate n1", "n1", 7500),
+        (missing, "isolate n2", "n3", 7500),
+        (missing, "kill n1 n3", "n3", 7500),
+        (missing, "step-down", "n3", 7500),
+    ] {
+        play(outcome, ["must_fail_over = true", ""], |run| {
+            let mut fault = record(text, (7000 * MS, 8000 * MS));
+            fault.planned.id = 3;
+            run.add_fault(fault);
+            run.evidence.cluster.push(leader(successor, ms));
+        });
+    }
+}
+
+#[test]
+fn only_a_time_that_the_user_set_waives_the_failover() {
+    let missing = "2 coverage.failover? coverage.episodes coverage.cut_short";
+    for (outcome, fills_time) in [(SHORT, true), (missing, false)] {
+        let keys = format!("must_fail_over = true\nfills_time = {fills_time}");
+        play(outcome, [&keys, ""], |run| {
+            stop_in_first_episode(run);
+            run.evidence.plan.checks.min_rounds = Some(1);
         });
     }
 }

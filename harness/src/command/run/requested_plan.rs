@@ -21,7 +21,12 @@ pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPl
     let flags = args.draft()?;
     let file = file.unwrap_or_default();
     let origin = Origin::of(&flags, &file);
-    let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+    let (mut plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+    if args.campaign.limit.is_some() && (is_generated || args.is_generated) {
+        let target = plan.resolve_target(targets).target;
+        plan.pack_for_limit(&*target)?;
+    }
+
     let settings = &args.settings;
     let has_schedule_flags =
         settings.time.is_some() || settings.nodes.is_some() || settings.seed.is_some();

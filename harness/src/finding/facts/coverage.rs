@@ -35,6 +35,16 @@ pub(crate) struct NoFailover {
     pub(crate) remedy: FailoverRemedy,
 }
 
+/// The result of the `failover` check in a default run, which is reported only if it had none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename = "data_nodes")]
+pub(crate) struct NoDataFailover {
+    /// The groups of data nodes, or none if the cluster has only one group.
+    pub(crate) groups: Vec<String>,
+    /// The target's election timeout.
+    pub(crate) timeout_ms: u64,
+}
+
 /// The setting that ended the faults before the leader changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]

@@ -2,8 +2,8 @@
 
 use super::{duration, fault_list, list};
 use crate::finding::facts::{
-    ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, NoFailover, Period,
-    ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShortTime, Shortfall,
+    ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, NoDataFailover, NoFailover,
+    Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShortTime, Shortfall,
     UnconfirmedFault,
 };
 use ordeal_checker::render::{counted, grouped};
@@ -78,6 +78,22 @@ impl Display for NoFailover {
                 duration(timeout_ms)
             ),
         }
+    }
+}
+
+impl Display for NoDataFailover {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("no node")?;
+        if !self.groups.is_empty() {
+            write!(f, " of {}", self.groups.join(" or "))?;
+        }
+        write!(
+            f,
+            " took over from a leader that was down or cut off; raise the target's \
+             `timeouts.election` from {}, set its `failover = false` if it has none, or accept \
+             this with `must_fail_over = false` in a plan",
+            duration(self.timeout_ms)
+        )
     }
 }
 

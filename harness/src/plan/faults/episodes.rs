@@ -14,6 +14,13 @@ use std::collections::BTreeMap;
 pub(crate) struct Episodes {
     /// Whether the episodes repeat until `time` is up. Otherwise `time` is only a limit.
     pub(in crate::plan) fills_time: Option<bool>,
+    /// Whether a limit on the whole run may cut the episodes short. It affects only their
+    /// generation, and is not stored.
+    #[serde(skip)]
+    pub(in crate::plan) is_limited: bool,
+    /// Whether the episodes are those of a default run, and so must include a failover of the data
+    /// nodes. A part of them need not.
+    pub(in crate::plan) must_fail_over: Option<bool>,
     /// The faults under which the target promises service, if it promises any.
     pub(crate) availability: Option<Demand>,
     /// The themes that have no episode, each with the reason.
@@ -50,6 +57,7 @@ impl FaultSource for Episodes {
     fn policy(&self) -> FaultPolicy {
         FaultPolicy {
             is_timed: self.fills_time(),
+            requires_data_failover: self.must_fail_over == Some(true),
             ..FaultPolicy::EPISODES
         }
     }

@@ -38,6 +38,8 @@ pub(crate) struct FaultPolicy {
     pub(crate) records_rounds: bool,
     /// Whether coverage requires a new leader after faults that took out the old one.
     pub(crate) requires_failover: bool,
+    /// Whether coverage requires a failover of the data nodes, whichever faults were injected.
+    pub(crate) requires_data_failover: bool,
     /// Whether coverage requires every step to run, and every trigger to fire.
     pub(crate) requires_every_step: bool,
     /// Whether the steps come from a prompt, at which someone watches for violations.
@@ -63,6 +65,7 @@ impl FaultPolicy {
         sets_pace: false,
         records_rounds: false,
         requires_failover: true,
+        requires_data_failover: false,
         requires_every_step: false,
         reads_prompt: false,
         announces_elections: false,
@@ -84,6 +87,7 @@ impl FaultPolicy {
         sets_pace: false,
         records_rounds: false,
         requires_failover: false,
+        requires_data_failover: false,
         requires_every_step: true,
         reads_prompt: false,
         announces_elections: false,
@@ -113,6 +117,7 @@ impl FaultPolicy {
         sets_pace: true,
         records_rounds: true,
         requires_failover: false,
+        requires_data_failover: false,
         requires_every_step: false,
         reads_prompt: false,
         announces_elections: false,

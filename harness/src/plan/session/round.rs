@@ -39,6 +39,7 @@ impl Plan {
     ) -> Result<PlayedRound, String> {
         let budget = Budget {
             time: None,
+            is_limited: false,
             is_named: false,
             election: target.times().elect,
             restart: target.times().serve,

@@ -118,6 +118,7 @@ impl Runner<'_> {
             biased;
             () = sleep_until(end) => {
                 self.record.limit = cutting_limit.map(|limit| limit.total);
+                self.record.is_time_up = true;
                 None
             }
             // Before the stop signal, a worker exits only if it cannot create a client.

@@ -1,0 +1,149 @@
+//! Measures the share of a run that `--time` or `--limit` cut short, and requires a minimum of it.
+//!
+//! The other checks ask nothing of the episodes and faults for which there was no time. Without a
+//! minimum, one round would be enough for a pass.
+
+use super::rule::Series;
+use super::service::ServiceCoverage;
+use crate::evidence::Evidence;
+use crate::finding::check::Check;
+use crate::finding::facts::{CutShort, Cutoff, Share, ShareUnit, Tested};
+use ordeal_checker::finding::{Finding, Validity};
+use ordeal_nemesis::internal::{EpisodeRecord, Halt};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The default of `--min-rounds`.
+const MIN_ROUNDS: u32 = 4;
+/// The default of `--min-operations`.
+const MIN_OPERATIONS: u32 = 100;
+
+/// Returns the finding, or `None` if the run's time did not cut it short.
+pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
+    let evidence = service.evidence;
+    let plan = &evidence.plan;
+    let by = cutoff(evidence)?;
+
+    let min_rounds = plan.checks.min_rounds.unwrap_or(MIN_ROUNDS).into();
+    let (share, rounds) = if plan.faults.policy().records_rounds {
+        measure_episodes(service, min_rounds)
+    } else {
+        measure_schedule(service, min_rounds)
+    };
+    let operations = plan.capabilities().has_history.then(|| Tested {
+        count: service.ok,
+        minimum: plan.checks.min_operations.unwrap_or(MIN_OPERATIONS).into(),
+    });
+
+    let validity = if rounds.is_enough() && operations.is_none_or(Tested::is_enough) {
+        Validity::Valid
+    } else {
+        Validity::Unknown
+    };
+    let facts = CutShort {
+        by,
+        share,
+        rounds,
+        operations,
+    };
+    Some(Check::CutShort.finding(validity, &facts))
+}
+
+/// Returns the setting that left no time for a part of the faults, if one did. A schedule is made
+/// for its `time`, and a scenario that is cut short never passes.
+pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
+    let plan = &evidence.plan;
+    let record = &evidence.record;
+    let policy = plan.faults.policy();
+    if record.interrupted.is_some() {
+        return None;
+    }
+
+    // The limit is also recorded if it shortened only what follows the main phase.
+    let is_by_limit = record.limit.is_some() && main_length(evidence) < plan.phases.time.0;
+    if !policy.records_rounds {
+        return (policy.has_fixed_times && is_by_limit).then_some(Cutoff::Limit);
+    }
+
+    // Episodes that fill no set time may be skipped before it is up, to leave it to required ones.
+    let is_by_time = record.is_time_up || !policy.is_timed;
+    let cutoff = if is_by_limit {
+        Some(Cutoff::Limit)
+    } else {
+        is_by_time.then_some(Cutoff::Time)
+    };
+    cutoff.filter(|_| lacks_time_for_an_episode(evidence))
+}
+
+fn main_length(evidence: &Evidence) -> Duration {
+    let phases = &evidence.record.phases;
+    Duration::from_nanos(phases.stopped.0.saturating_sub(phases.main.0))
+}
+
+/// Returns the indexes of the episodes that a whole run plays. Those that only repeat a theme to
+/// fill a set time are not among them.
+fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
+    let faults = &evidence.plan.faults;
+    let episodes = faults.episodes();
+    let mut themes = BTreeSet::new();
+    let is_principal =
+        |index: &usize| themes.insert(&episodes[*index].theme) || !faults.policy().is_timed;
+    (0..episodes.len()).filter(is_principal).collect()
+}
+
+/// Returns true if a principal episode was skipped or stopped, and no failure ended the run.
+fn lacks_time_for_an_episode(evidence: &Evidence) -> bool {
+    let played = &evidence.record.episodes;
+    let has_failed = |run: &EpisodeRecord| {
+        run.halt
+            .is_some_and(|halt| !matches!(halt, Halt::Stopped | Halt::Silent))
+    };
+    let is_finished = |index: usize| {
+        let mut runs = played.iter().filter(|run| run.number == index + 1);
+        runs.any(|run| run.halt.is_none())
+    };
+    !played.iter().any(has_failed) && !principal_episodes(evidence).into_iter().all(is_finished)
+}
+
+fn counted_rounds<T>(series: &Series<'_, T>) -> u64 {
+    series.rounds.iter().filter(|round| round.counts()).count() as u64
+}
+
+fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
+    let counts = Vec::from_iter(service.episodes().iter().map(counted_rounds));
+    let principal = principal_episodes(service.evidence);
+    let tested = principal.iter().filter(|index| counts[**index] > 0).count();
+
+    let share = if tested < principal.len() {
+        Share {
+            tested: tested as u64,
+            planned: principal.len() as u64,
+            unit: ShareUnit::Episodes,
+        }
+    } else {
+        let episodes = service.evidence.plan.faults.episodes();
+        let planned = principal.iter().map(|index| episodes[*index].rounds.len());
+        Share {
+            tested: principal.iter().map(|index| counts[*index]).sum(),
+            planned: planned.sum::<usize>() as u64,
+            unit: ShareUnit::Rounds,
+        }
+    };
+    let count = counts.iter().sum();
+    (share, Tested { count, minimum })
+}
+
+/// Measures a schedule by its time. It may have no faults, so it never needs more than it has.
+fn measure_schedule(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
+    let plan = &service.evidence.plan;
+    let share = Share {
+        tested: main_length(service.evidence).as_secs(),
+        planned: plan.phases.time.0.as_secs(),
+        unit: ShareUnit::Seconds,
+    };
+    let rounds = Tested {
+        count: service.classes().iter().map(counted_rounds).sum(),
+        minimum: minimum.min(plan.faults.scheduled().len() as u64),
+    };
+    (share, rounds)
+}

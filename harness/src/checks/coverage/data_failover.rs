@@ -1,0 +1,72 @@
+//! Checks that a default run included a failover of the data nodes.
+//!
+//! Its rounds can all count without one, because a wait for a new leader may give up, and because
+//! a theme may be played on the nodes that only coordinate.
+
+use super::activity::leaderships;
+use super::cut_short::cutoff;
+use super::majority::{blocked_edges, confirmed, stopped_nodes};
+use crate::evidence::Evidence;
+use crate::finding::check::Check;
+use crate::finding::facts::{Cutoff, NoDataFailover};
+use crate::time::clock::millis;
+use ordeal_checker::finding::{Finding, Validity};
+use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::{Edge, Node};
+
+/// Returns an unknown finding if no group of data nodes failed over.
+///
+/// A run that was interrupted, or that the user's time cut short, says so itself and needs none.
+pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
+    let plan = &evidence.plan;
+    let is_short = match cutoff(evidence) {
+        Some(Cutoff::Limit) => true,
+        Some(Cutoff::Time) => plan.faults.policy().is_timed,
+        None => false,
+    };
+    if is_short || evidence.record.interrupted.is_some() {
+        return None;
+    }
+
+    let mut groups = plan.data_groups_with_failover();
+    if groups.is_empty() || groups.iter().any(|group| has_failed_over(evidence, group)) {
+        return None;
+    }
+
+    // The user may never have named the only group.
+    if plan.topology().groups().len() == 1 {
+        groups.clear();
+    }
+    let facts = NoDataFailover {
+        groups,
+        timeout_ms: millis(plan.election_timeout()),
+    };
+    Some(Check::Failover.finding(Validity::Unknown, &facts))
+}
+
+/// Returns true if a node of `group` began to lead while a confirmed fault had taken out its
+/// predecessor. A transfer of the leadership, or an election after all nodes restart, is no
+/// failover.
+fn has_failed_over(evidence: &Evidence, group: &str) -> bool {
+    let topology = evidence.plan.topology();
+    let mut leaders = leaderships(&evidence.cluster, Time(u64::MAX));
+    leaders.retain(|leader| leader.group(&topology) == group);
+
+    leaders.windows(2).any(|pair| {
+        let (Some(old), Some(new)) = (pair[0].node(), pair[1].node()) else {
+            return false;
+        };
+        let takeover_ns = pair[1].during.start.0;
+        confirmed(&evidence.record.faults).any(|(fault, (from, to))| {
+            (from..=to).contains(&takeover_ns) && separates(fault, old, new)
+        })
+    })
+}
+
+/// Returns true if `fault` leaves the node `new` running, but keeps it from hearing `old`.
+fn separates(fault: &FaultReport, old: Node, new: Node) -> bool {
+    let stopped = stopped_nodes(fault);
+    let is_cut = blocked_edges(fault).any(|edge| edge == Edge::new(old, new));
+    (is_cut || stopped.contains(&old)) && !stopped.contains(&new)
+}

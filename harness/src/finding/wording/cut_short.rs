@@ -1,0 +1,46 @@
+//! The wording of the finding on a run that its time cut short.
+
+use crate::finding::facts::{CutShort, Cutoff, Share, ShareUnit};
+use ordeal_checker::render::{counted, grouped};
+use std::fmt::{self, Display};
+
+impl Display for Share {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let noun = match self.unit {
+            ShareUnit::Episodes => "episode",
+            ShareUnit::Rounds => "round",
+            ShareUnit::Seconds => "second",
+        };
+        let planned = counted(self.planned, noun);
+        write!(f, "{} of {planned}", grouped(self.tested))
+    }
+}
+
+impl Display for CutShort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let flag = match self.by {
+            Cutoff::Time => "`--time`",
+            Cutoff::Limit => "`--limit`",
+        };
+        write!(f, "{flag} cut the run short to {}", self.share)?;
+
+        if !self.rounds.is_enough() {
+            write!(
+                f,
+                "; {} counted, but a pass needs {} (raise {flag}, or lower `--min-rounds`)",
+                counted(self.rounds.count, "round"),
+                grouped(self.rounds.minimum)
+            )?;
+        }
+        if let Some(operations) = self.operations.filter(|it| !it.is_enough()) {
+            write!(
+                f,
+                "; {} succeeded, but a pass needs {} (raise {flag}, `--rate` or `--op-timeout`, or \
+                 lower `--min-operations`)",
+                counted(operations.count, "operation"),
+                grouped(operations.minimum)
+            )?;
+        }
+        Ok(())
+    }
+}
