@@ -3,7 +3,7 @@
 
 use std::{io, os::fd::OwnedFd, time::Duration};
 
-use crate::sys::{self, CallRule, Filter, Syscall};
+use crate::sys::{CallRule, Filter, Syscall};
 
 /// A backend's handler for the system calls of one process tree.
 pub(crate) trait Interceptor: Send {
@@ -33,12 +33,13 @@ pub(crate) fn filter(
     let rules = Vec::from_iter(interceptors.iter().flat_map(|(rules, _)| rules).cloned());
     // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
     // so a node never sees a false success.
-    Filter::new(&rules, is_required, move |listener| {
+    Filter::new(&rules, is_required, move |calls| {
+        let listener = calls.descriptor();
         for (_, interceptor) in &mut interceptors {
             interceptor.begin();
         }
         let mut timeout = None;
-        while let Ok(call) = sys::receive_syscall(listener, timeout) {
+        while let Ok(call) = calls.next_call(timeout) {
             for (rules, interceptor) in &mut interceptors {
                 let is_own = |call: &&Syscall| {
                     let mut rules = rules.iter();

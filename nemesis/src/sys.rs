@@ -7,6 +7,7 @@
 
 mod block;
 mod boot;
+mod call_listener;
 mod call_rule;
 #[cfg(target_arch = "x86_64")]
 mod kernel_clock;
@@ -38,19 +39,17 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 pub(crate) use block::{attach_loop_device, shut_down_file_system, spawn_isolated};
 pub(crate) use boot::Boot;
 pub use boot::{Machine, show_boot_id};
+pub(crate) use call_listener::{Syscall, SyscallReply, reply_to_syscall};
 pub(crate) use call_rule::CallRule;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use kernel_clock::KernelClock;
 pub(crate) use packet_socket::{open_packet_socket, overrun};
-pub(crate) use priority::set_realtime_priority;
+pub(crate) use priority::raise_priority;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use ptrace::{
     PendingExec, RESTART_UNLESS_HANDLED, TracedProcess, restart_calls, trace_from_exec,
 };
-pub(crate) use seccomp::{
-    EXEC_CALLS, Filter, HANDOVER, Syscall, SyscallReply, can_filter_calls, receive_syscall,
-    reply_to_syscall,
-};
+pub(crate) use seccomp::{EXEC_CALLS, Filter, HANDOVER, can_filter_calls};
 pub(crate) use socket_drops::{drop_packets, dropped_packets};
 pub use terminal::{control_terminal_before_exec, copy_window_size};
 pub(crate) use tun::{

@@ -1,19 +1,37 @@
 //! Patches every executable that a node's processes run after the node has started.
 //!
 //! ```text
-//!  node ── execve ──▶ seccomp filter ──▶ listener thread: attaches with ptrace, continues the call
+//!  node ── execve ──▶ seccomp filter ──▶ a new thread: attaches with ptrace, continues the call
 //!                                          │ the executable is loaded but has not run yet
 //!                                          ▼ patches its vDSO and detaches
 //! ```
 
-use std::{fs, os::fd::OwnedFd};
+use std::{fs, os::fd::OwnedFd, sync::Arc, thread};
 
 use super::{NodeClock, lock, patch::PatchedProcess};
 use crate::sys::{self, PendingExec, Syscall, SyscallReply};
 
 impl NodeClock {
     /// Continues the intercepted exec `call`, and patches the new executable before it runs.
-    pub(super) fn follow(&self, listener: &OwnedFd, call: &Syscall) {
+    ///
+    /// The listener must stay free meanwhile. If the exec fails, the caller may make its next call
+    /// before it is told to stop, and then cannot stop until that one has a reply.
+    pub(super) fn follow(self: &Arc<Self>, listener: &OwnedFd, call: &Syscall) {
+        let tracer = listener.try_clone().and_then(|listener| {
+            let (clock, call) = (Arc::clone(self), *call);
+            let builder = thread::Builder::new().name("exec tracer".to_owned());
+            builder.spawn(move || clock.trace_exec(&listener, &call))
+        });
+
+        if tracer.is_err() {
+            // Let it run unpatched. That is reported when a skew is applied.
+            let _ = sys::reply_to_syscall(listener, call.id, SyscallReply::Continue);
+        }
+    }
+
+    /// Does the work of [`NodeClock::follow`]. If the caller is still traced for an exec that has
+    /// failed, that tracer patches the new executable.
+    fn trace_exec(&self, listener: &OwnedFd, call: &Syscall) {
         let traced = i32::try_from(call.thread).ok().and_then(|thread| {
             let (process, parent) = pid_and_parent(thread)?;
             let is_own_child = parent == std::process::id();

@@ -33,6 +33,8 @@ pub(super) fn rules() -> Vec<CallRule> {
         of_socket.only_if(2, name)
     };
     let mut rules = vec![
+        // A filter cannot see a timer's clock. Intercepting its creation instead would cast doubt
+        // on wall-clock timers with relative deadlines, which no skew affects.
         absolute(libc::SYS_timerfd_settime),
         absolute(libc::SYS_timer_settime),
         call(libc::SYS_mq_timedsend).unless_null(4),

@@ -153,10 +153,11 @@ impl PendingExec {
     }
 }
 
-/// Returns the stop status of the traced thread `pid`, without blocking.
+/// Returns the stop status of `pid`, without blocking. Fails if the calling thread does not trace
+/// it, so that tracers cannot take each other's events.
 fn poll_stop(pid: Pid) -> Result<WaitStatus, Errno> {
     let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WNOHANG | WaitPidFlag::__WALL;
-    waitid(Id::Pid(pid), flags)
+    waitid(Id::Pid(pid), flags | WaitPidFlag::__WNOTHREAD)
 }
 
 /// `ERESTARTNOHAND`: the result with which an interrupted call fails with EINTR if a signal handler

@@ -4,28 +4,29 @@
 //! The child installs the filter between fork and exec, and sends the listener's descriptor to the
 //! parent over a socket. See `linux/seccomp.h` and seccomp_unotify(2).
 
+#[cfg(test)]
+mod tests;
+
 use std::{
-    fs::File,
+    fs,
     io::{self, IoSlice, IoSliceMut},
     mem::MaybeUninit,
     os::{
-        fd::{AsFd, AsRawFd, FromRawFd, OwnedFd},
+        fd::{AsFd, FromRawFd, OwnedFd},
         unix::{net::UnixStream, process::CommandExt},
     },
     process::Command,
-    thread,
-    time::Duration,
 };
 
-use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
-    net::{
-        RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
-        SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
-    },
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 
-use super::call_rule::{AUDIT_ARCH, CallRule, low_half, program};
+use super::{
+    call_listener::CallListener,
+    call_rule::{AUDIT_ARCH, CallRule, program},
+};
 
 /// Returns true if filters are implemented for this CPU architecture.
 pub(crate) fn can_filter_calls() -> bool {
@@ -36,53 +37,49 @@ pub(crate) fn can_filter_calls() -> bool {
 /// must let this one call pass, because nobody can reply to it yet.
 pub(crate) const HANDOVER: SendFlags = SendFlags::CONFIRM.union(SendFlags::DONTROUTE);
 
-/// A suspended system call.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Syscall {
-    /// The notification id, which the reply must carry.
-    pub(crate) id: u64,
-    /// The id of the calling thread.
-    pub(crate) thread: u32,
-    /// The system call number, one of `libc::SYS_…`.
-    pub(crate) number: i64,
-    /// The raw arguments.
-    pub(crate) args: [u64; 6],
-    /// The address of the instruction after the call.
-    pub(crate) instruction_pointer: u64,
-}
-
-impl Syscall {
-    /// Returns the argument `index` as a C `int`, without the upper half of its register.
-    pub(crate) fn int(&self, index: usize) -> i32 {
-        low_half(self.args[index]).cast_signed()
-    }
-
-    /// Opens the caller's memory for reading and writing.
-    pub(crate) fn memory(&self) -> io::Result<File> {
-        let path = format!("/proc/{}/mem", self.thread);
-        File::options().read(true).write(true).open(path)
-    }
-}
-
-/// The listener's decision for a suspended call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SyscallReply {
-    /// Execute the call normally.
-    Continue,
-    /// Fail with this errno, without executing the call.
-    Errno(i32),
-    /// Return 0 without executing the call.
-    FakeSuccess,
-    /// Return this value without executing the call.
-    Value(i64),
-}
-
 /// The system calls that replace the calling process's executable.
 pub(crate) const EXEC_CALLS: [i64; 2] = [libc::SYS_execve, libc::SYS_execveat];
 
-/// A filter, with the thread that waits for its listener.
+const NEW_LISTENER: libc::c_ulong = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+/// Since Linux 5.19: once a call has been received, signals wait for its reply.
+const WAIT_KILLABLE_RECV: libc::c_ulong = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+/// Since Linux 7.4: a call that a signal interrupts before it has been received starts over, even
+/// if the handler lacks `SA_RESTART`.
+const RESTART_BEFORE_RECV: libc::c_ulong = 1 << 6;
+
+/// The major and the minor version of a kernel.
+type KernelVersion = (u32, u32);
+
+/// Returns the sets of flags to try, best first. A kernel rejects a flag that it does not know.
+fn flag_sets(kernel: Option<KernelVersion>) -> &'static [libc::c_ulong] {
+    const ALL: &[libc::c_ulong] = &[
+        NEW_LISTENER | WAIT_KILLABLE_RECV | RESTART_BEFORE_RECV,
+        NEW_LISTENER | WAIT_KILLABLE_RECV,
+        NEW_LISTENER,
+    ];
+
+    // Patches for earlier kernels have used the bit of `RESTART_BEFORE_RECV` for something else.
+    if kernel.is_some_and(|version| version >= (7, 4)) {
+        ALL
+    } else {
+        &ALL[1..]
+    }
+}
+
+fn running_kernel() -> Option<KernelVersion> {
+    parse_release(&fs::read_to_string("/proc/sys/kernel/osrelease").ok()?)
+}
+
+/// Returns the version in a release such as `6.8.0-45-generic`.
+fn parse_release(release: &str) -> Option<KernelVersion> {
+    let mut numbers = release.split(|letter: char| !letter.is_ascii_digit());
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+/// A filter, with the threads that wait for its listener.
 pub(crate) struct Filter {
     steps: Vec<libc::sock_filter>,
+    flag_sets: &'static [libc::c_ulong],
     is_required: bool,
     /// The socket through which the filtered process sends the listener.
     socket: OwnedFd,
@@ -95,20 +92,16 @@ impl Filter {
     pub(crate) fn new(
         calls: &[CallRule],
         is_required: bool,
-        serve: impl FnOnce(&OwnedFd) + Send + 'static,
+        serve: impl FnOnce(CallListener) + Send + 'static,
     ) -> io::Result<Self> {
         let (receiver, sender) = UnixStream::pair()?;
-        let thread = thread::Builder::new().name("system calls".to_owned());
-        thread.spawn(move || {
-            // No listener arrives if the filter is never installed.
-            if let Ok(Some(listener)) = receive_listener(&receiver.into()) {
-                wake_on_this_cpu(&listener);
-                serve(&listener);
-            }
-        })?;
+        let await_descriptor = move || receive_listener(&receiver.into()).ok().flatten();
+        CallListener::start(await_descriptor, serve)?;
+
         let blocked = is_required.then_some(libc::SYS_io_uring_setup);
         Ok(Self {
             steps: program(calls, blocked.as_slice()),
+            flag_sets: flag_sets(running_kernel()),
             is_required,
             socket: sender.into(),
         })
@@ -121,7 +114,7 @@ impl Filter {
         } else if !can_filter_calls() {
             return Ok(());
         }
-        match install(&self.steps) {
+        match install(&self.steps, self.flag_sets) {
             Err(_) if !self.is_required => Ok(()),
             listener => send(&self.socket, &listener?),
         }
@@ -135,17 +128,14 @@ impl Filter {
     }
 }
 
-fn install(filter: &[libc::sock_filter]) -> io::Result<OwnedFd> {
+/// Installs `filter` with the first of `flag_sets` that the kernel accepts. Returns the listener.
+fn install(filter: &[libc::sock_filter], flag_sets: &[libc::c_ulong]) -> io::Result<OwnedFd> {
     let program = libc::sock_fprog {
         len: u16::try_from(filter.len()).unwrap_or(u16::MAX),
         filter: filter.as_ptr().cast_mut(),
     };
-    // Since Linux 5.19, the second flag keeps signals from restarting a suspended call.
-    let listener = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-    for flags in [
-        listener | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
-        listener,
-    ] {
+
+    for &flags in flag_sets {
         // SAFETY: `program` points to `filter`, which is live and only read.
         let fd = unsafe {
             let mode = libc::SECCOMP_SET_MODE_FILTER;
@@ -177,15 +167,6 @@ fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the caller and the listener hand their CPU to each other, which is several times faster
-/// than waking another. Kernels before Linux 6.6 reject the request.
-fn wake_on_this_cpu(listener: &OwnedFd) {
-    const SYNC_WAKE_UP: libc::c_ulong = 1;
-    let request = nix::request_code_write!(b'!', 4, size_of::<u64>());
-    // SAFETY: SECCOMP_IOCTL_NOTIF_SET_FLAGS takes its flags by value.
-    unsafe { libc::ioctl(listener.as_raw_fd(), request, SYNC_WAKE_UP) };
-}
-
 /// Receives the listener from `socket`. Returns `None` if the command closed it without sending
 /// one.
 fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
@@ -198,60 +179,4 @@ fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
         Some(RecvAncillaryMessage::ScmRights(mut descriptors)) => descriptors.next(),
         _ => None,
     })
-}
-
-/// Waits up to `timeout` for the next suspended call. Returns `None` on timeout or if its caller
-/// has exited. Fails once the last process with this filter has exited.
-pub(crate) fn receive_syscall(
-    listener: &OwnedFd,
-    timeout: Option<Duration>,
-) -> io::Result<Option<Syscall>> {
-    let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
-    let mut fds = [PollFd::new(listener, PollFlags::IN)];
-    // If the poll is interrupted, this returns `None` and the caller retries.
-    let _ = poll(&mut fds, timeout.as_ref());
-    if fds[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
-        return Err(io::ErrorKind::BrokenPipe.into());
-    }
-    if !fds[0].revents().contains(PollFlags::IN) {
-        return Ok(None);
-    }
-    // SAFETY: seccomp_notif is a C struct of integers, so all zeros is a valid value. The kernel
-    // also requires it to be zeroed.
-    let mut notification: libc::seccomp_notif = unsafe { std::mem::zeroed() };
-    // SAFETY: the ioctl takes a pointer to a seccomp_notif, and `notification` is a live local.
-    let received = unsafe {
-        let request = libc::SECCOMP_IOCTL_NOTIF_RECV;
-        libc::ioctl(listener.as_raw_fd(), request, &raw mut notification)
-    };
-    Ok((received >= 0).then_some(Syscall {
-        id: notification.id,
-        thread: notification.pid,
-        number: notification.data.nr.into(),
-        args: notification.data.args,
-        instruction_pointer: notification.data.instruction_pointer,
-    }))
-}
-
-/// Replies to the suspended call `id`. Returns false if its caller has exited.
-pub(crate) fn reply_to_syscall(listener: &OwnedFd, id: u64, reply: SyscallReply) -> bool {
-    let continues = u32::try_from(libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE).unwrap_or(1);
-    let (val, error, flags) = match reply {
-        SyscallReply::Continue => (0, 0, continues),
-        SyscallReply::Errno(number) => (0, -number, 0),
-        SyscallReply::FakeSuccess => (0, 0, 0),
-        SyscallReply::Value(value) => (value, 0, 0),
-    };
-    let mut response = libc::seccomp_notif_resp {
-        id,
-        val,
-        error,
-        flags,
-    };
-    // SAFETY: the ioctl takes a pointer to a seccomp_notif_resp, and `response` is a live local.
-    let sent = unsafe {
-        let request = libc::SECCOMP_IOCTL_NOTIF_SEND;
-        libc::ioctl(listener.as_raw_fd(), request, &raw mut response)
-    };
-    sent == 0
 }

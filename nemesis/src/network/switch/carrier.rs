@@ -21,7 +21,6 @@ use rustix::{
     buffer::spare_capacity,
     event::epoll,
     io::{Errno, read},
-    process::setpriority_process,
 };
 
 use super::{
@@ -114,11 +113,8 @@ impl Carrier {
     pub(super) fn carry(mut self) {
         // Minimize timer slack. If this fails, delayed packets arrive up to 50 µs later.
         let _ = set_timerslack(1);
-        // A real link does not wait for busy nodes to yield the CPU, so request real-time priority.
-        // The fallback, a lower nice value, gives more CPU time but no lower latency.
-        if sys::set_realtime_priority().is_err() {
-            let _ = setpriority_process(None, -10);
-        }
+        // A real link does not wait for busy nodes to yield the CPU.
+        sys::raise_priority();
         let mut events = Vec::with_capacity(self.ports.len() + 2);
         let mut buffer = vec![0_u8; usize::from(u16::MAX)];
         while !self.shared.quit.load(Relaxed) {

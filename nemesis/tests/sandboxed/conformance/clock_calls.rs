@@ -6,6 +6,7 @@
 use std::{
     collections::BTreeMap,
     fs,
+    process::Command,
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -49,6 +50,9 @@ pub(crate) fn rows() -> Vec<Measured> {
         "`clock n1: -3600s`, other reads": "raw system calls, `adjtimex` and the times of files \
                                             are one hour behind",
             "vdso, seccomp, FUSE": clock_calls::reads_follow_the_skew;
+        "`clock n1: +3600s`, a search of `PATH`": "a program that starts after 1000 failed execs \
+                                                   is one hour ahead",
+            "vdso, seccomp": clock_calls::skew_follows_failed_execs;
         "any clock fault, timers": "a timerfd and a POSIX timer are reported, unless their clock \
                                     is monotonic",
             "seccomp": clock_calls::wall_clock_timers_are_reported;
@@ -204,6 +208,21 @@ pub(crate) fn reads_follow_the_skew(sandbox: &Sandbox) {
         }
         node.processes.kill(N1).unwrap();
     }
+}
+
+pub(crate) fn skew_follows_failed_execs(sandbox: &Sandbox) {
+    let path = format!("{}/usr/bin:/bin", "/nonexistent:".repeat(1000));
+    let script = format!("env PATH={path} date +%s; echo ready; exec sleep 3600");
+    let (clocks, node) = with_clocks(sandbox, Command::new("/bin/sh").args(["-c", &script]));
+    skew(&clocks, HOUR_S);
+
+    let node_seconds = || now_ns() / 1_000_000_000 + HOUR_S;
+    let before = node_seconds();
+    node.start();
+
+    let log = node.log();
+    let seconds: i64 = log.lines().next().unwrap().parse().unwrap();
+    assert!((before..=node_seconds()).contains(&seconds), "{log}");
 }
 
 pub(crate) fn wall_clock_timers_are_reported(sandbox: &Sandbox) {
