@@ -85,6 +85,7 @@ impl InjectionContext {
         let sink = |event| self.publish(event, fault_states, stop);
         let injector = &FaultDriver {
             can_cause: crate::checks::can_cause,
+            power_cut: &std::sync::Mutex::default(),
             model: &plan.model(),
             declared: Some(&*self.nodes),
             stop_timeout: self.times.stop,

@@ -139,6 +139,7 @@ impl Injector<'_> {
             backends: self.levers,
             declared: None,
             can_cause,
+            power_cut: &std::sync::Mutex::default(),
             observer: self.observer,
             clock: self.clock,
             sink: &|update| event(update).into_iter().for_each(self.sink),

@@ -26,6 +26,7 @@ use crate::{
     network::Network,
     node::Node,
     proof::{Confirmation, Killed, PowerLost},
+    sync::lock,
     text::spaced,
 };
 
@@ -41,6 +42,7 @@ impl Injection<'_> {
         // The fault's window starts here, because tearing down the node can take more than a second
         // if the backend cannot replace its namespace.
         let cut_ns = (self.driver.clock)();
+        let power_cut = lock(self.driver.power_cut);
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
         let (killed, mut failures) = killed.map_err(|mut abort| {
             if let Err(error) = network.heal(cut) {
@@ -54,6 +56,7 @@ impl Injection<'_> {
                 failures.push(error);
             }
         }
+        drop(power_cut);
         self.mark_active_since(cut_ns);
         // It was not a power loss if the node survived, kept its unsynced writes or stayed
         // reachable.

@@ -1,6 +1,9 @@
 //! Everything that an injection needs from its environment.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 
 use super::FaultUpdate;
 use crate::{
@@ -62,6 +65,9 @@ pub struct FaultDriver<'a> {
     pub stop_timeout: Duration,
     /// The clock on which the timeouts pass.
     pub deadline_clock: &'a (dyn DeadlineClock + Sync),
+    /// Locked while a power loss takes its nodes' disks and network away. Steps may overlap another
+    /// fault on such a node, whose heal must not start it on a machine without power.
+    pub power_cut: &'a Mutex<()>,
 }
 
 impl FaultDriver<'_> {

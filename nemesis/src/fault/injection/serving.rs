@@ -8,7 +8,7 @@ use crate::{
     node::Node,
     process::{Lifecycle, State},
     proof::{StoppedProcess, Successor},
-    sync::millis,
+    sync::{lock, millis},
 };
 
 /// How long after healing a process may still exit because of the fault.
@@ -31,6 +31,7 @@ impl Injection<'_> {
         if self.planned.fault.is_in_first_start() {
             return;
         }
+        self.await_power();
         let started = Instant::now();
         let mut waiting = Vec::new();
         for process in ended {
@@ -58,9 +59,16 @@ impl Injection<'_> {
         processes: &dyn Lifecycle,
         node: Node,
     ) -> Result<Successor, String> {
+        self.await_power();
         let started = Instant::now();
         let pid = processes.start(node).map_err(|error| error.to_string())?;
         self.await_serving(processes, node, pid, started)
+    }
+
+    /// Waits for the end of a power cut. The lock is not kept, because a node's start may be what
+    /// triggers the next one.
+    fn await_power(&self) {
+        drop(lock(self.driver.power_cut));
     }
 
     /// Waits until a status poll that began after `started` shows `node` serving. `pid` is the

@@ -123,6 +123,40 @@ fn power_loss_window_starts_at_isolation() {
 }
 
 #[test]
+fn heal_starts_no_node_during_a_power_cut() {
+    let fixture = Fixture::failing(SLOW_RENEWAL);
+    let backends = FaultBackends {
+        disks: Some(Arc::new(FakeDisks::new("", |_| true))),
+        ..fixture.backends()
+    };
+    let await_down = |node| {
+        while matches!(fixture.processes.state(node), State::Running { .. }) {
+            std::thread::yield_now();
+        }
+    };
+
+    let faults = ["0+600000 kill n1", "0+600000 power-loss n2"];
+    fixture.with_injector(NODES, &backends, &faults, |injector, schedule| {
+        let plan = ordeal_nemesis::internal::FaultPlan::from(schedule.clone());
+        let [heal_kill, heal_power] = [Stop::new(), Stop::new()];
+        injector.drive(|driver| {
+            std::thread::scope(|scope| {
+                let kill = scope.spawn(|| driver.inject(&plan.faults[0], &heal_kill));
+                await_down(Node(1));
+                scope.spawn(|| driver.inject(&plan.faults[1], &heal_power));
+                await_down(Node(2));
+
+                heal_kill.request();
+                kill.join().unwrap();
+                let renewals = fixture.network.renewals.load(Relaxed);
+                heal_power.request();
+                assert_eq!(renewals, 1);
+            });
+        });
+    });
+}
+
+#[test]
 fn failure_table_covers_every_fault_class() {
     let class = |(fault, ..): (&str, _, _)| fault.parse::<Fault>().unwrap().class();
     assert_eq!(BTreeSet::from(CALLS.map(class)), FaultClass::ALL.into());

@@ -36,6 +36,8 @@ pub(crate) const LATE_KILL: &str = "a late kill";
 pub(crate) struct FakeNetwork {
     pub(crate) installed: Mutex<BTreeMap<PartitionId, Grudge>>,
     pub(crate) next: AtomicU64,
+    /// The number of renewals that have ended.
+    pub(crate) renewals: AtomicU64,
     /// If true, no packets are sent, so partitions drop nothing.
     pub(crate) quiet: AtomicBool,
     /// If true, no packet reaches a packet fault while there is a partition.
@@ -116,6 +118,7 @@ impl Network for FakeNetwork {
         if self.failing == SLOW_RENEWAL {
             std::thread::sleep(Duration::from_millis(60));
         }
+        self.renewals.fetch_add(1, Relaxed);
         self.call("renew")
     }
 
