@@ -91,9 +91,9 @@ mod tests {
             Vec::from_iter(episodes.map(|episode| (episode.theme.clone(), episode.rounds.len())))
         };
         let mut with_events = rounds("protocol_events = true");
-        let own = [EVENT_THEME, "stale-logs"];
+        let own = [EVENT_THEME, "stale-logs", "stale-messages"];
         let own = with_events.extract_if(.., |(theme, _)| own.contains(&theme.as_str()));
-        assert_eq!(own.count(), 2);
+        assert_eq!(own.count(), 3);
         assert_eq!(with_events, rounds(""));
     }
 

@@ -30,7 +30,10 @@ pub(super) const VARIANTS: &[(&str, &str)] = &[
         1 members voters=[1,2,3,4]; 1 commit term=1 index=3"),
     ("a change that takes effect when it is committed then commits more with its new voters", "
         1 start term=1 vote=1 snapshot=0@0:[1,2,3] entries=1/7 reconfigures=on_commit
-        1 leader term=1; 1 commit term=1 index=1; 1 log term=1 from=2 entries=1:[1,2,3,4]+1:[1,2,4]+1
+        1 leader term=1; 1 commit term=1 index=1
+        1 log term=1 from=2 entries=1:[[1,2,3],[1,4,5]]; 1 synced entry=2@1
+        1 got_ack term=1 peer=2 index=2; 1 commit term=1 index=2
+        1 members voters=[[1,2,3],[1,4,5]]; 1 log term=1 from=3 entries=1:[1,4,5]+1
         1 synced entry=4@1; 1 got_ack term=1 peer=2 index=3; 1 got_ack term=1 peer=4 index=4
         1 commit term=1 index=4"),
     ("a member returns to an older configuration when the one that it started with is removed", "

@@ -33,13 +33,14 @@ const CASES: &[(Invariant, &str)] = &[
     (MembersFromLog, "2 log term=1 from=2 entries=1:[1,2]; 2 members voters=[1,2]
                       2 log term=2 from=2 entries=2; 2 members voters=[1,2]"),
     (MembersFromLog, "2 snapshot entry=1@1:[1,2]"),
-    (MembersFromLog, "2 start term=1 vote=1 snapshot=0@0:[1,2,3] entries=1/7+1:[1,2] reconfigures=on_append
-                      2 members voters=[1,2,3]"),
+    (MembersFromLog, "2 start term=1 vote=1 snapshot=0@0:[1,2,3] entries=1/7+1:[1,2] \
+                      reconfigures=on_append; 2 members voters=[1,2,3]"),
     (CommitOnQuorum, "1 start term=1 vote=1 snapshot=0@0:[1,2,3] entries=1/7 reconfigures=on_commit
                       1 leader term=1; 1 log term=1 from=2 entries=1:[[1,2,3],[1,4,5]]
                       1 synced entry=2@1; 1 got_ack term=1 peer=2 index=2; 1 commit term=1 index=2
                       1 members voters=[[1,2,3],[1,4,5]]; 1 log term=1 from=3 entries=1:[1,4,5]
-                      1 synced entry=3@1; 1 got_ack term=1 peer=4 index=3; 1 commit term=1 index=3"),
+                      1 synced entry=3@1; 1 got_ack term=1 peer=4 index=3
+                      1 commit term=1 index=3"),
     (QuorumsOverlap, "1 log term=1 from=2 entries=1:[1,4,5]"),
     (OneChangeAtATime, "1 log term=1 from=2 entries=1:[1,2,3,4]+1:[1,2,3,4,5]"),
     (OneChangeAtATime, "SECOND_LEADER; 2 log term=2 from=2 entries=2+2:[1,2]; 2 members voters=[1,2]
