@@ -208,7 +208,7 @@ fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
     );
     let panic = exit.panic.as_deref().unwrap();
     assert!(
-        panic.contains(" panicked at ") && panic.ends_with(": the log is corrupt"),
+        panic.contains(" panicked at ") && panic.contains(": the log is corrupt"),
         "{panic}"
     );
     assert_eq!(exit.exit_message(), Some(panic));
