@@ -2,22 +2,21 @@
 //! and open no file. `crate::evaluate` supplies their input.
 //!
 //! ```text
-//!   Input ──one pass over the history──▶ Survey ──each check that applies──▶ findings ──▶ Verdict
+//!   Input ──one pass──▶ failures ──the table of excuses──▶ Survey ──checks──▶ findings ──▶ Verdict
 //! ```
 //!
 //! `checks/list.rs` has every check with its precondition. A check only adds findings, and sees
-//! none of another's. Only `checks/doubt.rs` can make the violations of an axis unknown.
+//! none of another's. Only `checks/excuses.rs` says which failures do not count.
 
 mod assertions;
 pub(crate) mod cause;
-mod clock_doubt;
+mod conditions;
 mod corrupt_reads;
 mod coverage;
 pub(crate) mod diagnosis;
 mod distinct;
-mod doubt;
 mod episodes;
-mod excuse;
+mod excuses;
 mod exercised;
 mod history;
 pub(crate) mod invariants;
@@ -26,8 +25,10 @@ pub(crate) mod operation_counts;
 mod page_cache;
 mod progress;
 mod recovery;
+mod ruling;
 mod steps;
 mod survey;
+mod symptom;
 mod test_commands;
 #[cfg(test)]
 mod tests;
@@ -35,9 +36,12 @@ mod unhealed;
 mod witness;
 
 pub(crate) use distinct::identify_findings;
-pub(crate) use excuse::{Symptom, can_cause, unexcused_outage};
+#[cfg(test)]
+pub(crate) use excuses::EXCUSES;
+pub(crate) use excuses::{Circumstances, can_cause};
 pub(crate) use history::{WorkloadResults, check_history};
 pub(crate) use recovery::backoff_ms;
+pub(crate) use symptom::{Symptom, outage};
 pub(crate) use unhealed::{has_remaining_fault, member_doubt};
 pub(crate) use witness::{attach_operations, restore_values};
 
@@ -86,7 +90,8 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
     let survey = Survey::of(input)?;
     let plan = &input.evidence.plan;
     let record = &input.evidence.record;
-    let axis = |axis| findings(axis, &survey).map(AxisVerdict::of);
+    let mut rulings = survey.rulings.clone();
+    let mut axis = |axis| findings(axis, &survey, &mut rulings).map(AxisVerdict::of);
     let optional = |axis: AxisVerdict| (!axis.findings.is_empty()).then_some(axis);
     let recovered_after = if survey.capabilities.has_history {
         survey.recovery.all_after()
@@ -108,7 +113,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         consistency: axis(Axis::Consistency)?,
         durability: axis(Axis::Durability)?,
         progress: axis(Axis::Progress)?,
-        coverage: coverage::merge(findings(Axis::Coverage, &survey)?),
+        coverage: coverage::merge(findings(Axis::Coverage, &survey, &mut Vec::new())?),
         assertions: optional(axis(Axis::Assertions)?),
         trace: optional(axis(Axis::Trace)?),
         operations: OperationCounts {
@@ -116,6 +121,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
             ..survey.outcomes.all
         },
         outcomes: Some(survey.by_operation.clone()),
+        excuses: Vec::new(),
         groups: Vec::new(),
         findings: Vec::new(),
         with_known: None,
@@ -136,6 +142,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         own_commands: record.own_commands,
         not_exercised: Some(survey.not_exercised.clone()),
     };
+    verdict.excuses = ruling::applied_excuses(&rulings);
     attach_witnesses(&mut verdict, input)?;
     verdict.groups = groups(
         &verdict,

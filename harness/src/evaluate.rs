@@ -176,8 +176,36 @@ pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Fai
 
 #[cfg(test)]
 mod tests {
+    use crate::checks::EXCUSES;
+    use crate::finding::facts::Effect;
     use crate::tests::run_without_verdict;
     use crate::verdict::Exit;
+    use std::fmt::Write as _;
+
+    /// `INSTA_UPDATE=always` regenerates the table.
+    #[test]
+    fn manual_lists_every_excuse() {
+        let header = "| excuse | effect | failure and condition | when | reason |\n";
+        let mut table = format!("{header}|---|---|---|---|---|\n");
+        for excuse in EXCUSES {
+            let effect = match excuse.effect {
+                Effect::Excused => "excused",
+                Effect::Undecided => "undecided",
+            };
+            let cells = excuse.manual.join(" | ");
+            writeln!(table, "| `{}` | {effect} | {cells} |", excuse.name).unwrap();
+        }
+
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/excuses.md");
+        let page = std::fs::read_to_string(path).unwrap();
+        let (before, rest) = page.split_once(header).unwrap();
+        let expected = format!("{before}{table}\n{}", rest.split_once("\n\n").unwrap().1);
+        if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
+            return std::fs::write(path, expected).unwrap();
+        }
+        let fix = "docs/excuses.md is stale; regenerate it with INSTA_UPDATE=always";
+        assert!(page == expected, "{fix}");
+    }
 
     #[test]
     fn recomputed_stale_read_names_its_operations_nodes_and_faults() {

@@ -16,7 +16,9 @@ mod record;
 use crate::finding::facts::NodeEvent;
 pub(crate) use lines::{ClockReading, FaultLine, Observation};
 pub(crate) use machine_load::{CpuTime, MachineLoad};
-pub(crate) use record::{Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord};
+pub(crate) use record::{
+    Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord, Transition,
+};
 
 use crate::failure::Failure;
 use crate::output::printable;

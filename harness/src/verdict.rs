@@ -11,7 +11,7 @@ use crate::config::version;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::facts::{
-    Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands, TraceGap,
+    AppliedExcuse, Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands, TraceGap,
 };
 use crate::finding::facts::{CutShort, Share};
 use crate::finding::known::KnownEntry;
@@ -73,6 +73,9 @@ pub(crate) struct Verdict {
     /// The same by function, and the most frequent errors. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) outcomes: Option<Outcomes>,
+    /// The failures that do not count as violations, by excuse. Older versions did not store them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) excuses: Vec<AppliedExcuse>,
     /// The anomalies by kind and cause, in reporting order. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) groups: Vec<Group>,
@@ -251,6 +254,7 @@ impl Verdict {
             durability: names.apply(&self.durability),
             coverage: names.apply(&self.coverage),
             assertions: names.apply(&self.assertions),
+            excuses: names.apply(&self.excuses),
             interrupted: self.interrupted.as_ref().map(|reason| names.rename(reason)),
             ..self.clone()
         }

@@ -49,6 +49,9 @@ pub(crate) struct CaseOutcome {
     /// How often it reached each dangerous situation that its protocol events can show.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) situations: BTreeMap<String, u64>,
+    /// The number of failures that each excuse has covered.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) excuses: BTreeMap<String, u64>,
     /// The themes of which a round counted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) themes: BTreeSet<String>,
@@ -186,6 +189,7 @@ impl CaseOutcome {
             kept: self.kept.clone(),
             events: reached_events(verdict),
             situations: reached_situations(verdict),
+            excuses: excused_failures(verdict),
             themes: counted_themes(verdict),
             share: verdict.share(),
             unprivileged: opened.evidence.plan.backends.sandbox == SandboxSetting::Unprivileged,
@@ -251,6 +255,15 @@ impl CaseOutcome {
     pub(crate) fn run(&self) -> (&str, &str) {
         (&self.case, &self.plan)
     }
+}
+
+fn excused_failures(verdict: &Verdict) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::<String, u64>::new();
+    for applied in &verdict.excuses {
+        let count = counts.entry(applied.excuse.clone()).or_default();
+        *count = count.saturating_add(applied.count);
+    }
+    counts
 }
 
 fn counted_themes(verdict: &Verdict) -> BTreeSet<String> {

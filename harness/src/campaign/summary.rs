@@ -123,6 +123,17 @@ impl Summary {
         counts
     }
 
+    /// Returns, for each excuse that was applied, the numbers of its failures and of their runs.
+    pub(crate) fn excuses(&self) -> BTreeMap<&str, (u64, usize)> {
+        let mut counts = BTreeMap::<_, (u64, usize)>::new();
+        for (excuse, count) in self.runs.iter().flat_map(|run| &run.excuses) {
+            let (failures, runs) = counts.entry(excuse.as_str()).or_default();
+            *failures = failures.saturating_add(*count);
+            *runs += 1;
+        }
+        counts
+    }
+
     /// Returns the dangerous situations that the runs' protocol events could have shown, but that
     /// no run reached.
     pub(crate) fn unreached_situations(&self) -> Vec<Situation> {
@@ -257,6 +268,7 @@ pub(crate) mod tests {
             ground: (exit == 2).then(|| parse(json!({ "axis": "coverage", "kind": "faults" }))),
             operations: 100,
             took_ms,
+            excuses: BTreeMap::from_iter((exit != 1).then(|| ("disk_fault".into(), 2))),
             themes: ["blackout".into()].into(),
             share: None,
             unprivileged: exit == 0,

@@ -1,11 +1,11 @@
 //! The checks on evidence from inside the nodes: log patterns, SDK assertions and state digests.
 
-use super::excuse::Symptom;
+use super::ruling::worst;
 use super::survey::Survey;
-use crate::evidence::Evidence;
+use super::symptom::Symptom;
 use crate::finding::check::Check;
 use crate::finding::facts::{AssertionSummary, ReachedEvents};
-use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
+use crate::finding::facts::{AssertionType, CommandOutcome, NodeEventKind};
 use crate::finding::signature::Signature;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::collections::BTreeSet;
@@ -14,26 +14,32 @@ use std::collections::BTreeSet;
 const ANOMALIES_MAX: usize = 100;
 
 /// Returns the finding, or `None` if the target gave nothing to check.
-pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
+pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
+    let evidence = survey.evidence;
     let mut properties = BTreeSet::new();
-    let mut seen = BTreeSet::new();
-    let mut violations = Vec::new();
-    let mut excused = 0;
     for event in &evidence.events {
         if let NodeEventKind::Assertion(assertion) = &event.kind
             && (assertion.assert_type == AssertionType::Always || !assertion.must_hit)
         {
             properties.insert(&assertion.message);
         }
-        let Some((kind, key)) = event.kind.anomaly() else {
-            continue;
-        };
-        if is_excused(event, evidence) {
+    }
+
+    let reports = survey.rulings_on(|symptom| match symptom {
+        Symptom::Report(event) => Some((event, event.kind.anomaly()?)),
+        _ => None,
+    });
+    let mut seen = BTreeSet::new();
+    let mut violations = Vec::new();
+    let mut excused = 0;
+    for &((event, (kind, key)), ruling) in &reports {
+        if ruling.validity() == Validity::Valid {
             excused += 1;
         } else if seen.insert((Signature::of_event(event), event.node)) {
             violations.push((kind, key, event));
         }
     }
+
     let logs = evidence.plan.log_patterns();
     let succeeded = evidence.events.iter().filter(|event| {
         let success = CommandOutcome::Succeeded;
@@ -50,12 +56,11 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     };
     let has_checked =
         facts.commands.is_some() || facts.properties + facts.patterns > 0 || facts.digests > 0;
-    let validity = match facts.first {
-        Some(_) => Validity::Invalid,
-        None if has_checked => Validity::Valid,
-        None => return None,
-    };
-    let mut finding = Check::Assertions.finding(validity, &facts);
+    if facts.first.is_none() && !has_checked {
+        return None;
+    }
+
+    let mut finding = Check::Assertions.finding(worst(&reports), &facts);
     let anomalies = violations
         .into_iter()
         .take(ANOMALIES_MAX)
@@ -67,22 +72,6 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         });
     finding.anomalies = anomalies.collect();
     Some(finding)
-}
-
-fn is_excused(event: &NodeEvent, evidence: &Evidence) -> bool {
-    let error = Symptom::Error(event.node);
-    event.kind.is_excusable() && error.is_excused(&evidence.record.faults, event.time)
-}
-
-/// Returns the events that are violations, and that no fault excuses.
-pub(super) fn unexcused(evidence: &Evidence) -> Vec<&NodeEvent> {
-    let violations = evidence
-        .events
-        .iter()
-        .filter(|event| event.kind.anomaly().is_some());
-    violations
-        .filter(|event| !is_excused(event, evidence))
-        .collect()
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.

@@ -1,7 +1,7 @@
 //! Reduces the anomalies of a verdict to its distinct findings, and marks those that are known.
 
 use super::episodes::culprit;
-use super::progress::unplanned_deaths;
+use super::excuses::crashes;
 use crate::evidence::Evidence;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
@@ -119,7 +119,9 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let has_begun = evidence.plan.possible_faults().faults.is_empty()
         || faults.iter().any(|fault| fault.effect.is_installed());
     let is_explained = verdict.progress.validity == Validity::Invalid && has_begun;
-    if (is_decided || is_explained) && !verdict.lacks_events() {
+    // A failure that a clock fault has left undecided may be another bug.
+    let has_open_failure = verdict.progress.finding(Check::ClockFaults).is_some();
+    if (is_decided || is_explained) && !has_open_failure && !verdict.lacks_events() {
         WithKnown::Passed
     } else {
         WithKnown::Undecided
@@ -206,7 +208,7 @@ fn of_finding(
 fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Time)> {
     let kind_of = |anomaly: &Anomaly| AnomalyKind::named(&anomaly.kind);
     if finding.anomalies.first().map(kind_of) == Some(AnomalyKind::Crash) {
-        let crashes = unplanned_deaths(evidence).into_iter();
+        let crashes = crashes(evidence).into_iter();
         return Vec::from_iter(
             crashes.map(|crash| (Signature::of_crash(&crash.death), crash.time)),
         );
@@ -237,7 +239,7 @@ fn cause_class(group: &Group, evidence: &Evidence) -> Option<String> {
 /// an episode in which a node crashed.
 fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
     let record = &evidence.record;
-    let crashes = unplanned_deaths(evidence);
+    let crashes = crashes(evidence);
     match AnomalyKind::named(&anomaly.kind) {
         AnomalyKind::NoRecovery => {
             let has_stayed_down = |node: &Node| {

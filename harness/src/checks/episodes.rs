@@ -1,7 +1,8 @@
 //! The outages that episodes found, and the episode to which a violation belongs.
 
-use super::excuse::unexcused_outage;
+use super::ruling::worst;
 use super::survey::Survey;
+use super::symptom::Symptom;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeOutage, EpisodeRef, FaultRef, Group, Outages};
@@ -10,43 +11,41 @@ use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 
-/// Reports the faults under which the cluster should have served and did not. That is a violation
-/// only if the target promises service. An outage on a starved machine proves nothing.
-pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let record = &evidence.record;
-    let outages = record.episodes.iter().filter_map(|episode| {
-        let outage = unexcused_outage(episode)?;
-        let faults = record
-            .faults
-            .iter()
-            .filter(|report| outage.faults.contains(&report.planned.id));
-        Some(EpisodeOutage {
+/// Reports the faults under which the cluster should have served and did not. If there are outages
+/// with different results, only the worst are reported.
+pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
+    let Evidence { record, plan, .. } = survey.evidence;
+    let is_promised = plan.faults.availability().is_some();
+    let mut found = survey.rulings_on(|symptom| match symptom {
+        Symptom::Outage {
+            episode, outage, ..
+        } => Some((episode, outage)),
+        _ => None,
+    });
+    let validity = worst(&found);
+    found.retain(|(_, ruling)| ruling.validity() == validity);
+    // The verdict's excuses name those that have broken no promise in the end.
+    if validity == Validity::Valid && is_promised {
+        return None;
+    }
+
+    let outages = Vec::from_iter(found.iter().map(|((episode, outage), ruling)| {
+        let faults = record.faults.iter();
+        let faults = faults.filter(|report| outage.faults.contains(&report.planned.id));
+        EpisodeOutage {
             theme: episode.theme.clone(),
             time: Time(outage.start_ns),
             duration_ms: outage.end_ns.saturating_sub(outage.start_ns) / 1_000_000,
             faults: faults.map(FaultRef::from).collect(),
-            overload: record
-                .machine_load
-                .starvation(Time(outage.start_ns), Time(outage.end_ns)),
-        })
-    });
-    let mut outages = Vec::from_iter(outages);
-    let is_conclusive = |outage: &EpisodeOutage| outage.overload.is_none();
-    if outages.iter().any(is_conclusive) {
-        outages.retain(is_conclusive);
-    }
+            overload: ruling.overload(),
+        }
+    }));
     let facts = Outages {
         count: outages.len(),
         first: outages.first()?.clone(),
-        is_promised: evidence.plan.faults.availability().is_some(),
+        is_promised,
     };
-    let validity = if !facts.is_promised {
-        Validity::Valid
-    } else if is_conclusive(&facts.first) {
-        Validity::Invalid
-    } else {
-        Validity::Unknown
-    };
+
     let mut finding = Check::Outages.finding(validity, &facts);
     if validity == Validity::Invalid {
         for outage in &outages {

@@ -175,7 +175,9 @@ fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
         let leaders = evidence.cluster.iter().filter(|seen| seen.role == "leader");
         let changes = leaders.map(|seen| seen.time);
         let changes = changes.filter(|time| *time >= evidence.record.phases.main);
-        let deaths = evidence.record.deaths.iter().map(|death| death.time);
+        let exits = evidence.record.deaths.iter();
+        let deaths = exits.filter(|exit| exit.transition.is_none());
+        let deaths = deaths.map(|death| death.time);
         moments.extend(changes.chain(deaths).map(|time| (time.0, time.0)));
     }
     let widen = |(from, to): (u64, u64)| (from.saturating_sub(window), to.saturating_add(window));

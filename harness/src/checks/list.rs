@@ -2,8 +2,10 @@
 //! their rules.
 
 use super::coverage;
+use super::ruling::Ruling;
 use super::survey::{Survey, final_reads};
-use super::{assertions, clock_doubt, doubt, page_cache, progress, steps, test_commands};
+use super::symptom::Symptom;
+use super::{assertions, conditions, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
@@ -38,7 +40,7 @@ pub(super) const CHECKS: &[Row] = &[
     (Durability,  "*",                has_history,       Workload(WorkloadAxis::Durability)),
     (Durability,  "loss_window",      has_loss_window,   Maybe(permitted_losses)),
     (Durability,  "final_reads",      reads_under_fault, Maybe(final_reads)),
-    (Durability,  "starvation",       has_history,       Maybe(doubt::starved_convergence)),
+    (Durability,  "starvation",       has_history,       Maybe(conditions::starved_convergence)),
     (Durability,  "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Durability)),
     (Durability,  "no_history",       lacks_history,     One(test_commands::no_history)),
 
@@ -46,8 +48,8 @@ pub(super) const CHECKS: &[Row] = &[
     (Progress,    "groups",           always,            Maybe(progress::groups)),
     (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
     (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
-    (Progress,    "clock_faults",     always,            Maybe(clock_doubt::finding)),
-    (Progress,    "denied_calls",     always,            Maybe(doubt::denied_calls)),
+    (Progress,    "clock_faults",     always,            Maybe(conditions::clock_faults)),
+    (Progress,    "denied_calls",     always,            Maybe(conditions::denied_calls)),
     (Progress,    "outages",          always,            Maybe(super::episodes::outages)),
     (Progress,    "expectations",     always,            Maybe(steps::expectations)),
     (Progress,    "availability",     is_measured,       Maybe(availability)),
@@ -73,11 +75,15 @@ pub(super) const CHECKS: &[Row] = &[
     (Trace,       "trace",            always,            Maybe(trace)),
 ];
 
-/// Runs the checks of `axis` that apply.
+/// Runs the checks of `axis` that apply, and adds the ruling on each violation to `rulings`.
 ///
 /// # Errors
 /// If the history cannot be read.
-pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, Failure> {
+pub(super) fn findings(
+    axis: Axis,
+    survey: &Survey<'_>,
+    rulings: &mut Vec<Ruling<'_>>,
+) -> Result<Vec<Finding>, Failure> {
     let input = survey.input;
     let mut found = Vec::new();
     for (row_axis, _, applies, rule) in CHECKS {
@@ -95,10 +101,13 @@ pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, 
             }
         }
     }
-    let is_in_doubt = doubt::covers(axis, survey);
+
+    // Invalid coverage is a defect of the run, and no failure of the target.
     for finding in &mut found {
-        if is_in_doubt && finding.validity == Validity::Invalid {
-            finding.validity = Validity::Unknown;
+        if axis != Coverage && finding.validity == Validity::Invalid {
+            let ruling = Ruling::on(Symptom::Violation(axis), survey.evidence);
+            finding.validity = ruling.validity();
+            rulings.push(ruling);
         }
     }
     Ok(found)

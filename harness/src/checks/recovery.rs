@@ -12,15 +12,18 @@
 mod diagnosis;
 mod tracker;
 
+use super::excuses::{Ground, crashes};
+use super::ruling::Ruling;
+use super::symptom::Symptom;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{
-    MemberDoubt, NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary,
-    Unhealed,
+    NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary, Unhealed,
 };
 use crate::time::clock::millis;
 use diagnosis::Diagnosis;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{Confirmation, FaultReport};
 use ordeal_workloads::Request;
@@ -30,8 +33,7 @@ use std::time::Duration;
 use tracker::{ProbedKind, RecoveryTracker};
 
 /// The threshold of a quick recovery: a node is quick if it recovers within the recovery bound
-/// divided by this value. One quick node shows that an overloaded machine does not explain why
-/// another node stayed unavailable.
+/// divided by this value.
 const QUICK_DIVISOR: u32 = 5;
 
 /// The recovery of all nodes after the last heal.
@@ -45,8 +47,6 @@ pub(crate) struct Recovery {
     pub(crate) backoff_ms: Option<u64>,
     /// The faults that were still active. If there are any, no node was probed.
     pub(crate) unhealed: Option<Unhealed>,
-    /// Set if a membership fault may explain why a node failed the probe.
-    pub(crate) member_doubt: Option<MemberDoubt>,
     /// One entry per node, starting with n1.
     pub(crate) diagnoses: Vec<NodeDiagnosis>,
 }
@@ -112,13 +112,13 @@ impl<'a> RecoveryObserver<'a> {
             diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
             backoff_ms: record.faults.iter().filter_map(backoff_ms).max(),
             unhealed: record.unhealed(),
-            member_doubt: record.member_doubt.clone(),
             ..self.recovery.finish(&record.served).probed_for(probed_for)
         };
         if record.has_died_out {
             // The other nodes were not given the time to serve, because they could not have.
+            let crashes = crashes(self.evidence);
             for (node, recovery) in (1..).map(Node).zip(&mut recovery.nodes) {
-                if record.deaths.iter().all(|exit| exit.death.node != node) {
+                if crashes.iter().all(|exit| exit.death.node != node) {
                     recovery.promptness = Promptness::Untested;
                 }
             }
@@ -147,16 +147,20 @@ impl Recovery {
         })
     }
 
-    /// Returns true if a node is unavailable and an overloaded machine cannot explain it.
-    ///
-    /// That is the case if another node recovered quickly: a write needs a majority, so much of the
-    /// cluster had enough CPU time. A node that is merely late may still be excused, because a
-    /// restarted process has more work to do.
-    pub(crate) fn rules_out_overload(&self) -> bool {
-        self.nodes
-            .iter()
-            .any(|node| node.promptness.is_unavailable())
-            && self.has_quick_node()
+    /// Returns the failure, if the nodes were probed after `last_heal` and missed the bound.
+    pub(super) fn symptom(&self, last_heal: Time) -> Option<Symptom<'static>> {
+        let is_in_time =
+            self.all_after().is_some() && self.nodes_with(Promptness::is_violation).is_empty();
+        if is_in_time || self.unhealed.is_some() {
+            return None;
+        }
+
+        // A node that is merely late was not singled out: a restarted process has more work to do.
+        let has_unavailable_node = !self.nodes_with(Promptness::is_unavailable).is_empty();
+        Some(Symptom::NoRecovery {
+            since: last_heal,
+            has_quick_peer: has_unavailable_node && self.has_quick_node(),
+        })
     }
 
     /// Marks the unavailable nodes as exited if probing ended before the bound, `time` after the
@@ -179,32 +183,39 @@ impl Recovery {
         nodes.any(|node| node.served_after.is_some_and(is_quick))
     }
 
-    /// Returns the finding. If the machine had an `overload` that can explain a missed bound, the
-    /// finding is `Unknown` instead of `Invalid`.
-    pub(crate) fn finding(&self, overload: Option<Overload>) -> Finding {
+    /// Returns the finding of a recovery that has no [`Self::symptom`].
+    pub(super) fn finding_without_failure(&self) -> Finding {
+        if let Some(unhealed) = self.unhealed.clone() {
+            let skipped = RecoveryOutcome::Skipped { unhealed };
+            return self.finding(Validity::Unknown, skipped, None);
+        }
+
+        let within_ms = millis(self.all_after().unwrap_or_default());
+        let recovered = RecoveryOutcome::Recovered { within_ms };
+        self.finding(Validity::Valid, recovered, None)
+    }
+
+    /// Returns the finding of a recovery whose symptom has this `ruling`.
+    pub(super) fn finding_of_failure(&self, ruling: &Ruling<'_>) -> Finding {
         let failed = self.nodes_with(Promptness::is_violation);
-        let anomalies = failed.iter().map(|node| self.anomaly(*node)).collect();
-        let has_exited = !self
-            .nodes_with(|promptness| promptness == Promptness::Exited)
-            .is_empty();
-        let (validity, outcome) = match (self.unhealed.clone(), self.all_after()) {
-            (Some(unhealed), _) => (Validity::Unknown, RecoveryOutcome::Skipped { unhealed }),
-            (None, Some(after)) if failed.is_empty() => {
-                let within_ms = millis(after);
-                (Validity::Valid, RecoveryOutcome::Recovered { within_ms })
+        let exited = self.nodes_with(|promptness| promptness == Promptness::Exited);
+        let outcome = match ruling.ground() {
+            Some(Ground::Members(members)) => {
+                let members = members.clone();
+                RecoveryOutcome::MembersInDoubt { failed, members }
             }
-            _ if let Some(members) = self.member_doubt.clone() => (
-                Validity::Unknown,
-                RecoveryOutcome::MembersInDoubt { failed, members },
-            ),
-            _ if has_exited => (Validity::Invalid, RecoveryOutcome::ProcessExited { failed }),
-            _ => (Validity::Invalid, RecoveryOutcome::NotRecovered { failed }),
+            _ if exited.is_empty() => RecoveryOutcome::NotRecovered { failed },
+            _ => RecoveryOutcome::ProcessExited { failed },
         };
-        let overload = if validity == Validity::Invalid && !self.rules_out_overload() {
-            overload
-        } else {
-            None
-        };
+        self.finding(ruling.validity(), outcome, ruling.overload())
+    }
+
+    fn finding(
+        &self,
+        validity: Validity,
+        outcome: RecoveryOutcome,
+        overload: Option<Overload>,
+    ) -> Finding {
         let facts = RecoverySummary {
             nodes: self.nodes.len(),
             bound_ms: millis(self.bound),
@@ -213,9 +224,10 @@ impl Recovery {
             tcp_backoff_ms: self.backoff_ms,
             overload,
         };
-        let validity = overload.map_or(validity, |_| Validity::Unknown);
         let mut finding = Check::Recovery.finding(validity, &facts);
-        finding.anomalies = anomalies;
+        let failed = self.nodes_with(Promptness::is_violation);
+        finding.anomalies = failed.iter().map(|node| self.anomaly(*node)).collect();
+
         let per_node = |time: fn(&NodeRecovery) -> Option<Duration>| {
             let times = self.nodes.iter().map(|node| json!(time(node).map(millis)));
             times.collect()
@@ -257,10 +269,6 @@ mod tests {
     use super::*;
 
     const BOUND: Duration = Duration::from_secs(15);
-    const OVERLOAD: Option<Overload> = Some(Overload::CpuWait {
-        ran_ms: 1,
-        waited_ms: 9,
-    });
 
     /// Returns the recovery of nodes that served after the given number of milliseconds.
     fn recovery(nodes: &[(u64, Promptness)]) -> Recovery {
@@ -276,11 +284,21 @@ mod tests {
         }
     }
 
+    /// Returns the finding of `recovery`, in a run without any excuse.
+    fn finding_of(recovery: &Recovery) -> Finding {
+        let Some(symptom) = recovery.symptom(Time(0)) else {
+            return recovery.finding_without_failure();
+        };
+        let mut evidence = crate::tests::evidence();
+        evidence.record = Default::default();
+        recovery.finding_of_failure(&Ruling::on(symptom, &evidence))
+    }
+
     #[test]
     fn reports_the_slowest_node_and_tcp_backoff() {
         let mut recovery = recovery(&[(9, Promptness::InTime), (3, Promptness::InTime)]);
         recovery.backoff_ms = Some(700);
-        let finding = recovery.finding(OVERLOAD);
+        let finding = finding_of(&recovery);
         assert_eq!(finding.validity, Validity::Valid);
         let facts = json!({
             "type": "recovered", "nodes": 2, "within_ms": 9, "bound_ms": 15_000,
@@ -297,8 +315,7 @@ mod tests {
             (20, Promptness::Relapsed, "relapsed"),
             (0, Promptness::Never, "never"),
         ] {
-            let mut recovery = recovery(&[(9, Promptness::InTime), (ms, promptness)]);
-            let finding = recovery.finding(None);
+            let finding = finding_of(&recovery(&[(9, Promptness::InTime), (ms, promptness)]));
             assert_eq!(finding.validity, Validity::Invalid);
             assert_eq!(finding.details["type"], "not_recovered");
             assert_eq!(finding.details["failed"], json!(["n2"]));
@@ -306,31 +323,33 @@ mod tests {
             assert_eq!(anomaly.nodes, ["n2"]);
             assert_eq!(anomaly.details["type"], tag);
             assert_eq!(anomaly.details["served_after_ms"], ms);
-            recovery.member_doubt = Some(MemberDoubt::Unreadable);
-            assert_eq!(recovery.finding(None).validity, Validity::Unknown);
         }
     }
 
     #[test]
     fn untested_node_is_named_but_valid() {
         let nodes = [(9, Promptness::InTime), (20_000, Promptness::Untested)];
-        let finding = recovery(&nodes).finding(None);
+        let finding = finding_of(&recovery(&nodes));
         assert_eq!(finding.validity, Validity::Valid);
         assert_eq!(finding.details["within_ms"], 20_000);
         assert_eq!(finding.details["untested"], json!(["n2"]));
     }
 
     #[test]
-    fn quick_peer_rules_out_overload_unless_a_node_is_only_late() {
+    fn quick_peer_counts_only_next_to_a_node_that_is_unavailable() {
         use Promptness::{InTime, Late, Never, Relapsed};
         for (nodes, expected) in [
-            ([(3000, InTime), (0, Never)], Validity::Invalid),
-            ([(3001, InTime), (0, Never)], Validity::Unknown),
-            ([(9, Relapsed), (0, Never)], Validity::Unknown),
+            ([(3000, InTime), (0, Never)], true),
+            ([(3001, InTime), (0, Never)], false),
+            ([(9, Relapsed), (0, Never)], false),
             // A JVM was restarted on a busy machine, and another kept running.
-            ([(1753, InTime), (33_191, Late)], Validity::Unknown),
+            ([(1753, InTime), (33_191, Late)], false),
         ] {
-            assert_eq!(recovery(&nodes).finding(OVERLOAD).validity, expected);
+            let symptom = recovery(&nodes).symptom(Time(0));
+            let Some(Symptom::NoRecovery { has_quick_peer, .. }) = symptom else {
+                panic!("{nodes:?} has the symptom {symptom:?}");
+            };
+            assert_eq!(has_quick_peer, expected, "{nodes:?}");
         }
     }
 
@@ -338,7 +357,7 @@ mod tests {
     fn probing_that_ends_early_implies_an_exit() {
         let recovery = recovery(&[(9, Promptness::InTime), (9, Promptness::Never)]);
         assert_eq!(recovery.clone().probed_for(BOUND).nodes, recovery.nodes);
-        let finding = recovery.probed_for(BOUND / 2).finding(None);
+        let finding = finding_of(&recovery.probed_for(BOUND / 2));
         assert_eq!(finding.validity, Validity::Invalid);
         assert_eq!(finding.details["type"], "process_exited");
         assert_eq!(finding.anomalies[0].details["type"], "exited");

@@ -4,6 +4,8 @@ use super::Input;
 use super::coverage::Coverage;
 use super::exercised::Exercised;
 use super::recovery::{Recovery, RecoveryObserver};
+use super::ruling::Ruling;
+use super::symptom::{self, Symptom};
 use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
@@ -25,6 +27,8 @@ pub(super) struct Survey<'a> {
     pub(super) by_operation: Outcomes,
     pub(super) coverage: Coverage<'a>,
     pub(super) recovery: Recovery,
+    /// Every failure except the violations that checks find, with its excuse.
+    pub(super) rulings: Vec<Ruling<'a>>,
     /// The measurements, if the plan asks for any.
     pub(super) measurements: Option<Measurements<'a>>,
     pub(super) not_exercised: NotExercised,
@@ -57,6 +61,13 @@ impl<'a> Survey<'a> {
             }
         }
         pairing.into_pending().for_each(|pending| record(&pending));
+
+        let recovery = recovery.finish();
+        let mut symptoms = symptom::detect(evidence);
+        if evidence.plan.capabilities().has_history {
+            symptoms.extend(recovery.symptom(evidence.record.phases.last_heal));
+        }
+        let rule = |symptom| Ruling::on(symptom, evidence);
         Ok(Survey {
             input,
             evidence,
@@ -64,10 +75,20 @@ impl<'a> Survey<'a> {
             outcomes,
             by_operation: tally.finish(),
             coverage,
-            recovery: recovery.finish(),
+            recovery,
+            rulings: symptoms.into_iter().map(rule).collect(),
             measurements,
             not_exercised: exercised.finish(),
         })
+    }
+
+    /// Returns the rulings on the failures that `select` accepts, each with what it returned.
+    pub(super) fn rulings_on<T>(
+        &self,
+        select: impl Fn(Symptom<'a>) -> Option<T>,
+    ) -> Vec<(T, &Ruling<'a>)> {
+        let rulings = self.rulings.iter();
+        Vec::from_iter(rulings.filter_map(|ruling| Some((select(ruling.symptom)?, ruling))))
     }
 }
 

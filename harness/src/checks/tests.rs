@@ -4,6 +4,7 @@
 mod clock_doubt;
 mod coverage;
 mod episodes;
+mod excuses;
 mod preconditions;
 mod rules;
 

@@ -1,7 +1,7 @@
 //! Publishes the result of a run: the report files and the terminal verdict.
 
 use crate::args::{RESULTS, RunArgs};
-use crate::checks::{Symptom, groups};
+use crate::checks::{Circumstances, Symptom, groups};
 use crate::evidence::fault_view::FaultView;
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
@@ -199,7 +199,7 @@ fn node_view(
     let exits = deaths.map(|recorded| NodeExit {
         time: recorded.time,
         how: describe_exit(&recorded.death),
-        is_excused: Symptom::Exit(&recorded.death).is_excused(&record.faults, recorded.time),
+        is_excused: Circumstances::during_run(&record.faults).excuses(Symptom::Exit(recorded)),
     });
     NodeView {
         restarts: restarts(node, record),

@@ -4,14 +4,16 @@ use super::MachineLoad;
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::finding::facts::{
-    ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, OwnCommands, StalledGroup, Unhealed,
+    ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, Overload, OwnCommands,
+    StalledGroup, Unhealed,
 };
 use crate::finding::known::KnownEntry;
 use crate::target::build::Build;
+use crate::time::clock::nanos;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::EpisodeRecord;
-use ordeal_nemesis::internal::{CrashPoint, Denial, FaultReport};
+use ordeal_nemesis::internal::{CrashPoint, Denial, FaultReport, Halt};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
@@ -52,6 +54,10 @@ pub(crate) struct RunRecord {
     /// The node processes that exited without being stopped by the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) deaths: Vec<NodeDeath>,
+    /// The start of a final recovery that succeeded only after the harness had restarted the nodes
+    /// whose clock was stepped back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stalled_until_restart: Option<Time>,
     /// The time at which each node, starting with n1, served the recovery probe.
     pub(crate) served: Vec<Option<Time>>,
     /// The start of the recovery probe, if it was extended because the machine was overloaded.
@@ -170,6 +176,36 @@ pub(crate) struct NodeDeath {
     /// The node, its exit status and the end of its log.
     #[serde(flatten)]
     pub(crate) death: UnexpectedExit,
+    /// The membership change in which the node was, if the target has a `join` command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) transition: Option<Transition>,
+    /// Whether the process had printed a line that matches `logs.restart`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_requested_restart: bool,
+}
+
+impl NodeDeath {
+    /// Returns the record of an ordinary member's exit.
+    pub(crate) fn new(time: Time, death: UnexpectedExit) -> Self {
+        NodeDeath {
+            time,
+            death,
+            transition: None,
+            has_requested_restart: false,
+        }
+    }
+}
+
+/// The situation of a node that is not an ordinary member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Transition {
+    /// It may have been removed.
+    Leaving,
+    /// It was asked to leave, but is still a member.
+    Kept,
+    /// It was added, and has not responded since.
+    Joining,
 }
 
 /// A node's last status report and the end of its log. It is used for diagnosis only and does not
@@ -212,6 +248,46 @@ impl RunRecord {
         self.real_bound_ms.map_or(planned, Duration::from_millis)
     }
 
+    /// Returns the reason why the episodes ended early, if they did.
+    pub(crate) fn last_halt(&self) -> Option<Halt> {
+        self.episodes.last()?.halt
+    }
+
+    /// Returns the overload that kept the nodes from having their recovery `bound`, although the
+    /// run extended its wait.
+    pub(crate) fn starvation_in_recovery(&self, bound: Duration) -> Option<Overload> {
+        if self.real_bound_ms.is_none() && self.last_halt() != Some(Halt::Unrecovered) {
+            return self.overload_in_unextended_recovery(bound);
+        }
+
+        let start = self.phases.last_heal;
+        let end = Time(start.0.saturating_add(nanos(self.recovery_bound(bound))));
+        self.machine_load.starvation(start, end)
+    }
+
+    /// Does the same for the stored runs of releases whose wait followed real time.
+    fn overload_in_unextended_recovery(&self, bound: Duration) -> Option<Overload> {
+        let (load, phases) = (&self.machine_load, &self.phases);
+        let Some(start) = self.extended_probe_start else {
+            return load.overload(phases.last_heal, phases.recovered);
+        };
+
+        let has_none_served = self.served.iter().all(Option::is_none);
+        if has_none_served && load.worked(start, phases.recovered) >= bound {
+            return None;
+        }
+        let bound_end = Time(start.0.saturating_add(nanos(bound)));
+        load.overload(phases.last_heal, bound_end)
+    }
+
+    /// Returns the overload under which the nodes failed to converge, if they did.
+    pub(crate) fn starvation_in_convergence(&self) -> Option<Overload> {
+        let wait = self.convergence.filter(|wait| wait.differing_reads > 0)?;
+        let elapsed = nanos(Duration::from_millis(wait.elapsed_ms));
+        let end = Time(self.phases.healed.0.saturating_add(elapsed));
+        self.machine_load.starvation(self.phases.recovered, end)
+    }
+
     /// Returns the machine's load from the start of the main phase to the end of recovery, scaled
     /// so that 1.0 is the threshold of overload.
     pub(crate) fn load_ratio(&self) -> f64 {
@@ -240,7 +316,7 @@ impl RunRecord {
             Build {
                 version: version.map(|(_, version)| version.clone()),
                 commit: self.commit.clone(),
-                digest: String::new(),
+                ..Build::default()
             }
         })
     }
@@ -260,6 +336,51 @@ impl RunRecord {
                 );
                 Err(Failure::in_file(&run.join(RECORD_FILE), reason))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::CpuTime;
+    use super::*;
+
+    #[test]
+    fn stretched_bound_is_excused_only_by_starvation() {
+        for (waits_per_run, is_excused) in [(0, false), (12, false), (99, true)] {
+            let mut record = RunRecord {
+                real_bound_ms: Some(150_000),
+                ..RunRecord::default()
+            };
+            let ran = Duration::from_secs(1);
+            let waited = ran * waits_per_run;
+            record
+                .machine_load
+                .record_cpu_time(Time(1), CpuTime { ran, waited });
+            let overload = record.starvation_in_recovery(Duration::from_secs(15));
+            assert_eq!(overload.is_some(), is_excused, "{waits_per_run}");
+        }
+    }
+
+    #[test]
+    fn overload_excuses_an_outage_until_the_extended_probe_outlasts_it() {
+        let at = |seconds: u64| Time(seconds * 1_000_000_000);
+        for (end, served, is_excused) in [
+            (18, None, true),
+            (18, Some(at(18)), true),
+            (30, Some(at(30)), true),
+            (30, None, false),
+        ] {
+            let mut record = RunRecord {
+                served: vec![served],
+                extended_probe_start: Some(at(0)),
+                ..RunRecord::default()
+            };
+            record.phases.recovered = at(end);
+            let late = Duration::from_millis(3500);
+            record.machine_load.record_delay(at(1), late);
+            let overload = record.starvation_in_recovery(Duration::from_secs(15));
+            assert_eq!(overload.is_some(), is_excused, "{end} s, {served:?}");
         }
     }
 }

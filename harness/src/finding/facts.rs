@@ -9,6 +9,7 @@ mod coverage;
 mod cut_short;
 mod episodes;
 mod events;
+mod excuses;
 mod groups;
 mod progress;
 mod trace;
@@ -29,6 +30,7 @@ pub(crate) use episodes::{
 pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };
+pub(crate) use excuses::{AppliedExcuse, Effect, SymptomKind};
 pub(crate) use groups::{Cause, FrequentError, Group, Link, OutcomeCount, Outcomes};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,

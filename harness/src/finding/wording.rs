@@ -9,6 +9,7 @@ mod coverage;
 mod cut_short;
 mod denials;
 mod episodes;
+mod excuses;
 mod progress;
 #[cfg(test)]
 mod tests;

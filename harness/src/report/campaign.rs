@@ -155,8 +155,8 @@ impl<'a> CampaignView<'a> {
         lines
     }
 
-    /// Returns the labeled lines on what the campaign did not meet: the findings of its baseline,
-    /// and the entries of its known findings.
+    /// Returns the labeled lines on what the campaign's findings lack: those of its baseline, the
+    /// known ones, the situations that it never reached, and the failures that had an excuse.
     fn absences(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
         if let Some((baseline, _)) = &self.baseline {
@@ -190,6 +190,11 @@ impl<'a> CampaignView<'a> {
         if !unreached.is_empty() {
             let descriptions = Vec::from_iter(unreached.iter().map(|it| it.description()));
             lines.push(("never reached", descriptions.join(", ")));
+        }
+
+        for (excuse, (failures, runs)) in self.summary.excuses() {
+            let (failures, runs) = (counted(failures, "failure"), counted(runs, "run"));
+            lines.push(("not counted", format!("{failures} in {runs} ({excuse})")));
         }
         lines
     }

@@ -12,7 +12,7 @@ use super::sentence::{
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{Cause, EpisodeRef, Outages};
+use crate::finding::facts::{Cause, Effect, EpisodeRef, Outages};
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use coverage::{coverage_line, crash_points_note};
 use ordeal_checker::finding::{Counts, Finding};
@@ -232,6 +232,8 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         ("early stop", verdict.interrupted.clone()),
         ("hint", hint.map(|hint| hint.details.to_string())),
         ("documented", if has_failed { documented } else { None }),
+        ("excused", excuses(verdict, Effect::Excused)),
+        ("undecided", excuses(verdict, Effect::Undecided)),
         ("outages", tolerated_outages(verdict)),
         (
             "converged",
@@ -243,13 +245,21 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     notes.into_iter().filter_map(present).collect()
 }
 
-/// Describes the outages of a target that promises no availability, if it had any.
+/// Lists the failures on which excuses had this `effect`, if there were any.
+fn excuses(verdict: &Verdict, effect: Effect) -> Option<String> {
+    let applied = verdict.excuses.iter().filter(|it| it.effect == effect);
+    let descriptions = applied.map(ToString::to_string);
+    descriptions.reduce(|all, next| format!("{all}; {next}"))
+}
+
+/// Describes the outages of a target that promises no availability, for a verdict of an older
+/// version, which lists no excuses.
 fn tolerated_outages(verdict: &Verdict) -> Option<String> {
     let finding = verdict.progress.finding(Check::Outages)?;
     let Outages { count, .. } = finding.details.get()?;
     let note =
         format!("ended {count} of the episodes, but the target does not promise availability");
-    (finding.validity == Validity::Valid).then_some(note)
+    (finding.validity == Validity::Valid && verdict.excuses.is_empty()).then_some(note)
 }
 
 /// Returns true for a finding that only suggests the cause of another violation.

@@ -12,6 +12,7 @@ use super::error::RunError;
 use super::live::Live;
 use super::setting::{RunSetting, Watchers};
 use super::tasks::Tasks;
+use crate::checks::{Circumstances, Symptom};
 use crate::config::version;
 use crate::evidence::NodeDeath;
 use crate::finding::facts::ActiveFaults;
@@ -23,7 +24,6 @@ use ordeal_nemesis::clock::Clocks;
 use ordeal_nemesis::disk::Disks;
 use ordeal_nemesis::internal::Denial;
 use ordeal_nemesis::network::Network;
-use ordeal_nemesis::process::internal::Ending;
 use ordeal_nemesis::process::{Lifecycle, State};
 use parking_lot::Mutex;
 use roster::{Roster, Standing};
@@ -238,19 +238,28 @@ fn exit_handler(
     let cluster = cluster.clone();
     let topology = plan.topology();
     Box::new(move |death| {
-        // A node that is leaving or joining the cluster may exit.
-        let is_excused = roster.excuses(death.node, Ending::of(&death));
-        if !is_excused && !cluster.revival.grant_request(&death) {
-            let time = clock.now();
-            let node = death.node;
-            let death = NodeDeath { time, death };
-            deaths.lock().push(death.clone());
-            let is_crash = cluster.record_exit(&death, &topology);
-            live.print_death(&death.death, is_crash);
-            let is_new = is_crash && !cluster.revival.is_known(&death.death);
-            if is_new && let Some(violation) = &violation {
-                drop(violation.set(format!("{node} crashed")));
+        let node = death.node;
+        let exit = NodeDeath {
+            time: clock.now(),
+            transition: roster.transition(node),
+            has_requested_restart: cluster.revival.is_requested(node),
+            death,
+        };
+        deaths.lock().push(exit.clone());
+
+        // Some exits need no fault. The administration restarts a node that is not a member.
+        if Circumstances::during_run(&[]).excuses(Symptom::Exit(&exit)) {
+            if exit.has_requested_restart && roster.is_member(node) {
+                cluster.revival.grant_request(node);
             }
+            return;
+        }
+
+        let is_crash = cluster.record_exit(&exit, &topology);
+        live.print_death(&exit.death, is_crash);
+        let is_new = is_crash && !cluster.revival.is_known(&exit.death);
+        if is_new && let Some(violation) = &violation {
+            drop(violation.set(format!("{node} crashed")));
         }
     })
 }

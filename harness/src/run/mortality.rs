@@ -1,6 +1,6 @@
 //! Decides during a run whether crashed nodes will stay down, so that the run can end early.
 
-use crate::checks::Symptom;
+use crate::checks::{Circumstances, Symptom};
 use crate::evidence::NodeDeath;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
@@ -54,23 +54,25 @@ impl Mortality {
 
     /// Returns true unless the verdict is certain to count `symptom`. Which processes hit a fault
     /// is known only once it has ended, so this assumes that the one in question did.
-    pub(super) fn may_excuse(&mut self, symptom: Symptom<'_>, time: Time) -> bool {
-        let (node, pid) = match symptom {
-            Symptom::Exit(exit) => (exit.node, exit.pid),
-            // An error names no process, so the pid is a placeholder.
-            Symptom::Error(node) => (node, 0),
+    pub(super) fn may_excuse(&mut self, symptom: Symptom<'_>) -> bool {
+        // An error names no process, so its pid is a placeholder.
+        let pid = match symptom {
+            Symptom::Exit(exit) => exit.death.pid,
+            _ => 0,
         };
         self.faults.values_mut().any(|fault| {
-            fault.met_by = Vec::from_iter(fault.nodes.contains(&node).then_some((node, pid)));
-            symptom.is_excused_by(fault, time)
+            let node = symptom.node().filter(|node| fault.nodes.contains(node));
+            fault.met_by = Vec::from_iter(node.map(|node| (node, pid)));
+            Circumstances::during_run(std::slice::from_ref(fault)).excuses(symptom)
         })
     }
 
     /// Records an exit. Returns true if no fault can excuse it, in which case it is a violation and
     /// nothing will restart the node.
-    pub(super) fn record_exit(&mut self, NodeDeath { time, death }: &NodeDeath) -> bool {
-        self.exits.insert((death.node, death.pid), *time);
-        !self.may_excuse(Symptom::Exit(death), *time) && self.dead.insert(death.node)
+    pub(super) fn record_exit(&mut self, exit: &NodeDeath) -> bool {
+        let UnexpectedExit { node, pid, .. } = exit.death;
+        self.exits.insert((node, pid), exit.time);
+        !self.may_excuse(Symptom::Exit(exit)) && self.dead.insert(node)
     }
 
     /// Records that the crashed `node` will be restarted after all.

@@ -4,7 +4,6 @@ use super::line_pattern::LinePattern;
 use crate::plan::Plan;
 use crate::store::RunDirectory;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::process::UnexpectedExit;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -37,10 +36,10 @@ impl RestartRequests {
         self.offsets.lock().insert(node, length);
     }
 
-    /// Returns true if the process printed a matching line and then terminated itself. With an
-    /// unreadable log, the exit remains a crash.
-    pub(super) fn explains(&self, exit: &UnexpectedExit) -> bool {
-        exit.is_self_terminated() && self.has_match(exit.node).unwrap_or(false)
+    /// Returns true if the latest process of `node` has printed a matching line. With an unreadable
+    /// log, it has not.
+    pub(super) fn is_made_by(&self, node: Node) -> bool {
+        self.has_match(node).unwrap_or(false)
     }
 
     fn has_match(&self, node: Node) -> io::Result<bool> {

@@ -62,15 +62,16 @@ impl Revival {
         }
     }
 
-    /// Schedules a restart and returns true, if the node requested one with `exit`. A node that
-    /// does so at every start fails the recovery check.
-    pub(super) fn grant_request(&self, exit: &UnexpectedExit) -> bool {
+    /// Returns true if the latest process of `node` has requested a restart.
+    pub(super) fn is_requested(&self, node: Node) -> bool {
         let requests = self.requests.get();
-        let is_requested = requests.is_some_and(|requests| requests.explains(exit));
-        if is_requested {
-            self.waiting.lock().insert(exit.node, Reason::Requested);
-        }
-        is_requested
+        requests.is_some_and(|requests| requests.is_made_by(node))
+    }
+
+    /// Schedules the restart that `node` has requested. A node that does so at every start fails
+    /// the recovery check.
+    pub(super) fn grant_request(&self, node: Node) {
+        self.waiting.lock().insert(node, Reason::Requested);
     }
 
     /// Schedules a restart and returns true, if `exit` is a known crash. A node that has not

@@ -260,9 +260,7 @@ fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView
         if Signature::of_event(event).is_some_and(is_known) {
             return;
         }
-        let error = Symptom::Error(event.node);
-        let may_be_excused =
-            || event.kind.is_excusable() && cluster.mortality.lock().may_excuse(error, event.time);
+        let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));
         if is_watching && event.kind.is_violation() && !may_be_excused() {
             drop(violation.set(event.to_string()));
         }

@@ -9,7 +9,7 @@ use super::backward_step::SteppedBack;
 use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
 use super::session::run_session;
-use crate::checks::unexcused_outage;
+use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
@@ -152,7 +152,8 @@ impl EpisodeListener for StepRunner<'_> {
             ..
         } = self.context;
         live.announce_episode(&record, plan.faults.episodes().len());
-        let is_violation = unexcused_outage(&record).is_some() && self.forbids_outages();
+        let is_certain = |symptom| !Circumstances::during_run(&[]).has_excuse_for(symptom);
+        let is_violation = outage(&record, self.forbids_outages()).is_some_and(is_certain);
         if is_violation && plan.phases.stop_on_violation {
             drop(violation.set(format!("an outage in {}", record.theme)));
         }

@@ -314,7 +314,7 @@ fn outages_excuse_a_minority_of_required_episodes() {
         let flags = [&plan, "--target", &leaderless(&results, "")];
         let output = results.simulate_with(behavior, &flags);
         assert_exit(&output, code);
-        assert_contains(&stdout(&output), &["outages     ended 1 of the episodes"]);
+        assert_contains(&stdout(&output), &["1 outage (no_promise_of_availability"]);
     }
 }
 

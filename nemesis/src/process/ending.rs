@@ -33,6 +33,11 @@ impl Ending {
         }
     }
 
+    /// Returns true if the process exited with a code that does not stand for a signal.
+    pub fn is_exit(self) -> bool {
+        matches!(self, Self::Code(_)) && self.signal().is_none()
+    }
+
     /// Returns true if the process died of SIGSEGV.
     pub fn is_segmentation_fault(self) -> bool {
         self.signal() == Some(libc::SIGSEGV)

@@ -6,7 +6,6 @@ use super::rule::{Round, Series, is_certain, lacking};
 use super::service::ServiceCoverage;
 use super::tally::{SAMPLE, Tally};
 use super::timing::is_unstarted;
-use crate::checks::excuse::unexcused_outage;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeCount, EpisodeCoverage, SteeredElections};
@@ -75,7 +74,9 @@ impl<'a> ServiceCoverage<'a> {
         accept_repetitions(&mut all);
         let has_outage = |number| {
             let mut runs = record.episodes.iter();
-            runs.any(|run| run.number == number && unexcused_outage(run).is_some())
+            runs.any(|run| {
+                run.number == number && run.outage.is_some() && !run.needed_clock_restart
+            })
         };
         let required = (1..).zip(&mut all).filter(|(_, series)| series.is_required);
         let (excused, others): (Vec<_>, Vec<_>) = required.partition(|(number, series)| {

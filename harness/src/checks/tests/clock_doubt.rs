@@ -44,11 +44,14 @@ fn crash_is_undecided_only_within_the_reach_of_a_doubt() {
             crash(run, ms, pid, status);
         });
     }
-    expect(violated, |run| {
-        skew(run, "-30s", UNTRANSLATED);
-        crash(run, 3000, 7, abort);
-        crash(run, 3000, 8, abort);
-    });
+    expect(
+        "3 progress.unplanned_deaths! progress.clock_faults?",
+        |run| {
+            skew(run, "-30s", UNTRANSLATED);
+            crash(run, 3000, 7, abort);
+            crash(run, 3000, 8, abort);
+        },
+    );
 }
 
 #[test]

@@ -181,15 +181,4 @@ impl NodeEventKind {
             _ => return None,
         })
     }
-
-    /// Returns true if a fault that makes a node give up can explain the event.
-    pub(crate) fn is_excusable(&self) -> bool {
-        matches!(
-            self,
-            NodeEventKind::LogFailure {
-                is_sanitizer: false,
-                ..
-            } | NodeEventKind::TestCommand { .. }
-        )
-    }
 }

@@ -5,6 +5,7 @@
 //!                       └──still a voter after healing──▶ Kept
 //! ```
 
+use crate::evidence::Transition;
 use crate::run::cluster_view::ClusterView;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommand;
@@ -55,9 +56,13 @@ impl Roster {
         matches!(self.get(node), None | Some(Standing::Kept))
     }
 
-    /// Returns true if a membership change explains why `node` exited with `ending`.
-    pub(super) fn excuses(&self, node: Node, ending: Ending) -> bool {
-        !self.is_member(node) || has_left(self.get(node), ending)
+    /// Returns the membership change in which `node` is, as a run records it.
+    pub(super) fn transition(&self, node: Node) -> Option<Transition> {
+        Some(match self.get(node)? {
+            Standing::Outside => Transition::Leaving,
+            Standing::Kept => Transition::Kept,
+            Standing::Added | Standing::Starting(_) => Transition::Joining,
+        })
     }
 
     /// Makes `node` a member again if it was to be removed.
@@ -129,13 +134,13 @@ mod tests {
     }
 
     #[test]
-    fn crash_counts_again_after_an_uncommitted_removal() {
+    fn only_a_node_that_was_to_be_removed_is_kept() {
         let roster = Roster::new(Arc::new(ClusterView::new(3)));
         roster.set(Node(1), Some(Standing::Outside));
-        assert!(roster.excuses(Node(1), Ending::Code(2)));
+        assert_eq!(roster.transition(Node(1)), Some(Transition::Leaving));
+
         Node::first(3).for_each(|node| roster.keep(node));
-        assert!(!roster.excuses(Node(1), Ending::Code(2)));
-        assert!(roster.excuses(Node(1), Ending::Code(0)));
-        assert!(!roster.excuses(Node(2), Ending::Code(0)));
+        assert_eq!(roster.transition(Node(1)), Some(Transition::Kept));
+        assert_eq!(roster.transition(Node(2)), None);
     }
 }

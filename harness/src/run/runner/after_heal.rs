@@ -61,7 +61,9 @@ impl Runner<'_> {
         }
         self.record.faults.extend(reports);
         self.record.phases.last_heal = self.setting.clock.now();
-        self.probe().await
+        self.probe().await?;
+        self.record.stalled_until_restart = (!self.has_probe_failed()).then_some(start);
+        Ok(())
     }
 
     /// Returns true if the last probe ran, and a node or a group did not recover.

@@ -97,7 +97,7 @@ impl Runner<'_> {
 
     /// Returns the reason why the recorded episodes ended early, if they did.
     pub(super) fn halt(&self) -> Option<Halt> {
-        self.record.episodes.last()?.halt
+        self.record.last_halt()
     }
 
     fn is_deadlocked(&self) -> bool {

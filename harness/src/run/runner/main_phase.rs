@@ -1,7 +1,8 @@
 //! The phases in which the workers run: the warm-up without faults, then the main phase with them.
 
 use super::Runner;
-use crate::checks::{Symptom, backoff_ms, has_remaining_fault};
+use crate::checks::{Circumstances, Symptom, backoff_ms, has_remaining_fault};
+use crate::evidence::NodeDeath;
 use crate::finding::facts::{LostFiles, Unhealed};
 use crate::plan::Plan;
 use crate::run::error::RunError;
@@ -58,8 +59,11 @@ impl Runner<'_> {
             () = self.warn_of_a_stall() => {}
         }
         // Faults would only obscure a crash that needed none.
-        let mut crashes = self.deployed.deaths().into_iter();
-        if let Some(crash) = crashes.find(|crash| !self.cluster.revival.is_known(&crash.death)) {
+        let is_new_crash = |exit: &NodeDeath| {
+            !Circumstances::during_run(&[]).excuses(Symptom::Exit(exit))
+                && !self.cluster.revival.is_known(&exit.death)
+        };
+        if let Some(crash) = self.deployed.deaths().into_iter().find(is_new_crash) {
             let reason = format!("{} crashed during the warm-up", crash.death.node);
             drop(self.setting.violation.set(reason));
         }
@@ -219,7 +223,8 @@ impl Runner<'_> {
             };
             let time = self.cluster.mortality.lock().time_of(&exit);
             let time = time.unwrap_or_else(|| self.setting.clock.now());
-            if Symptom::Exit(&exit).is_excused(records, time) {
+            let exit = NodeDeath::new(time, exit);
+            if Circumstances::during_run(records).excuses(Symptom::Exit(&exit)) {
                 let message = format!("{node} exited after its fault was healed; restarting it");
                 self.live.log("restart", message);
                 nodes.start(node)?;

@@ -2,8 +2,9 @@
 
 use super::StepRunner;
 use super::running_fault::RunningFault;
-use crate::checks::Symptom;
+use crate::checks::{Circumstances, Symptom};
 use crate::evidence::FaultLine;
+use crate::evidence::NodeDeath;
 use crate::run::aimed::AllowedReads;
 use crate::run::injection_context::InjectionContext;
 use crate::time::clock::{millis, nanos};
@@ -133,7 +134,8 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         }
         let time = cluster.mortality.lock().time_of(&exit);
         let time = time.unwrap_or_else(|| clock.now());
-        if Symptom::Exit(&exit).is_excused(&self.finished, time) {
+        let exit = NodeDeath::new(time, exit);
+        if Circumstances::during_run(&self.finished).excuses(Symptom::Exit(&exit)) {
             return nodes.start(node).is_ok();
         }
         // The report of a fault that has only just finished may yet explain the exit.

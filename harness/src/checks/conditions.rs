@@ -1,0 +1,42 @@
+//! The findings that say in which way a run differed from a real machine. Each leaves it undecided.
+
+use super::excuses::Ground;
+use super::survey::Survey;
+use super::symptom::Symptom;
+use crate::finding::check::Check;
+use crate::finding::facts::{ClockDoubts, DeniedCalls, StarvedConvergence};
+use ordeal_checker::finding::{Finding, Validity};
+
+/// Returns a finding that names the calls that the relay refused, if there are any.
+pub(super) fn denied_calls(survey: &Survey<'_>) -> Option<Finding> {
+    let denials = survey.evidence.record.denials.clone();
+    let facts = DeniedCalls { denials };
+    (!facts.denials.is_empty()).then(|| Check::DeniedCalls.finding(Validity::Unknown, &facts))
+}
+
+/// Returns a finding if the nodes lacked the CPU time to converge.
+pub(super) fn starved_convergence(survey: &Survey<'_>) -> Option<Finding> {
+    let overload = survey.evidence.record.starvation_in_convergence()?;
+    Some(Check::StarvedConvergence.finding(Validity::Unknown, &StarvedConvergence { overload }))
+}
+
+/// Returns a finding that names the clock faults that have left failures undecided, if any have.
+pub(super) fn clock_faults(survey: &Survey<'_>) -> Option<Finding> {
+    let mut doubts = Vec::new();
+    for ruling in &survey.rulings {
+        if let Some(Ground::Clock(doubt)) = ruling.ground()
+            && !doubts.contains(doubt)
+        {
+            doubts.push(doubt.clone());
+        }
+    }
+
+    // No other check reports a stall that has ended.
+    let has_open_stall = survey.rulings.iter().any(|ruling| {
+        matches!(ruling.symptom, Symptom::StallUntilRestart { .. })
+            && ruling.validity() != Validity::Valid
+    });
+    let facts = ClockDoubts { doubts };
+    (has_open_stall || !facts.doubts.is_empty())
+        .then(|| Check::ClockFaults.finding(Validity::Unknown, &facts))
+}

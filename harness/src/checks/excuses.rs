@@ -1,0 +1,608 @@
+//! The table of excuses: every rule by which a failure does not count against the target.
+//!
+//! The first row that applies to a [`Symptom`] decides. A failure that no row matches is a
+//! violation. The verdict applies this table, and so do the decisions during a run to stop early
+//! and to restart a node. A test writes the table into `docs/excuses.md`, and another requires for
+//! each row a run that needs it and a similar run that it does not excuse.
+
+use super::symptom::Symptom;
+use crate::evidence::{Evidence, NodeDeath, Transition};
+use crate::finding::axis::Axis;
+use crate::finding::facts::Effect::{self, Excused, Undecided};
+use crate::finding::facts::{
+    ClockCause, ClockDoubt, FaultRef, MemberDoubt, NodeEventKind, Overload,
+};
+use crate::time::clock::nanos;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{ActionSpec, FaultKind, FaultReport, FaultSpec, Halt};
+use ordeal_nemesis::process::UnexpectedExit;
+use ordeal_nemesis::process::internal::Ending;
+use ordeal_nemesis::scenario::{StepEvent, StepStatus};
+use std::time::Duration;
+
+/// The time after a fault is healed during which a node may still give up because of it.
+const AFTER_HEAL: Duration = Duration::from_secs(10);
+
+/// The time after a clock's backward step in which it is the likely cause of a failure. A
+/// watchdog, such as MongoDB's of 60 s, must have time to fire.
+const AFTER_BACKWARD_STEP: Duration = Duration::from_secs(120);
+
+/// The largest headroom, in MiB, at which nearly any new allocation fails. It covers the limits of
+/// random schedules.
+const TIGHT_HEADROOM_MB: u32 = 1;
+
+/// One row of the table.
+pub(crate) struct Excuse {
+    /// The name in verdicts.
+    pub(crate) name: &'static str,
+    pub(crate) effect: Effect,
+    /// For the manual: the failures and the condition, the time in which it holds, and the reason.
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test writes the manual"))]
+    pub(crate) manual: [&'static str; 3],
+    applies: fn(Symptom<'_>, Circumstances<'_>) -> Option<Ground>,
+}
+
+pub(crate) const EXCUSES: &[Excuse] = &[
+    Excuse {
+        name: "membership_change",
+        effect: Excused,
+        manual: [
+            "An orderly exit of a node that is leaving or joining, if the target has a `join` \
+             command. A panic, a failed assertion, a memory error or a signal is not orderly",
+            "Until the node responds as a member. If its removal was void, it may still exit with \
+             0",
+            "Servers exit when they are removed, or when they cannot join yet",
+        ],
+        applies: membership_change,
+    },
+    Excuse {
+        name: "requested_restart",
+        effect: Excused,
+        manual: [
+            "An exit or abort of a process that has printed a line that matches `logs.restart`",
+            "For that process",
+            "Its service manager would restart it, and so does ordeal",
+        ],
+        applies: requested_restart,
+    },
+    Excuse {
+        name: "disk_fault",
+        effect: Excused,
+        manual: [
+            "An exit or abort, an error in the log or a failed test command of a node that has \
+             met a disk error, a corrupt read or a damaged file",
+            "From the fault until 10 s after its heal",
+            "Giving up is a correct response to a bad disk",
+        ],
+        applies: disk_fault,
+    },
+    Excuse {
+        name: "memory_limit",
+        effect: Excused,
+        manual: [
+            "The same under a memory limit. With a headroom of at most 1 MiB, also a segmentation \
+             fault. With more, only an exit whose output reports a lack of memory",
+            "From the fault until 10 s after its heal",
+            "Few programs survive a failed allocation, and some do not check for one",
+        ],
+        applies: memory_limit,
+    },
+    Excuse {
+        name: "declared_fault",
+        effect: Excused,
+        manual: [
+            "Any exit, an error in the log or a failed test command of a node under a custom \
+             fault with `stops_node`",
+            "From the fault until 10 s after its heal",
+            "The target has declared that effect",
+        ],
+        applies: declared_fault,
+    },
+    Excuse {
+        name: "stall_after_backward_step",
+        effect: Excused,
+        manual: [
+            "A stall or an outage that ended when ordeal restarted the processes whose clock a \
+             heal had stepped back",
+            "In an episode or a final recovery that begins within 120 s of that heal",
+            "A correct process oversleeps by the size of the step",
+        ],
+        applies: stall_after_backward_step,
+    },
+    Excuse {
+        name: "late_stall_after_backward_step",
+        effect: Undecided,
+        manual: [
+            "The same",
+            "Later, until the clock has made up for the step",
+            "A restart also ends a real hang, which is by then as likely",
+        ],
+        applies: late_stall_after_backward_step,
+    },
+    Excuse {
+        name: "no_promise_of_availability",
+        effect: Excused,
+        manual: [
+            "An outage, unless every role sets `available`",
+            "Under faults. The cluster must still recover after them",
+            "A system is checked against its own guarantees",
+        ],
+        applies: no_promise_of_availability,
+    },
+    Excuse {
+        name: "destroyed_data",
+        effect: Excused,
+        manual: [
+            "A violated invariant of a whole group, after a member has voted or led without data \
+             that a fault had destroyed",
+            "In that term",
+            "Raft assumes that durable data survives",
+        ],
+        applies: destroyed_data,
+    },
+    Excuse {
+        name: "recovery_cut_short",
+        effect: Undecided,
+        manual: [
+            "A missed recovery, if `--limit` or a stop at an outage ended the wait",
+            "After the last heal",
+            "The nodes did not get their whole bound",
+        ],
+        applies: recovery_cut_short,
+    },
+    Excuse {
+        name: "other_members",
+        effect: Undecided,
+        manual: [
+            "A missed recovery, if a membership fault has left other voters, or ones that cannot \
+             be read",
+            "After the last heal",
+            "A node that is no member need not serve",
+        ],
+        applies: other_members,
+    },
+    Excuse {
+        name: "starved_machine",
+        effect: Undecided,
+        manual: [
+            "An outage or a missed recovery, if the nodes got less than half of their time \
+             despite a tenfold wait. Not a node that never served while another recovered quickly",
+            "During that wait",
+            "The machine was too busy",
+        ],
+        applies: starved_machine,
+    },
+    Excuse {
+        name: "starved_convergence",
+        effect: Undecided,
+        manual: [
+            "A violation of consistency or durability, if the nodes were starved in the same way, \
+             and did not converge",
+            "For the whole history",
+            "The final reads cannot tell a replica that lags from one that lost a write",
+        ],
+        applies: starved_convergence,
+    },
+    Excuse {
+        name: "overloaded_machine",
+        effect: Undecided,
+        manual: [
+            "A failed `expect` other than `expect no ok`, if ordeal's timers were late for over a \
+             fifth of the time, or threads waited for a CPU over three times as long as they ran",
+            "During the main phase, or that step",
+            "The times in steps are real, and are not stretched",
+        ],
+        applies: overloaded_machine,
+    },
+    Excuse {
+        name: "untranslated_clock",
+        effect: Undecided,
+        manual: [
+            "An exit of a process that has used a time interface which a clock fault does not \
+             reach, an error in its node's log, a failed test command there, or any lack of \
+             service",
+            "From the fault until 10 s after its heal, or as for the next row",
+            "It saw two wall clocks, which no real machine has",
+        ],
+        applies: untranslated_clock,
+    },
+    Excuse {
+        name: "abort_after_backward_step",
+        effect: Undecided,
+        manual: [
+            "An exit or abort of a process that was in a wall-clock wait when a heal stepped its \
+             clock back, and errors in the log of a node that has crashed",
+            "Until the clock has made up for the step, but at most 120 s",
+            "The longer wait can set off a correct watchdog",
+        ],
+        applies: abort_after_backward_step,
+    },
+    Excuse {
+        name: "after_undecided_crash",
+        effect: Undecided,
+        manual: [
+            "A missed recovery, if there were crashes, and the two rows above cover all of them",
+            "After the last heal",
+            "A node that has crashed cannot serve",
+        ],
+        applies: after_undecided_crash,
+    },
+    Excuse {
+        name: "denied_calls",
+        effect: Undecided,
+        manual: [
+            "Any other violation, if a run without namespaces has refused a socket call",
+            "For the whole run",
+            "Nodes that cannot discover each other may form separate clusters",
+        ],
+        applies: denied_calls,
+    },
+];
+
+/// What is known when a failure is judged.
+#[derive(Clone, Copy)]
+pub(crate) struct Circumstances<'a> {
+    faults: &'a [FaultReport],
+    /// Everything else, once the run has ended.
+    evidence: Option<&'a Evidence>,
+}
+
+impl<'a> Circumstances<'a> {
+    pub(crate) fn after_run(evidence: &'a Evidence) -> Self {
+        Circumstances {
+            faults: &evidence.record.faults,
+            evidence: Some(evidence),
+        }
+    }
+
+    pub(crate) fn during_run(faults: &'a [FaultReport]) -> Self {
+        Circumstances {
+            faults,
+            evidence: None,
+        }
+    }
+
+    /// Returns true if a row applies to `symptom`, which then is no certain violation.
+    pub(crate) fn has_excuse_for(self, symptom: Symptom<'_>) -> bool {
+        self.first_excuse(symptom).is_some()
+    }
+
+    /// Returns true if `symptom` is no obstacle to a valid run.
+    pub(crate) fn excuses(self, symptom: Symptom<'_>) -> bool {
+        let excuse = self.first_excuse(symptom);
+        excuse.is_some_and(|(excuse, _)| excuse.effect == Excused)
+    }
+
+    /// Returns the first row that applies to `symptom`, and the fact that makes it apply.
+    pub(super) fn first_excuse(self, symptom: Symptom<'_>) -> Option<(&'static Excuse, Ground)> {
+        let applied = |excuse: &'static Excuse| Some((excuse, (excuse.applies)(symptom, self)?));
+        EXCUSES.iter().find_map(applied)
+    }
+}
+
+/// The fact that makes an excuse apply.
+#[derive(Clone, Debug)]
+pub(super) enum Ground {
+    /// The excuse's name says it all.
+    Plain,
+    Fault(FaultRef),
+    Clock(ClockDoubt),
+    Overload(Overload),
+    Members(MemberDoubt),
+    CutShort {
+        after_outage: bool,
+    },
+}
+
+/// Returns the exits that are not excused. Some may be undecided.
+pub(crate) fn crashes(evidence: &Evidence) -> Vec<&NodeDeath> {
+    let circumstances = Circumstances::after_run(evidence);
+    let exits = evidence.record.deaths.iter();
+    Vec::from_iter(exits.filter(|exit| !circumstances.excuses(Symptom::Exit(exit))))
+}
+
+// Exits that belong to the system's operation.
+
+fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    let Symptom::Exit(exit) = symptom else {
+        return None;
+    };
+
+    let ending = Ending::of(&exit.death);
+    let is_expected = match exit.transition? {
+        Transition::Leaving | Transition::Joining => ending.is_exit(),
+        Transition::Kept => ending == Ending::Code(0),
+    };
+    (is_expected && exit.death.panic.is_none()).then_some(Ground::Plain)
+}
+
+fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    let Symptom::Exit(exit) = symptom else {
+        return None;
+    };
+    (exit.has_requested_restart && exit.death.is_self_terminated()).then_some(Ground::Plain)
+}
+
+// Faults that make a correct node give up.
+
+fn disk_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    fault_met(
+        &[FaultKind::Disk, FaultKind::Damage],
+        symptom,
+        circumstances,
+    )
+}
+
+fn memory_limit(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    fault_met(&[FaultKind::Memory], symptom, circumstances)
+}
+
+fn declared_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    fault_met(&[FaultKind::Custom], symptom, circumstances)
+}
+
+/// Returns a recent fault of these `classes` that the node has met, and that can cause `symptom`.
+fn fault_met(
+    classes: &[FaultKind],
+    symptom: Symptom<'_>,
+    circumstances: Circumstances<'_>,
+) -> Option<Ground> {
+    let Time(time) = symptom.time()?;
+    let is_recent = |fault: &FaultReport| {
+        fault.window_ns.is_some_and(|(from, to)| {
+            let from = fault.began_ns.map_or(from, |began| began.min(from));
+            // A fault that could not be healed stays active.
+            from <= time && (!fault.healed || time <= later(to, AFTER_HEAL))
+        })
+    };
+
+    let explains = |fault: &FaultReport| {
+        let spec = &fault.planned.fault;
+        match (symptom, giving_up(symptom)) {
+            (Symptom::Exit(NodeDeath { death, .. }), _) => {
+                fault.met_by.contains(&(death.node, death.pid)) && can_cause(spec, death)
+            }
+            (_, Some(node)) => {
+                spec.may_stop_nodes() && fault.met_by.iter().any(|(met, _)| *met == node)
+            }
+            (_, None) => false,
+        }
+    };
+
+    let mut faults = circumstances.faults.iter();
+    let fault = faults.find(|fault| {
+        classes.contains(&fault.planned.fault.class()) && is_recent(fault) && explains(fault)
+    })?;
+    Some(Ground::Fault(fault.into()))
+}
+
+/// Returns true if a fault of this kind can cause this kind of exit.
+pub(crate) fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
+    match &fault.action {
+        _ if !fault.may_stop_nodes() => false,
+        ActionSpec::Custom(_) => true,
+        // Programs report a failed allocation in any words, and some do not check for one.
+        ActionSpec::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
+            exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
+        }
+        ActionSpec::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
+        _ => exit.is_self_terminated(),
+    }
+}
+
+/// Returns the node of a report that a correct node makes when it gives up. A sanitizer's report,
+/// a failed SDK assertion and a diverged state are bugs under any fault.
+fn giving_up(symptom: Symptom<'_>) -> Option<Node> {
+    let Symptom::Report(event) = symptom else {
+        return None;
+    };
+    match event.kind {
+        NodeEventKind::LogFailure { is_sanitizer, .. } if !is_sanitizer => Some(event.node),
+        NodeEventKind::TestCommand { .. } => Some(event.node),
+        _ => None,
+    }
+}
+
+// What the target does not promise.
+
+fn no_promise_of_availability(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    matches!(symptom, Symptom::Outage { is_promised, .. } if !is_promised).then_some(Ground::Plain)
+}
+
+fn destroyed_data(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    matches!(symptom, Symptom::ViolationAfterDamage).then_some(Ground::Plain)
+}
+
+// Waits that were too short.
+
+fn is_missed_recovery(symptom: Symptom<'_>) -> bool {
+    matches!(
+        symptom,
+        Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. }
+    )
+}
+
+fn recovery_cut_short(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let record = &circumstances.evidence?.record;
+    let after_outage = record.last_halt() == Some(Halt::Abandoned);
+    (is_missed_recovery(symptom) && record.is_probe_cut_short)
+        .then_some(Ground::CutShort { after_outage })
+}
+
+fn other_members(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let members = circumstances.evidence?.record.member_doubt.as_ref()?;
+    matches!(symptom, Symptom::NoRecovery { .. }).then(|| Ground::Members(members.clone()))
+}
+
+fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let Evidence { record, plan, .. } = circumstances.evidence?;
+    let overload = match symptom {
+        // A write needs a majority, so much of the cluster had enough CPU time.
+        Symptom::NoRecovery { has_quick_peer, .. } if has_quick_peer => None,
+        Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. } => {
+            record.starvation_in_recovery(plan.phases.recovery_bound.0)
+        }
+        Symptom::Outage { outage, .. } => {
+            (record.machine_load).starvation(Time(outage.start_ns), Time(outage.end_ns))
+        }
+        _ => None,
+    };
+    overload.map(Ground::Overload)
+}
+
+fn starved_convergence(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let Symptom::Violation(Axis::Consistency | Axis::Durability) = symptom else {
+        return None;
+    };
+    let record = &circumstances.evidence?.record;
+    record.starvation_in_convergence().map(Ground::Overload)
+}
+
+fn overloaded_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let Symptom::FailedExpectation {
+        step,
+        is_about_success: false,
+    } = symptom
+    else {
+        return None;
+    };
+
+    let Evidence { record, steps, .. } = circumstances.evidence?;
+    let (load, phases) = (&record.machine_load, &record.phases);
+    let is_its_start = |event: &&StepEvent| {
+        event.step == step.step && event.what == StepStatus::Begun && event.time_ns <= step.time_ns
+    };
+    let during_step = || {
+        let start = steps.iter().rfind(is_its_start)?;
+        load.overload(Time(start.time_ns), Time(step.time_ns))
+    };
+
+    let overload = load.overload(phases.main, phases.stopped);
+    overload.or_else(during_step).map(Ground::Overload)
+}
+
+// Clock faults, where they differ from a real machine or delay a correct process.
+
+fn stall_after_backward_step(
+    symptom: Symptom<'_>,
+    circumstances: Circumstances<'_>,
+) -> Option<Ground> {
+    let (since, until) = ended_by_restart(symptom)?;
+    let fault = last_backward_step(until, circumstances)?;
+    let (_, heal) = fault.window_ns?;
+    (since.0 <= later(heal, AFTER_BACKWARD_STEP)).then(|| Ground::Fault(fault.into()))
+}
+
+fn late_stall_after_backward_step(
+    symptom: Symptom<'_>,
+    circumstances: Circumstances<'_>,
+) -> Option<Ground> {
+    let (_, until) = ended_by_restart(symptom)?;
+    let doubt = last_backward_step(until, circumstances).and_then(|fault| {
+        let &(node, _) = fault.met_by.first()?;
+        Some(clock_doubt(fault, node, ClockCause::BackwardStep))
+    });
+    Some(doubt.unwrap_or(Ground::Plain))
+}
+
+/// Returns the period that contains `symptom`, if a restart of nodes has ended it.
+fn ended_by_restart(symptom: Symptom<'_>) -> Option<(Time, Time)> {
+    match symptom {
+        Symptom::StallUntilRestart { since, until } => Some((since, until)),
+        Symptom::Outage { episode, .. } if episode.needed_clock_restart => {
+            Some((Time(episode.start_ns), Time(episode.end_ns)))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the last fault whose heal stepped a clock back before `time`.
+fn last_backward_step(time: Time, circumstances: Circumstances<'_>) -> Option<&FaultReport> {
+    circumstances.faults.iter().rfind(|fault| {
+        let is_healed = fault.window_ns.is_some_and(|(_, heal)| heal <= time.0);
+        is_healed && fault.backward_step_end_ns().is_some()
+    })
+}
+
+fn untranslated_clock(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let Time(time) = symptom.time()?;
+    let concerns = |node, pid| match symptom {
+        Symptom::Exit(exit) => (exit.death.node, exit.death.pid) == (node, pid),
+        Symptom::Report(_) => giving_up(symptom) == Some(node),
+        _ => true,
+    };
+
+    circumstances.faults.iter().find_map(|fault| {
+        let (start, heal) = fault.window_ns?;
+        let end = later(heal, AFTER_HEAL).max(backward_step_reach(fault).unwrap_or(0));
+        let is_within = (fault.began_ns.unwrap_or(start)..=end).contains(&time);
+
+        let mut uses = fault.clock_usage.untranslated.iter();
+        let used = uses.find(|used| is_within && concerns(used.node, used.pid))?;
+        let interface = used.interface;
+        let cause = ClockCause::Untranslated { interface };
+        Some(clock_doubt(fault, used.node, cause))
+    })
+}
+
+fn abort_after_backward_step(
+    symptom: Symptom<'_>,
+    circumstances: Circumstances<'_>,
+) -> Option<Ground> {
+    let Time(time) = symptom.time()?;
+    let has_crashed = |node| {
+        let crashes = circumstances.evidence.map(crashes).unwrap_or_default();
+        crashes.iter().any(|crash| crash.death.node == node)
+    };
+    let concerns = |node, pid| match symptom {
+        Symptom::Exit(NodeDeath { death, .. }) => {
+            (death.node, death.pid) == (node, pid) && death.is_self_terminated()
+        }
+        // It explains the message of an abort, but no error of a node that runs on.
+        _ => giving_up(symptom) == Some(node) && has_crashed(node),
+    };
+
+    circumstances.faults.iter().find_map(|fault| {
+        let (_, heal) = fault.window_ns?;
+        let is_within = (heal..=backward_step_reach(fault)?).contains(&time);
+
+        let mut waiters = fault.clock_usage.waiters.iter();
+        let &(node, _) = waiters.find(|&&(node, pid)| is_within && concerns(node, pid))?;
+        Some(clock_doubt(fault, node, ClockCause::BackwardStep))
+    })
+}
+
+/// Returns the time until which the backward step of `fault` can explain an abort.
+fn backward_step_reach(fault: &FaultReport) -> Option<u64> {
+    let (_, heal) = fault.window_ns?;
+    let made_up = fault.backward_step_end_ns()?;
+    Some(made_up.min(later(heal, AFTER_BACKWARD_STEP)))
+}
+
+fn after_undecided_crash(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    if !is_missed_recovery(symptom) {
+        return None;
+    }
+
+    let crashes = crashes(circumstances.evidence?);
+    let is_undecided = |crash: &&NodeDeath| circumstances.has_excuse_for(Symptom::Exit(crash));
+    (!crashes.is_empty() && crashes.iter().all(is_undecided)).then_some(Ground::Plain)
+}
+
+fn clock_doubt(fault: &FaultReport, node: Node, cause: ClockCause) -> Ground {
+    let fault = fault.into();
+    Ground::Clock(ClockDoubt { fault, node, cause })
+}
+
+// The sandbox without namespaces.
+
+fn denied_calls(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let has_denials = !circumstances.evidence?.record.denials.is_empty();
+    (has_denials && matches!(symptom, Symptom::Violation(_))).then_some(Ground::Plain)
+}
+
+/// Returns the time that is `by` after `time_ns`.
+fn later(time_ns: u64, by: Duration) -> u64 {
+    time_ns.saturating_add(nanos(by))
+}
