@@ -37,7 +37,7 @@ pub(super) const VARIANTS: &[(&str, &str)] = &[
         1 synced entry=4@1; 1 got_ack term=1 peer=2 index=3; 1 got_ack term=1 peer=4 index=4
         1 commit term=1 index=4"),
     ("a member returns to an older configuration when the one that it started with is removed", "
-        2 start term=1 snapshot=0@0:[1,2,3] entries=1/7+1:[1,2] reconfigures=on_append
+        2 start term=1 vote=1 snapshot=0@0:[1,2,3] entries=1/7+1:[1,2] reconfigures=on_append
         2 members voters=[1,2]; 2 log term=2 from=2 entries=2; 2 members voters=[1,2,3]"),
     ("joint consensus ends in the step that commits it, with a leader that is removed", "
         1 log term=1 from=2 entries=1:[[1,2,3],[2,4,5]]; 1 members voters=[[1,2,3],[2,4,5]]
