@@ -66,7 +66,7 @@ func TestEventsAreAppendedWithTheirMemberAndGroup(t *testing.T) {
 
 func TestBootstrapIsReportedBeforeAndAfterTheStart(t *testing.T) {
 	newTestNode(t, "a").bootstrap("b", "a").start().expect(
-		"start version:1,term:1,snapshot:{index:0,log_term:0},from:1,entries:[{log_term:1,voters:[a,b]}]",
+		"start version:1,reconfigures:on_append,term:1,snapshot:{index:0,log_term:0},from:1,entries:[{log_term:1,voters:[a,b]}]",
 		"members voters:[a,b]",
 	)
 
@@ -97,7 +97,7 @@ func TestFollowerReportsEachStepBeforeItsResponse(t *testing.T) {
 	n.waitFor("applied")
 	n.expect("commit index:2", "applied index:2,log_term:2")
 
-	n.restart().expectOrder("start version:1,term:2,vote:b:1,")
+	n.restart().expectOrder("start version:1,reconfigures:on_append,term:2,vote:b:1,")
 }
 
 func TestRepeatedAcknowledgmentsAreReportedOncePerTerm(t *testing.T) {
@@ -144,7 +144,7 @@ func TestReceivedSnapshotReplacesEntriesThatTheStoreKeeps(t *testing.T) {
 	n.expect("log term:2,from:10,entries:[{log_term:2}]", "synced index:10,log_term:2", "ack term:2,index:10")
 
 	n.restart().expect(
-		"start version:1,term:2,snapshot:{index:9,log_term:2,voters:[a,b,c]},from:10,entries:[{log_term:2}]",
+		"start version:1,reconfigures:on_append,term:2,snapshot:{index:9,log_term:2,voters:[a,b,c]},from:10,entries:[{log_term:2}]",
 		"commit index:9",
 		"applied index:9,log_term:2,state:7,restored:true",
 		"members voters:[a,b,c]",
