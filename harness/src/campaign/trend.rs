@@ -22,7 +22,7 @@ impl fmt::Display for Trend {
     }
 }
 
-/// What it shows that a campaign lacks a finding of an earlier one.
+/// The significance of a finding's absence from a later campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Absence {
     /// Every run that had the finding was repeated, with a definite result.
@@ -74,7 +74,7 @@ impl Summary {
         own.any(|group| group.signatures.contains_key(signature))
     }
 
-    /// Returns the findings of `baseline` that this campaign lacks, each with what that shows.
+    /// Returns the findings of `baseline` that this campaign lacks, and their significance.
     pub(crate) fn absences<'a>(&self, baseline: &'a Summary) -> Vec<(&'a Group, Absence)> {
         // The hash of a plan changes with the files of its target, so only the names are compared.
         let runs = self.runs.iter();

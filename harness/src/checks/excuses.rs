@@ -240,7 +240,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
     },
 ];
 
-/// What is known when a failure is judged.
+/// The facts that are known when a failure is judged.
 #[derive(Clone, Copy)]
 pub(crate) struct Circumstances<'a> {
     faults: &'a [FaultReport],
@@ -404,7 +404,7 @@ fn giving_up(symptom: Symptom<'_>) -> Option<Node> {
     }
 }
 
-// What the target does not promise.
+// Guarantees that the target does not give.
 
 fn no_promise_of_availability(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     matches!(symptom, Symptom::Outage { is_promised, .. } if !is_promised).then_some(Ground::Plain)

@@ -82,7 +82,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Returns the rulings on the failures that `select` accepts, each with what it returned.
+    /// Returns the rulings on the failures that `select` accepts, each with its result.
     pub(super) fn rulings_on<T>(
         &self,
         select: impl Fn(Symptom<'a>) -> Option<T>,

@@ -62,7 +62,7 @@ pub(super) fn headline(verdict: &Verdict) -> String {
     reason.to_owned()
 }
 
-/// Says what a valid run has shown. `scope` names its share of the plan, or is empty.
+/// Summarizes a valid run. `scope` names its share of the plan, or is empty.
 fn valid_headline(verdict: &Verdict, scope: &str) -> String {
     let commands = verdict.coverage.finding(Check::TestCommands);
     let command_facts = commands.and_then(|finding| finding.details.get::<CommandCoverage>());

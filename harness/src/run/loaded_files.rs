@@ -1,4 +1,4 @@
-//! Finds the code that a run tests, by looking at what its processes use.
+//! Finds the code that a run tests, from the files that its processes use.
 //!
 //! A file of this machine belongs to the build if it is older than the run, and is executed, or is
 //! read and not written. The run looks only while no fault is active, so it cannot disturb one.

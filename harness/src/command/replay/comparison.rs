@@ -2,7 +2,7 @@
 
 use crate::target::build::Build;
 
-/// Says whether `tested` is the `original` build, which the run tested, and what has changed.
+/// Reports whether `tested` is the run's `original` build, and names the changes.
 pub(super) fn compare(original: &Build, tested: &Build) -> String {
     if tested.is_same_as(original) {
         return format!("the build is the same as the run's: {original}\n");

@@ -23,7 +23,7 @@ pub(crate) struct AppliedExcuse {
     pub(crate) fault: Option<FaultRef>,
 }
 
-/// What an excuse makes of a failure.
+/// The effect of an excuse on a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Effect {

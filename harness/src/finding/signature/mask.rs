@@ -1,4 +1,4 @@
-//! Removes what differs between runs from a message.
+//! Removes the parts of a message that differ between runs.
 
 use ordeal_nemesis::process::internal::{split_function, with_function, without_colors};
 
