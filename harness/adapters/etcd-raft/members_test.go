@@ -123,14 +123,12 @@ func TestSnapshotAfterASkippedChangeCancelsIt(t *testing.T) {
 
 func TestVotersOfARestoredSnapshotFollowItsLog(t *testing.T) {
 	f := newFollower(t)
-	snapshot := raftpb.Message{Type: raftpb.MsgSnap, From: 2, Term: 2}
-	setSnapshot(&snapshot.Snapshot, snapshotAt(9, 2, 1, 2, 4))
 	f.replicate(2, f.entryOf(addVoter(4)))
 	ready := f.receive()
 	f.skip()
 
 	// The library restores the snapshot before the application applies the older change.
-	f.step(snapshot)
+	f.step(snapshotMessage(9, 1, 2, 4))
 	f.finish(ready)
 	f.handle()
 
@@ -138,4 +136,71 @@ func TestVotersOfARestoredSnapshotFollowItsLog(t *testing.T) {
 		"applied index:2,log_term:2", "log term:2,snapshot:{index:9,log_term:2,voters:[1,2,4]},from:10",
 		"applied index:9,log_term:2,restored:true", "members voters:[1,2,4]", "members voters:[1,2,4]",
 	)
+}
+
+// forgetfulNode is a library that keeps its first voters, whatever snapshot it restores.
+type forgetfulNode struct {
+	raft.Node
+	first raft.Status
+}
+
+func (n forgetfulNode) Status() raft.Status { return n.first }
+
+func TestVotersThatSurviveASnapshotAreReported(t *testing.T) {
+	f := newFixture(t, 1, 2, 3)
+	config := f.config()
+	f.use(OrdealGroup("").wrap(config, func() raft.Node {
+		node := raft.RestartNode(config)
+		return forgetfulNode{node, node.Status()}
+	}))
+	f.skip()
+
+	f.step(snapshotMessage(9, 1, 2, 4))
+	f.handle()
+	f.heartbeat()
+
+	f.expectOnly("members", "members voters:[1,2,4]", "members voters:[1,2,3]")
+}
+
+func TestVotersOfALaterSnapshotWaitForItsLog(t *testing.T) {
+	f := newFixture(t, 1, 2, 3)
+	config := f.config()
+	library := &overtakingNode{}
+	f.use(OrdealGroup("").wrap(config, func() raft.Node {
+		library.Node = raft.RestartNode(config)
+		return library
+	}))
+	f.skip()
+
+	library.beforeStatus = []raftpb.Message{snapshotMessage(12, 1, 2, 5)}
+	f.step(snapshotMessage(9, 1, 2, 4))
+	f.handle()
+	f.handle()
+
+	f.expectOnly("log|members",
+		"log term:2,snapshot:{index:9,log_term:2,voters:[1,2,4]},from:10", "members voters:[1,2,4]",
+		"log term:2,snapshot:{index:12,log_term:2,voters:[1,2,5]},from:13", "members voters:[1,2,5]",
+		"members voters:[1,2,5]",
+	)
+}
+
+// overtakingNode is a library that receives messages just before it is asked for its status.
+type overtakingNode struct {
+	raft.Node
+	beforeStatus []raftpb.Message
+}
+
+func (n *overtakingNode) Status() raft.Status {
+	for _, message := range n.beforeStatus {
+		_ = n.Node.Step(context.Background(), message)
+	}
+	n.beforeStatus = nil
+	return n.Node.Status()
+}
+
+// snapshotMessage is from member 2, the leader of term 2.
+func snapshotMessage(index uint64, voters ...uint64) raftpb.Message {
+	message := raftpb.Message{Type: raftpb.MsgSnap, From: 2, To: 1, Term: 2}
+	setSnapshot(&message.Snapshot, snapshotAt(index, 2, voters...))
+	return message
 }

@@ -94,8 +94,11 @@ func (group OrdealGroup) wrap(config *raft.Config, start func() raft.Node) raft.
 		return start()
 	}
 
+	reporter.library = start()
+	reporter.compareVoters()
+
 	n := &ordealNode{
-		Node:     start(),
+		Node:     reporter.library,
 		file:     file,
 		inbox:    inbox,
 		reporter: reporter,
@@ -271,6 +274,7 @@ func (in *ordealInbox) prune(term, applied uint64) {
 // implies the new voters, wait for the round after that call.
 type ordealReporter struct {
 	id      uint64
+	library raft.Node
 	storage raft.Storage
 	file    *ordealFile
 	inbox   *ordealInbox
@@ -450,6 +454,18 @@ func (r *ordealReporter) replaceLog(snapshot ordealSnapshot) {
 
 	r.log.reset(snapshot)
 	r.file.write(r.file.line("log").number("term", r.hard.Term).snapshot(snapshot).number("from", snapshot.index+1))
+	r.compareVoters()
+}
+
+// compareVoters reports the voters that the library uses after loading a snapshot, if they are not the snapshot's.
+// They wait for the next Ready, because they may stem from a later snapshot that the library has already restored.
+func (r *ordealReporter) compareVoters() {
+	sets := r.library.Status().Config.Voters
+	actual := ordealVoters{ordealSorted(sets[0].Slice()), ordealSorted(sets[1].Slice())}
+
+	if len(r.log.base.incoming) > 0 && !actual.equal(r.log.base) {
+		r.members = append(r.members, ordealMembers{voters: actual, due: r.round + 2})
+	}
 }
 
 func (r *ordealReporter) reportEntries(entries []ordealEntry) {
