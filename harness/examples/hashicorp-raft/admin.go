@@ -59,12 +59,13 @@ func (s *server) status(context.Context, any) (any, error) {
 		return ids
 	}
 	stats := s.raft.Stats()
-	applied, digest, restores := s.fsm.summary()
+	dispatched := s.raft.AppliedIndex()
+	lastCommand, digest, restores := s.fsm.summary()
 	firstIndex, err := s.store.FirstIndex()
 	return map[string]any{
 		"is_leader":           stats["state"] == raft.Leader.String(),
 		"term":                json.Number(stats["term"]),
-		"applied":             applied,
+		"applied":             s.skipInternalEntries(lastCommand, dispatched),
 		"digest":              digest,
 		"first_index":         firstIndex,
 		"last_index":          s.raft.LastIndex(),
@@ -74,4 +75,16 @@ func (s *server) status(context.Context, any) (any, error) {
 		"learners":            names(raft.Nonvoter),
 		"wall_clock_ns":       time.Now().UnixNano(),
 	}, err
+}
+
+// skipInternalEntries returns the last index up to `limit` at which the state is still that of `index`.
+// The state machine never sees the library's own entries, so an idle node would seem to lag forever.
+func (s *server) skipInternalEntries(index, limit uint64) uint64 {
+	for ; index < limit; index++ {
+		var next raft.Log
+		if s.store.GetLog(index+1, &next) != nil || next.Type == raft.LogCommand {
+			break
+		}
+	}
+	return index
 }
