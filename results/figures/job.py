@@ -17,6 +17,8 @@ class Violations(Enum):
     KEPT = auto()
     # They are kept, and the figures wait until attributions.toml has the cause of each violation.
     ATTRIBUTED = auto()
+    # Instead, each run that lacks the expected anomaly is kept, even a valid one.
+    REQUIRED = auto()
 
 
 @dataclass(frozen=True)

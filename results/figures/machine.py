@@ -126,5 +126,8 @@ class Machine:
 
 def is_kept(job: Job, outcome: Outcome) -> bool:
     """Returns true if a person may need the files of a job that has ended."""
+    if job.violations is Violations.REQUIRED:
+        return not outcome.is_expected
+
     codes = {outcome.exit, *outcome.runs.values()}
     return outcome.is_error or (job.violations is not Violations.EXPECTED and codes != {VALID})

@@ -13,6 +13,7 @@ from typing import Any
 
 from .errors import FAILURE, JobError
 from .outcome import VALID, VERDICTS, Outcome
+from .saboteur import ABORT, HANG, LOSS, Sabotage, Saboteur
 from .shell import Completed, Shell
 
 # The axis of the invariants on protocol events.
@@ -94,6 +95,39 @@ class RunWithEvents(Run):
             fix = "delete the installed store, and run results/libraries/install"
             raise JobError(FAILURE, f"`ordeal {self.arguments}` checked no events; {fix}")
         return replace(outcome, numbers={"events": events})
+
+
+@dataclass(frozen=True)
+class SabotagedRun:
+    """A run in which the system is made to fail. The expected anomaly is that failure.
+
+    The numbers are whether the saboteur `has_struck`, and the `node` and the `fault` at which it
+    did. The text names the verdict's excuses.
+    """
+
+    arguments: str
+    sabotage: Sabotage
+
+    def perform(self, shell: Shell) -> Outcome:
+        saboteur = Saboteur(self.sabotage, shell.directory.resolve(), shell.environment)
+        with saboteur.lurking():
+            outcome = Run(self.arguments).perform(shell)
+        if not (strike := saboteur.strike):
+            return replace(outcome, numbers={"has_struck": 0})
+
+        expected = {
+            ABORT: rf"progress unplanned_death: {strike.node} ",
+            HANG: r"progress (?!unplanned_death)",
+            LOSS: r"(durability|consistency) ",
+        }[self.sabotage.kind]
+        verdict = latest_verdict(shell)
+        excuses = sorted({f"`{it['excuse']}`" for it in verdict.get("excuses", [])})
+        return replace(
+            outcome,
+            is_expected=any(re.match(expected, it) for it in anomalies(verdict)),
+            numbers={"has_struck": 1, "node": int(strike.node[1:]), "fault": strike.fault},
+            text=", ".join(excuses),
+        )
 
 
 @dataclass(frozen=True)
@@ -324,5 +358,13 @@ def number(text: str) -> float:
 
 
 Procedure = (
-    Run | DefectRun | MutantsTable | RecheckedRun | CostRatio | EventCost | Campaign | Program
+    Run
+    | SabotagedRun
+    | DefectRun
+    | MutantsTable
+    | RecheckedRun
+    | CostRatio
+    | EventCost
+    | Campaign
+    | Program
 )

@@ -19,7 +19,7 @@ from .fixture import BUGS, ROOT, Repository
 
 DOCUMENTS = (README, TRACK_RECORD, "results/benchmark/README.md", "results/steering.md")
 COMMIT = "c0ffee00"
-VALID = Outcome(0, version="1.2.3", numbers=defaultdict(float), text="A table.")
+VALID = Outcome(0, version="1.2.3", numbers=defaultdict(float, has_struck=1), text="A table.")
 VIOLATED = replace(VALID, exit=1, kinds=["durability lost"], is_expected=True)
 
 
@@ -145,6 +145,23 @@ class Measurements(Repository):
         self.assert_says(TRACK_RECORD, "| 50 | 0 | 0 | 0 | 0 |", "| 120 | 0 | 0 | 2 | 1 |")
         self.measure("false-alarms", outcome, "false-alarm")
         self.assert_says(README, "<!-- false-alarms -->2 of 120<")
+
+    def test_false_passes_list_each_unreported_sabotage(self) -> None:
+        special = {
+            "1": replace(VALID, numbers={"has_struck": 0}),
+            "2": replace(VALID, text=""),
+            "3": replace(VALID, text="`disk_fault`"),
+            "4": replace(VIOLATED, is_expected=False, text=""),
+            "5": replace(VALID, exit=2, text=""),
+        }
+        self.measure("false-passes", lambda job: special.get(job.name.split("/")[-1], VIOLATED))
+        self.assert_says(
+            TRACK_RECORD,
+            "| all | 100 | 96 | 1 | 1 | 1 | 1 |",
+            "| 2 | postgres | one node hangs | any | valid, without one | – |",
+            "| 3 | valkey | all data is lost | any | valid, with an excuse | `disk_fault` |",
+            "1 further runs ended before their sabotage.",
+        )
 
     def test_defects_are_counted_from_their_first_three_seeds(self) -> None:
         names, tables = defects.load(self.root), []
