@@ -1,14 +1,16 @@
 //! Tests admin commands against the bundled node. The test verifies their effects independently of
 //! the harness, in the nodes' own logs.
 
-use crate::script::{LIGHT, assert_exit, script};
-use crate::{Array, Results, prerequisite};
+use crate::script::{LIGHT, assert_contains, assert_exit, script};
+use crate::{Array, Results, copy_files, edit, prerequisite, stdout};
 use serde_json::Value;
 
 tests! {
     admin_commands_take_effect_on_the_nodes: Cluster(10),
     member_that_left_without_being_removed_is_restarted: Cluster(7) => assert_restarted(0),
     member_that_leaves_during_the_recovery_is_restarted: Cluster(14) => assert_restarted(10),
+    panic_of_a_leaving_member_is_a_crash: Cluster(7),
+    panic_of_a_joining_member_is_a_crash: Cluster(7),
 }
 
 const STEPS: &str = "
@@ -139,4 +141,42 @@ fn assert_restarted(seconds: u32) {
     results.assert_validity("progress", "valid");
     let log = results.read("nodes/n3/log.txt");
     assert_eq!(words_after(&log, "has_data="), ["False", "True"], "{log}");
+}
+
+/// Runs `fault` on a copy of `tests/leaving` with `changes`, and asserts that `node` has crashed.
+fn assert_panics(fault: &str, changes: &[(&str, &str)], node: &str) {
+    prerequisite::python();
+    let results = Results::new();
+    let target = results.at("target");
+    copy_files("tests/leaving", &target);
+    for (old, new) in changes {
+        edit(&target.join("target.toml"), old, new);
+    }
+
+    let fault = format!("{{ id = 1, at_ms = 500, for_ms = 1000, fault = '{fault}' }}");
+    let plan = results.plan(&format!(
+        "{LIGHT}\nnodes = 3\ntime = '3s'\nfault = [{fault}]"
+    ));
+    let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);
+
+    assert_exit(&output, 3);
+    let finding = &results.verdict()["findings"][0];
+    assert_eq!(finding["kind"], "crash", "{finding}");
+    let crash = format!("{node} exited unexpectedly");
+    assert_contains(&stdout(&output), &[&crash, "panic: unknown member"]);
+}
+
+/// The start of a command that runs the server, and panics when that has left.
+const PANICS_AFTERWARD: &str =
+    r#"command = ["sh", "-c", '"$@"; echo panic: unknown member; exit 2', "sh", "#;
+
+fn panic_of_a_leaving_member_is_a_crash() {
+    let changes = [("command = [", PANICS_AFTERWARD)];
+    assert_panics("propose n1: remove n3", &changes, "n3");
+}
+
+fn panic_of_a_joining_member_is_a_crash() {
+    let panics = r#"join = ["sh", "-c", "echo panic: unknown member; exit 2", "#;
+    let changes = [("join = [", panics), ("add_member = \"client\"", "")];
+    assert_panics("grow n4", &changes, "n4");
 }
