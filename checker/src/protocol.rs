@@ -21,7 +21,7 @@
 //! The checker uses no clock. An invariant is one of two sorts:
 //!
 //! - A rule for one member needs only that member's earlier events ([`member`]). If it concludes
-//!   something from the absence of an event, it applies only to members that report that kind.
+//!   something from the absence of an event, it applies only if the group reports that kind.
 //! - A property of the group is violated by two facts that contradict each other, whichever of
 //!   them arrives first ([`agreement`]).
 //!
@@ -40,6 +40,7 @@ mod invariant;
 mod lines;
 mod log;
 mod member;
+mod need;
 mod report;
 mod short_form;
 mod tally;
@@ -50,5 +51,6 @@ pub use event::Kind;
 pub use files::{FileError, check_files, quote};
 pub use invariant::{Invariant, Situation};
 pub use lines::{MalformedEvent, Problem};
+pub use need::{Field, Need};
 pub use report::{Fact, LogView, Place, Report, Violation};
 pub use value::{EntryId, Term, Voters};

@@ -37,7 +37,7 @@ impl From<Term> for TermRange {
     }
 }
 
-/// A step that broke an invariant, provided that its member reports the events that this needs.
+/// A step that broke an invariant, provided that its group reports the events that this needs.
 #[derive(Clone, Debug)]
 pub(super) struct Breach {
     pub(super) fact: Fact,
@@ -47,6 +47,8 @@ pub(super) struct Breach {
     pub(super) terms: TermRange,
     /// The member's log, if the wrong one is no longer its current one.
     pub(super) log: Option<Terms>,
+    /// Whether it only shows that the tester destroyed the member's data.
+    pub(super) is_from_damage: bool,
 }
 
 impl Breach {
@@ -57,6 +59,7 @@ impl Breach {
             proof: Vec::new(),
             terms: terms.into(),
             log: None,
+            is_from_damage: false,
         }
     }
 
@@ -148,7 +151,7 @@ impl Void<'_> {
             if kept.breach.is_of_state_machines() {
                 may_logs_differ
             } else {
-                covers(&kept.breach)
+                kept.breach.is_from_damage || covers(&kept.breach)
             }
         })
     }
@@ -181,7 +184,11 @@ impl Breaches {
         let key = (breach.invariant(), breach.at.member);
         let kept = self.by_invariant_and_member.entry(key).or_default();
 
-        let is_repeated = |earlier: &Kept| earlier.breach.terms == breach.terms;
+        let is_repeated = |Kept {
+                               breach: earlier, ..
+                           }: &Kept| {
+            (earlier.terms, earlier.is_from_damage) == (breach.terms, breach.is_from_damage)
+        };
         if kept.len() < KEPT_MAX && !kept.iter().rev().any(is_repeated) {
             let logs = draw(&breach);
             kept.push(Kept { breach, logs });

@@ -1,11 +1,12 @@
 //! The incremental checker, which routes each event to its group and member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::event::{Event, Kind, Step};
 use super::group::Group;
 use super::invariant::Situation;
 use super::lines::{Lines, MalformedEvent, Problem};
+use super::need::Field;
 use super::report::Report;
 
 /// The handle of a file or stream of events, from [`Checker::add_source`].
@@ -22,7 +23,7 @@ struct Input {
     is_damaged: bool,
 }
 
-/// An incremental checker of events. It needs about 50 bytes per log index and group.
+/// An incremental checker of events. It needs about 60 bytes per log index and group.
 ///
 /// Sources may be fed in any order and in pieces of any size. Feed them in about the order in which
 /// they were written if the [logs](super::Violation::logs) of a violation should show one moment.
@@ -31,6 +32,7 @@ pub struct Checker {
     inputs: Vec<Input>,
     groups: BTreeMap<Option<String>, Group>,
     counts: BTreeMap<Kind, u64>,
+    fields: BTreeSet<Field>,
 }
 
 impl Checker {
@@ -103,6 +105,7 @@ impl Checker {
         let visible = Situation::ALL.iter().filter(can_show);
         let mut report = Report {
             events: self.counts.clone(),
+            fields: self.fields.clone(),
             situations: visible.map(|&situation| (situation, 0)).collect(),
             ..Report::default()
         };
@@ -115,8 +118,10 @@ impl Checker {
 
         violations.sort_by_key(|(term, found)| (found.follows.is_some(), *term, found.invariant));
         report.violations = violations.into_iter().map(|(_, found)| found).collect();
-        report.excused.sort_unstable();
-        report.excused.dedup();
+        for invariants in [&mut report.excused, &mut report.in_doubt] {
+            invariants.sort_unstable();
+            invariants.dedup();
+        }
         report
     }
 
@@ -141,6 +146,8 @@ impl Checker {
     fn take(&mut self, source: usize, event: Event) -> Result<(), MalformedEvent> {
         let line = self.inputs[source].lines.count;
         *self.counts.entry(event.kind).or_default() += 1;
+        let fields = Field::ALL.iter().filter(|field| field.is_in(&event.step));
+        self.fields.extend(fields);
 
         let Some(name) = event.member else {
             self.destroy(source, event.kind, event.group.as_ref());

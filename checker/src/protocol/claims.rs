@@ -6,9 +6,8 @@ use std::ops::RangeInclusive;
 
 use super::value::Index;
 
-/// The number of indexes in a page. Pages keep the table small if indexes are far apart, as
-/// ZooKeeper's transaction ids are.
-const PAGE: u64 = 64;
+/// The number of indexes in a page.
+const PAGE: u64 = u64::BITS as u64;
 
 /// The event of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,28 +25,38 @@ pub(super) struct Claim {
     pub(super) at: At,
 }
 
+/// The claims for consecutive indexes. Only those that exist take space, because indexes may be far
+/// apart, like ZooKeeper's transaction ids or the offsets of a file.
+#[derive(Debug, Default)]
+struct Page {
+    /// One bit for each index that has a claim, starting with the lowest.
+    present: u64,
+    claims: Vec<Claim>,
+}
+
 /// The first claim for each index, in 12 bytes.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
-    pages: BTreeMap<u64, Box<[Option<Claim>]>>,
+    pages: BTreeMap<u64, Page>,
 }
 
 impl Claims {
     /// Records `claim`, and returns an earlier one for `index` that it contradicts.
     pub(super) fn add(&mut self, index: Index, claim: Claim) -> Option<Claim> {
-        let empty_page = || (0..PAGE).map(|_| None).collect();
-        let page = self.pages.entry(index / PAGE).or_insert_with(empty_page);
-        let slot = &mut page[usize::try_from(index % PAGE).expect("a page is small")];
-
-        match *slot {
-            Some(first) if first.value.is_some() => {
-                (claim.value.is_some() && claim.value != first.value).then_some(first)
-            }
-            _ => {
-                *slot = Some(claim);
-                None
-            }
+        let page = self.pages.entry(index / PAGE).or_default();
+        let bit = 1 << (index % PAGE);
+        let position = (page.present & (bit - 1)).count_ones() as usize;
+        if page.present & bit == 0 {
+            page.present |= bit;
+            page.claims.insert(position, claim);
+            return None;
         }
+
+        let first = &mut page.claims[position];
+        if first.value.is_none() {
+            *first = claim;
+        }
+        (claim.value.is_some() && claim.value != first.value).then_some(*first)
     }
 
     /// Returns the lowest of `indexes` that has a claim.
@@ -55,9 +64,11 @@ impl Claims {
         let pages = self
             .pages
             .range(indexes.start() / PAGE..=indexes.end() / PAGE);
-        let slots = pages.flat_map(|(number, page)| (number * PAGE..).zip(page));
-        slots
-            .filter(|(index, _)| indexes.contains(index))
-            .find_map(|(index, slot)| Some((index, slot.as_ref()?.at)))
+        let mut claims = pages.flat_map(|(number, page)| {
+            let offsets = (0..PAGE).filter(|offset| page.present >> offset & 1 == 1);
+            let present = offsets.map(move |offset| number * PAGE + offset);
+            present.zip(&page.claims)
+        });
+        claims.find_map(|(index, claim)| indexes.contains(&index).then_some((index, claim.at)))
     }
 }

@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use super::breach::{Breach, Breaches, Kept, Void};
 use super::claims::At;
 use super::event::{Kind, Step};
-use super::invariant::Invariant;
+use super::invariant::{Kinds, Scope};
 use super::member::{Member, Shared};
 use super::report::{LogView, Place, Report, Violation};
 use super::value::Term;
@@ -30,6 +30,8 @@ struct Reporter {
 pub(super) struct Group {
     numbers: BTreeMap<String, u32>,
     reporters: Vec<Reporter>,
+    /// The kinds of events that any member has reported.
+    reported: Kinds,
     shared: Shared,
     breaches: Breaches,
 }
@@ -79,6 +81,7 @@ impl Group {
 
         let Reporter { member, starts, .. } = &mut self.reporters[member as usize];
         starts.extend((kind == Kind::Start).then_some(at.line));
+        self.reported.insert(kind);
         member.reported.insert(kind);
         member.take(step, at, &mut self.shared);
 
@@ -104,8 +107,17 @@ impl Group {
             }
         }
 
-        let selection = (self.breaches).select(|breach| self.applies(breach), &self.void());
-        report.excused.extend(selection.excused);
+        // A member that never takes a step must not escape the rule that requires it.
+        let applies = |breach: &Breach| self.reported.has_all(breach.invariant().needs());
+        let void = self.void();
+        let selection = self.breaches.select(applies, &void);
+        for invariant in selection.excused {
+            if void.is_everything && invariant.scope() == Scope::Group {
+                report.in_doubt.push(invariant);
+            } else {
+                report.excused.push(invariant);
+            }
+        }
 
         let place = |at: &At| Place {
             source: sources[self.reporters[at.member as usize].source].to_owned(),
@@ -135,28 +147,15 @@ impl Group {
         selection.first.into_iter().map(violation).collect()
     }
 
-    /// Returns true if the member reports the events whose absence `breach` relies on.
-    fn applies(&self, breach: &Breach) -> bool {
-        let reported = self.reporters[breach.at.member as usize].member.reported;
-        match breach.invariant() {
-            // The commit is another member's, and this one may never have reached one.
-            Invariant::LeaderCompleteness => true,
-            invariant => reported.has_all(invariant.needs()),
-        }
-    }
-
     fn void(&self) -> Void<'_> {
-        let members = self.reporters.iter().map(|reporter| &reporter.member);
-        let shows = |kinds: &[Kind]| {
-            let is_shown = |&kind: &Kind| members.clone().any(|it| it.reported.has_all(&[kind]));
-            kinds.iter().all(is_shown)
-        };
+        let shows = |kinds: &[Kind]| self.reported.has_all(kinds);
+        let has_damage = self.reporters.iter().any(|it| it.member.was_damaged);
 
         // Without these, there is no telling what a member forgot, or whom it helped to elect.
         let shows_promises = shows(&[Kind::Start, Kind::Log, Kind::Vote, Kind::Ack]);
         Void {
             terms: &self.shared.void,
-            is_everything: !shows_promises && members.clone().any(|member| member.was_damaged),
+            is_everything: has_damage && !shows_promises,
             shows_commits: shows(&[Kind::Start, Kind::Log, Kind::Commit]),
         }
     }

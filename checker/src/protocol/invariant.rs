@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::event::Kind;
+use super::need::{Field, Need};
 
 /// Whose steps can break an invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,16 +147,38 @@ invariants! {
 }
 
 impl Invariant {
-    /// Returns the kinds of which at least one must be reported, in addition to all that it
-    /// [`needs`](Self::needs). The list is empty if those suffice.
-    pub const fn needs_one_of(self) -> &'static [Kind] {
+    /// Returns its requirements other than the kinds that it [`needs`](Self::needs). Each is a list
+    /// of alternatives, of which the members must report at least one.
+    pub const fn also_needs(self) -> &'static [&'static [Need]] {
+        const VOTERS: &[Need] = &[Need::Field(Field::Voters)];
+        const LEADERS_COMMITS: &[Need] = &[Need::Field(Field::CommitTerm)];
+
         match self {
-            Invariant::SaveBeforePromise => &[Kind::Vote, Kind::Ack],
-            Invariant::TermRises | Invariant::VoteStays => &[Kind::Save, Kind::Start],
-            Invariant::EntriesStay => &[Kind::Synced, Kind::Ack],
-            Invariant::MembersFromLog => &[Kind::Members, Kind::Snapshot],
-            Invariant::StateMachineSafety => &[Kind::Applied, Kind::Commit, Kind::Snapshot],
-            Invariant::SameState => &[Kind::Applied, Kind::Snapshot],
+            Invariant::SaveBeforePromise => &[&[Need::Kind(Kind::Vote), Need::Kind(Kind::Ack)]],
+            Invariant::TermRises | Invariant::VoteStays => {
+                &[&[Need::Kind(Kind::Save), Need::Field(Field::StartTerm)]]
+            }
+            Invariant::EntriesStay => &[
+                &[Need::Field(Field::StartEntries)],
+                &[Need::Kind(Kind::Synced), Need::Kind(Kind::Ack)],
+            ],
+            Invariant::ElectionRestriction => &[&[Need::Field(Field::VoteIndex)]],
+            Invariant::MembersFromLog => &[
+                VOTERS,
+                &[Need::Kind(Kind::Members), Need::Kind(Kind::Snapshot)],
+            ],
+            Invariant::QuorumsOverlap
+            | Invariant::OneChangeAtATime
+            | Invariant::ElectedByQuorum => &[VOTERS],
+            Invariant::AckLeadersLog => &[&[Need::Kind(Kind::Leader)]],
+            Invariant::CommitOwnTerm | Invariant::CommitOnQuorum => &[VOTERS, LEADERS_COMMITS],
+            Invariant::LeaderCompleteness => &[LEADERS_COMMITS],
+            Invariant::StateMachineSafety => &[&[
+                Need::Field(Field::AppliedDigest),
+                Need::Field(Field::AppliedTerm),
+                Need::Kind(Kind::Snapshot),
+            ]],
+            Invariant::SameState => &[&[Need::Field(Field::State)]],
             _ => &[],
         }
     }

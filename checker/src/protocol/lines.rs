@@ -154,7 +154,10 @@ impl Lines {
 
         if let Some(cut_off) = self.cut_off.take() {
             // A process can be killed again while it writes its `start`.
-            let is_new_process = parsed.as_ref().map_or(true, can_follow_kill);
+            let is_new_process = match &parsed {
+                Ok(event) => can_follow_kill(event),
+                Err(_) => may_be_start(line),
+            };
             if !is_new_process {
                 return Err(cut_off);
             }
@@ -169,6 +172,16 @@ impl Lines {
             Err(problem) => Err(self.error(line, problem)),
         }
     }
+}
+
+/// Returns true unless the malformed `line` names another kind than `start`.
+fn may_be_start(line: &[u8]) -> bool {
+    const START: &str = "\"start\"";
+    let text = String::from_utf8_lossy(line);
+    text.split_once("\"event\"").is_none_or(|(_, rest)| {
+        let kind = rest.trim_start_matches([':', ' ', '\t']);
+        kind.starts_with(START) || START.starts_with(kind)
+    })
 }
 
 /// Returns the event that was appended to a line that a kill had cut off.

@@ -39,6 +39,9 @@ impl Shared {
 /// The state of a member that a restart resets.
 #[derive(Debug, Default)]
 struct Process {
+    started: Option<At>,
+    /// Whether the member's data may have been destroyed since then.
+    is_damaged: bool,
     /// The highest term in any of its events.
     term: Term,
     /// The lowest durable or promised end of its log in that term. It was no lower when the member
@@ -120,7 +123,7 @@ impl Member {
             Step::Save { state, seq } => {
                 let term = state.term;
                 let breach = self.elector.save(state, seq, at);
-                self.report_unless_damaged(breach, shared);
+                self.report_forgetting(breach, shared);
                 self.enter(term);
             }
             Step::Log { term, change } => {
@@ -151,7 +154,7 @@ impl Member {
             Step::Compact(index) => self.compact(index, at, shared),
             Step::Members(voters) => self.use_members(voters, at, shared),
             Step::Wiped => self.wipe(),
-            Step::Damaged => (self.was_damaged, self.is_damaged) = (true, true),
+            Step::Damaged => self.damage(),
         }
     }
 
@@ -213,14 +216,15 @@ impl Member {
             shared.count(Situation::RestartBeforeSync);
         }
 
+        self.process.started = Some(at);
         let term = saved.as_ref().map_or(self.process.term, |saved| saved.term);
         let breach = self.elector.start(saved, at);
-        self.report_unless_damaged(breach, shared);
+        self.report_forgetting(breach, shared);
 
         let promised = self.log.promised();
         let recovered = listed.map_or_else(Log::unknown, |listed| recover(listed, at, shared));
         let loss = self.loss(&recovered, at);
-        self.report_unless_damaged(loss, shared);
+        self.report_forgetting(loss, shared);
 
         self.log = recovered;
         if let Some((entry, at)) = promised.filter(|(entry, _)| !self.log.terms.lacks(*entry)) {
@@ -240,6 +244,7 @@ impl Member {
             Some(Reconfigures::OnCommit) | None => 0,
         };
         self.process = Process {
+            started: Some(at),
             term,
             least_end: self.log.firm_end(),
             configured,
@@ -279,16 +284,26 @@ impl Member {
         };
     }
 
-    /// Reports `breach`, unless it only shows that the tester destroyed the member's data.
-    fn report_unless_damaged(&mut self, breach: Option<Breach>, shared: &mut Shared) {
-        let Some(breach) = breach else {
+    fn damage(&mut self) {
+        self.was_damaged = true;
+        self.is_damaged = true;
+        self.process.is_damaged = true;
+    }
+
+    /// Reports the `breach` of a promise that the member's disk had to keep.
+    fn report_forgetting(&mut self, breach: Option<Breach>, shared: &mut Shared) {
+        let Some(mut breach) = breach else {
             return;
         };
-        if self.is_damaged && breach.invariant().scope() == Scope::Disk {
+
+        // Earlier damage cannot make a process forget its own promises.
+        let is_inherited = |promise: &At| self.process.started.is_none_or(|at| *promise < at);
+        let can_be_lost = self.process.is_damaged || breach.proof.iter().all(is_inherited);
+        if self.is_damaged && can_be_lost && breach.invariant().scope() == Scope::Disk {
+            breach.is_from_damage = true;
             self.remember_promises();
-        } else {
-            shared.report(breach);
         }
+        shared.report(breach);
     }
 
     fn remember_promises(&mut self) {
@@ -438,7 +453,7 @@ impl Member {
             shared.report(breach);
         }
         let second_vote = self.elector.vote(term, &candidate, at);
-        self.report_unless_damaged(second_vote, shared);
+        self.report_forgetting(second_vote, shared);
         self.void_if_forgetful(term, shared);
 
         let own = self.process.least_end;
@@ -484,7 +499,7 @@ impl Member {
         }
 
         let synced = self.log.synced();
-        if index > synced {
+        if index > synced && !self.has_durable_snapshot(index) {
             let breach = Breach::new(Fact::UnsyncedAck { index, synced }, at, term);
             shared.report(breach.proven_by(self.log.synced_at));
         }
@@ -514,7 +529,7 @@ impl Member {
 
         self.tally.forget_before(term);
         let second_vote = self.elector.vote(term, &self.name, at);
-        self.report_unless_damaged(second_vote, shared);
+        self.report_forgetting(second_vote, shared);
         self.void_if_forgetful(term, shared);
 
         // A member campaigns with the last configuration that it knows to be committed, or with a
@@ -855,6 +870,12 @@ impl Member {
             let in_log = slice::from_ref(&self.log.configurations_from(last.index)[0]);
             self.check_origin(voters, in_log, Some(last.index), at, shared);
         }
+    }
+
+    /// Returns true if a snapshot that the member has reported covers the entry at `index`.
+    fn has_durable_snapshot(&self, index: Index) -> bool {
+        let covers = |(last, _): (Index, At)| (index..Index::MAX).contains(&last);
+        self.process.snapshot.is_some_and(covers)
     }
 
     fn compact(&self, index: Index, at: At, shared: &mut Shared) {

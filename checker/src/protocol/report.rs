@@ -1,11 +1,12 @@
 //! The result of a check of events, as data. [`render`](crate::render) has its wording.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::event::Kind;
 use super::invariant::{Invariant, Situation};
+use super::need::{Field, Need};
 use super::value::{EntryId, Term, Voters};
 
 /// The result of checking events.
@@ -14,10 +15,15 @@ use super::value::{EntryId, Term, Voters};
 pub struct Report {
     /// The first violation of each invariant in each group, in the order of their terms.
     pub violations: Vec<Violation>,
-    /// The invariants that were violated only in terms in which a member acted on destroyed data.
+    /// The invariants that were violated only because a member's data was destroyed.
     pub excused: Vec<Invariant>,
+    /// The invariants that were violated after data was destroyed, if the events cannot show
+    /// whether that is the reason.
+    pub in_doubt: Vec<Invariant>,
     /// The number of events of each kind that occurred.
     pub events: BTreeMap<Kind, u64>,
+    /// The optional fields that occurred.
+    pub fields: BTreeSet<Field>,
     /// How often each situation was reached, if the reported kinds can show it.
     pub situations: BTreeMap<Situation, u64>,
     /// The number of members, summed over all groups.
@@ -27,21 +33,23 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns true if the kinds of events that `invariant` needs were reported.
+    /// Returns true if everything that `invariant` needs was reported.
     pub fn has_checked(&self, invariant: Invariant) -> bool {
-        self.missing_kinds(invariant).is_empty()
+        self.missing(invariant).is_empty()
     }
 
-    /// Returns kinds of events that would enable `invariant`, if all of them were reported too.
-    pub fn missing_kinds(&self, invariant: Invariant) -> Vec<Kind> {
-        let is_missing = |kind: &&Kind| !self.events.contains_key(kind);
-        let alternatives = invariant.needs_one_of();
-        let alternative = alternatives
-            .first()
-            .filter(|_| alternatives.iter().all(|kind| is_missing(&kind)));
+    /// Returns kinds and fields that would enable `invariant`, if all of them were reported too.
+    pub fn missing(&self, invariant: Invariant) -> Vec<Need> {
+        let is_missing = |need: &Need| match need {
+            Need::Kind(kind) => !self.events.contains_key(kind),
+            Need::Field(field) => !self.fields.contains(field),
+        };
 
-        let needed = invariant.needs().iter().filter(is_missing);
-        needed.chain(alternative).copied().collect()
+        let kinds = invariant.needs().iter().map(|&kind| Need::Kind(kind));
+        let requirements = invariant.also_needs().iter();
+        let unmet = requirements.filter(|alternatives| alternatives.iter().all(is_missing));
+        let others = unmet.map(|alternatives| alternatives[0]);
+        kinds.filter(is_missing).chain(others).collect()
     }
 }
 

@@ -17,9 +17,10 @@ pub(crate) fn summarize(
     gap: Option<TraceGap>,
     time_of: impl Fn(&Place) -> Option<Time>,
 ) -> (TraceSummary, Vec<TraceViolation>) {
-    let missing = |&invariant: &Invariant| (invariant, report.missing_kinds(invariant));
+    let missing = |&invariant: &Invariant| (invariant, report.missing(invariant));
     let skipped = Invariant::ALL.iter().map(missing);
-    let skipped = skipped.filter(|(_, kinds)| !kinds.is_empty()).collect();
+    let skipped = skipped.filter(|(_, needs)| !needs.is_empty()).collect();
+    let gap = gap.or_else(|| lack_of_evidence(&report));
 
     // The name of the only group says nothing, and may differ in every run.
     if report.groups == 1 {
@@ -69,9 +70,19 @@ pub(crate) fn summarize(
         situations: report.situations,
         consequences,
         excused: report.excused,
+        in_doubt: report.in_doubt,
         outcome,
     };
     (summary, violations)
+}
+
+/// Returns the reason why well-formed events without a violation still prove nothing.
+fn lack_of_evidence(report: &Report) -> Option<TraceGap> {
+    if !report.in_doubt.is_empty() {
+        return Some(TraceGap::UntracedDamage);
+    }
+    let has_checked = Invariant::ALL.iter().any(|it| report.has_checked(*it));
+    (!has_checked).then_some(TraceGap::NoInvariant)
 }
 
 /// Returns the finding with the facts that [`summarize`] returned.

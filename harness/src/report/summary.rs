@@ -128,7 +128,8 @@ impl Summary {
     pub(crate) fn of_events(trace: &AxisVerdict) -> Self {
         let (exit, headline) = match trace.validity {
             Validity::Invalid => (Exit::Violated, WRONG_STEP),
-            _ => (Exit::Valid, NO_VIOLATIONS),
+            Validity::Unknown => (Exit::Undecided, "the events do not suffice for a verdict"),
+            Validity::Valid => (Exit::Valid, NO_VIOLATIONS),
         };
         let ranked = rank([(Axis::Trace, trace)]);
         let titled = |(axis, _, anomaly): &(Axis, _, &_)| AnomalyText::titled(*axis, anomaly);

@@ -223,12 +223,12 @@ fn mounts_and_seccomp_faults_reach_the_container() {
 fn any_user_of_a_container_reports_protocol_events() {
     prerequisite::fuse();
     let user = User::current();
-    let event = r#"{"event":"compact","member":"n1","index":1}"#;
+    let event = r#"{"event":"leader","member":"n1","term":1}"#;
     let node = format!("ready; while :; do echo '{event}' >>$ORDEAL_EVENTS; sleep 0.05; done");
     write_scripted_target(&user, &node, "user = 'app'");
 
     // The first plan uses the ordinary file, and the second the mount.
-    for fault in ["pause n1", "stall n1 at event compact"] {
+    for fault in ["pause n1", "stall n1 at event leader"] {
         let keys = "nodes = 1\ntime = '3s'\nwarm_up = '500ms'";
         user.write_plan(keys, &[(0, 1000, fault)]);
         let printed = user.expect(0, "run plan.toml --results . --target . --keep-data");

@@ -204,6 +204,9 @@ fn files_of_events_are_checked_together() {
 
     results.exits("check a.jsonl empty.jsonl ./a.jsonl", 0);
     results.exits("check --events empty.jsonl", 2);
+    results.write("idle.jsonl", r#"{"event":"compact","member":1,"index":1}"#);
+    let undecided = stdout(&results.exits("check idle.jsonl", 2));
+    assert_contains(&undecided, &["UNDECIDED", "enable no invariant"]);
     let violated = stdout(&results.exits("check empty.jsonl a.jsonl b.jsonl", 1));
     insta::assert_snapshot!(violated);
 

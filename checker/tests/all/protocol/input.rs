@@ -1,7 +1,9 @@
 //! Malformed lines are errors with their place, lines that a kill cut off are not, and no input
 //! causes a panic.
 
-use ordeal_checker::protocol::{Checker, Invariant, Kind, MalformedEvent, Problem, Report};
+use ordeal_checker::protocol::{
+    Checker, Field, Invariant, Kind, MalformedEvent, Need, Problem, Report,
+};
 use proptest::prelude::*;
 use proptest::sample::Index;
 use serde_json::Value;
@@ -88,11 +90,36 @@ fn any_event_may_follow_a_cut_if_starts_are_not_reported() {
 }
 
 #[test]
+fn only_a_start_may_be_cut_off_directly_after_another_cut() {
+    let (leader, start) = (&LEADER[..30], &START[..START.len() - 1]);
+    assert!(read(&format!("{leader}\n{start}\n{START}\n")).is_ok());
+
+    let error = read(&format!("{leader}\n{leader}\n")).unwrap_err();
+    assert_eq!((error.line, error.problem), (1, Problem::Truncated));
+}
+
+#[test]
+fn invariant_is_skipped_without_the_field_that_it_compares() {
+    let applied = |fields| format!(r#"{{"event":"applied","member":"a","index":1{fields}}}"#);
+
+    let bare = read(&applied("")).unwrap();
+    assert!(!Invariant::ALL.iter().any(|it| bare.has_checked(*it)));
+    assert_eq!(
+        bare.missing(Invariant::SameState),
+        [Need::Field(Field::State)]
+    );
+
+    let hashed = read(&applied(r#","digest":7"#)).unwrap();
+    assert!(hashed.has_checked(Invariant::StateMachineSafety));
+    assert!(!hashed.has_checked(Invariant::SameState));
+}
+
+#[test]
 fn damage_applies_to_members_that_report_later() {
     let rival = LEADER.replace("\"a\"", "\"b\"");
     let report = read(&format!("{{\"event\":\"damaged\"}}\n{LEADER}\n{rival}\n")).unwrap();
     assert_eq!(report.violations, []);
-    assert_eq!(report.excused, [Invariant::ElectionSafety]);
+    assert_eq!(report.in_doubt, [Invariant::ElectionSafety]);
 }
 
 #[test]
@@ -137,8 +164,8 @@ fn error_stops_only_its_own_source() {
 fn manual_lists_every_kind_and_invariant() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/events.md");
     let manual = std::fs::read_to_string(path).unwrap();
-    let quoted = |kinds: &[Kind], separator| {
-        Vec::from_iter(kinds.iter().map(|kind| format!("`{}`", kind.name()))).join(separator)
+    let quoted = |needs: &[Need], separator| {
+        Vec::from_iter(needs.iter().map(|need| format!("`{}`", need.name()))).join(separator)
     };
 
     for kind in Kind::ALL {
@@ -148,10 +175,9 @@ fn manual_lists_every_kind_and_invariant() {
         );
     }
     for invariant in Invariant::ALL {
-        let mut needs = vec![
-            quoted(invariant.needs(), ", "),
-            quoted(invariant.needs_one_of(), " or "),
-        ];
+        let kinds = Vec::from_iter(invariant.needs().iter().copied().map(Need::Kind));
+        let mut needs = vec![quoted(&kinds, ", ")];
+        needs.extend(invariant.also_needs().iter().map(|it| quoted(it, " or ")));
         needs.retain(|kinds| !kinds.is_empty());
         let (name, rule, source) = (invariant.name(), invariant.rule(), invariant.source());
         let row = format!("| `{name}` | {rule} | {} | {source} |", needs.join("; "));

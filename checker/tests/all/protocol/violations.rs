@@ -28,8 +28,8 @@ const CASES: &[(Invariant, &str)] = &[
     (EntriesStay, "2 log term=1 snapshot=5@1; 2 start term=1 vote=1 entries="),
     (OneVote, "3 save term=9; 3 vote term=2 to=1; 3 vote term=2 to=2"),
     (ElectionRestriction, "2 save term=2 vote=3; 2 vote term=2 to=3 entry=0@0"),
-    (ElectionRestriction, "3 log term=1 from=1 entries=1; 3 ack term=1 index=1
-                           3 vote term=2 to=2 entry=0@0"),
+    (ElectionRestriction, "3 save term=1; 3 log term=1 from=1 entries=1; 3 synced entry=1@1
+                           3 save term=2 vote=2; 3 vote term=2 to=2 entry=0@0"),
     (MembersFromLog, "2 log term=1 from=2 entries=1:[1,2]; 2 members voters=[1,2]
                       2 log term=2 from=2 entries=2; 2 members voters=[1,2]"),
     (MembersFromLog, "2 snapshot entry=1@1:[1,2]"),
@@ -46,8 +46,9 @@ const CASES: &[(Invariant, &str)] = &[
     (OneChangeAtATime, "SECOND_LEADER; 2 log term=2 from=2 entries=2+2:[1,2]; 2 members voters=[1,2]
                         2 got_ack term=2 peer=1 index=1"),
     (ElectedByQuorum, "2 got_vote term=1 peer=3; 2 save term=2 vote=2; 2 leader term=2"),
-    (ElectionSafety, "3 leader term=1"),
-    (AckLeadersLog, "SECOND_LEADER; 3 save term=2; 3 ack term=2 to=1 index=1"),
+    (ElectionSafety, "3 got_vote term=1 peer=2; 3 leader term=1"),
+    (AckLeadersLog, "SECOND_LEADER; 3 save term=2; 3 log term=2 from=1 entries=1/7
+                     3 synced entry=1@1; 3 ack term=2 to=1 index=1"),
     (AckLeadersLog, "1 log term=1 from=2 entries=1; 1 synced entry=2@1; SECOND_LEADER
                      1 save term=2; 1 ack term=2 to=2 index=2"),
     (LeaderAppendOnly, "1 log term=1 from=2 entries=1; 1 synced entry=2@1; 1 log term=1 from=2"),
@@ -74,7 +75,7 @@ const CASES: &[(Invariant, &str)] = &[
     (ApplyInOrder, "2 applied index=1"),
     (ApplyInOrder, "1 commit index=3; 1 applied index=2; 2 commit index=3; 2 applied index=3"),
     (StateMachineSafety, "3 log term=2 from=1 entries=2; 3 commit index=1"),
-    (StateMachineSafety, "3 applied index=1 digest=8"),
+    (StateMachineSafety, "3 commit index=1; 3 applied index=1 digest=8"),
     (SameState, "3 applied index=1 state=6 restored=true"),
 ];
 
@@ -141,8 +142,8 @@ fn groups_are_checked_separately() {
 
 #[test]
 fn consequences_do_not_hide_a_later_bug() {
-    let double_vote = "2 save term=3; 2 vote term=1 to=3; 3 leader term=1
-                       3 applied entry=1@1 digest=8 state=6";
+    let double_vote = "2 save term=3; 2 vote term=1 to=3; 3 got_vote term=1 peer=2
+                       3 leader term=1; 3 commit index=1; 3 applied entry=1@1 digest=8 state=6";
     let report = check(&after_first_commit(double_vote));
     let all = report.violations.iter();
     assert_eq!(
@@ -158,6 +159,34 @@ fn consequences_do_not_hide_a_later_bug() {
     let later = format!("{double_vote}; 4 leader term=7; 5 leader term=7");
     let report = check(&after_first_commit(&later));
     assert_eq!(causes(&report), [OneVote, ElectionSafety]);
+}
+
+#[test]
+fn member_that_never_takes_a_step_is_held_to_the_kinds_of_the_others() {
+    let report = check(&after_first_commit("2 save term=2 vote=2; 2 leader term=2"));
+    assert_eq!(causes(&report), [ElectedByQuorum]);
+}
+
+#[test]
+fn durable_snapshot_may_be_acknowledged_without_a_sync() {
+    let received = "2 log term=1 snapshot=9@1";
+    let report = |text: String| check(&after_first_commit(&text));
+
+    let early = report(format!("{received}; 2 ack term=1 to=1 index=9"));
+    assert_eq!(causes(&early), [SyncBeforeAck]);
+    let durable = report(format!(
+        "{received}; 2 snapshot entry=9@1; 2 ack term=1 to=1 index=9"
+    ));
+    assert_eq!(causes(&durable), []);
+}
+
+#[test]
+fn acknowledged_entry_restricts_a_vote_if_syncs_are_not_reported() {
+    let report = check(&events(
+        "3 start term=0 entries=; 3 log term=1 from=1 entries=1; 3 ack term=1 index=1
+         3 vote term=2 to=2 entry=0@0",
+    ));
+    assert_eq!(causes(&report), [ElectionRestriction]);
 }
 
 #[test]
@@ -177,7 +206,7 @@ fn destroyed_data_voids_only_the_promises_of_its_member() {
     for mark in ["damaged", "damaged; 2 wiped"] {
         let excused = report(&format!("2 {mark}; AMNESIA"));
         assert_eq!(excused.violations, [], "{mark}");
-        assert_eq!(excused.excused, [LeaderCompleteness], "{mark}");
+        assert_eq!(excused.excused.last(), Some(&LeaderCompleteness), "{mark}");
 
         let of_other_member = report("1 damaged; AMNESIA");
         assert_eq!(causes(&of_other_member), [TermRises], "{mark}");
@@ -194,12 +223,20 @@ fn destroyed_data_voids_only_the_promises_of_its_member() {
     let votes_early = report("2 damaged; 2 vote term=2 to=1");
     assert_eq!(causes(&votes_early), [SaveBeforePromise]);
 
+    // The member's own loss is named, and a later process has no excuse for forgetting itself.
+    let restart = "2 damaged; 2 start term=0 entries=1/7";
+    assert_eq!(report(restart).excused, [TermRises]);
+    let falls = "2 save term=5; 2 save term=4";
+    assert_eq!(causes(&report(&format!("{restart}; {falls}"))), [TermRises]);
+    assert_eq!(causes(&report(&format!("2 damaged; {falls}"))), []);
+
     // A member that was removed before its wipe had no promises left on which others relied.
     assert_eq!(causes(&report("2 wiped; AMNESIA")), [LeaderCompleteness]);
 
     // A void term in which no entry was lost does not excuse a later difference of states.
     let diverged = "2 damaged; 2 start term=0 entries=; 2 save term=1 vote=1; 2 vote term=1 to=1
-                    4 applied index=9 state=1; 5 applied index=9 state=2";
+                    4 applied index=9 state=1 restored=true
+                    5 applied index=9 state=2 restored=true";
     assert_eq!(causes(&report(diverged)), [SameState]);
 
     // Damage that has destroyed nothing excuses nothing.

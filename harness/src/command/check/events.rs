@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::output::printable;
 use crate::report::{Summary, summary_text};
 use crate::verdict::{AxisVerdict, Exit};
-use ordeal_checker::protocol::{FileError, check_files};
+use ordeal_checker::protocol::{FileError, Kind, check_files};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read as _;
@@ -38,10 +38,10 @@ fn starts_with_event(path: &Path) -> bool {
     let text = String::from_utf8_lossy(&prefix);
     let first_line = text.trim_start().lines().next().unwrap_or_default();
     let compact = first_line.replace([' ', '\t'], "");
-    let is_from_tester =
-        [r#""event":"wiped""#, r#""event":"damaged""#].map(|it| compact.contains(it));
-    let is_from_member = [r#""event":"#, r#""member":"#].map(|it| compact.contains(it));
-    is_from_tester.contains(&true) || !is_from_member.contains(&false)
+    let has_kind = |kind: &Kind| compact.contains(&format!(r#""event":"{}""#, kind.name()));
+    let is_from_member = compact.contains(r#""event":"#) && compact.contains(r#""member":"#);
+    // Each line of a history has a type, and may have any other key too.
+    is_from_member || Kind::ALL.iter().any(has_kind) && !compact.contains(r#""type":"#)
 }
 
 /// Checks all files of `args` together.

@@ -2,7 +2,7 @@
 //! invariants.
 
 use ordeal_checker::history::Time;
-use ordeal_checker::protocol::{Invariant, Kind, Situation, Violation};
+use ordeal_checker::protocol::{Invariant, Kind, Need, Situation, Violation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -19,14 +19,17 @@ pub(crate) struct TraceSummary {
     pub(crate) liveness_violations: usize,
     /// The number of events of each kind.
     pub(crate) events: BTreeMap<Kind, u64>,
-    /// The invariants that were skipped, each with kinds of events that would enable it.
-    pub(crate) skipped: BTreeMap<Invariant, Vec<Kind>>,
+    /// The invariants that were skipped, each with kinds and fields that would enable it.
+    pub(crate) skipped: BTreeMap<Invariant, Vec<Need>>,
     /// How often each dangerous situation was reached, if the events can show it.
     pub(crate) situations: BTreeMap<Situation, u64>,
     /// The invariants that were violated only as a consequence of a reported violation.
     pub(crate) consequences: Vec<Invariant>,
-    /// The invariants that were violated only after a member had acted on destroyed data.
+    /// The invariants that were violated only because a member's data was destroyed.
     pub(crate) excused: Vec<Invariant>,
+    /// Those for which the events cannot show whether that is the reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) in_doubt: Vec<Invariant>,
     #[serde(flatten)]
     pub(crate) outcome: TraceOutcome,
 }
@@ -53,6 +56,10 @@ pub(crate) enum TraceGap {
     Missing { silent: Vec<String> },
     /// A file could not be read to its end.
     Malformed { error: String },
+    /// The reported kinds and fields enable no invariant.
+    NoInvariant,
+    /// Destroyed data may or may not explain the violations.
+    UntracedDamage,
 }
 
 /// One violation of an invariant.

@@ -41,6 +41,9 @@ impl Display for TraceSummary {
             let excused = kinds(&self.excused);
             write!(f, "; excused, because a fault destroyed data: {excused}")?;
         }
+        if !self.in_doubt.is_empty() {
+            write!(f, "; in doubt: {}", kinds(&self.in_doubt))?;
+        }
         Ok(())
     }
 }
@@ -72,6 +75,14 @@ impl Display for TraceGap {
                 silent.join(", ")
             ),
             TraceGap::Malformed { error } => f.write_str(error),
+            TraceGap::NoInvariant => f.write_str(
+                "the events enable no invariant; report at least `leader`, or `applied` with a \
+                 `digest`",
+            ),
+            TraceGap::UntracedDamage => f.write_str(
+                "the events cannot show whether destroyed data explains a violation; report \
+                 `start`, `log`, `vote` and `ack`, or leave out the faults that destroy data",
+            ),
         }
     }
 }

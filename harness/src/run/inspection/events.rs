@@ -5,7 +5,7 @@ use super::InspectionResult;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::{TraceGap, TraceViolation};
 use ordeal_checker::finding::Finding;
-use ordeal_checker::protocol::{Invariant, Kind};
+use ordeal_checker::protocol::{Invariant, Kind, Need};
 use ordeal_checker::render::grouped;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ const PER_LINE: usize = 3;
 #[derive(Deserialize)]
 struct Checked {
     events: BTreeMap<Kind, u64>,
-    skipped: BTreeMap<Invariant, Vec<Kind>>,
+    skipped: BTreeMap<Invariant, Vec<Need>>,
 }
 
 /// Returns the results of the tests, given the `trace` finding of the run.
@@ -63,7 +63,10 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
             .push(invariant);
     }
     for ((_, missing), invariants) in by_missing {
-        let (events, enabled) = (names(missing, " and "), kinds_of(invariants));
+        let (events, enabled) = (
+            names(missing.iter().copied(), " and "),
+            kinds_of(invariants),
+        );
         let advice = format!("{events} did not occur, and would enable:{enabled}");
         results.push(named("skipped invariants", Ok(advice)));
     }
@@ -91,15 +94,15 @@ fn diagnosis(found: &TraceViolation) -> String {
         [] => "If the system is correct, one of these events has a wrong value".to_owned(),
         kinds => format!(
             "If the system is correct, {} is missing or written too late",
-            names(kinds, " or ")
+            names(kinds.iter().copied().map(Need::Kind), " or ")
         ),
     };
 
     format!("{found}\n{advice}; see docs/reference/events.md.").replace('\n', NEXT_LINE)
 }
 
-fn names(kinds: &[Kind], conjunction: &str) -> String {
-    let quoted = kinds.iter().map(|kind| format!("`{}`", kind.name()));
+fn names(needs: impl Iterator<Item = Need>, conjunction: &str) -> String {
+    let quoted = needs.map(|need| format!("`{}`", need.name()));
     Vec::from_iter(quoted).join(conjunction)
 }
 
