@@ -204,9 +204,10 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
             kinds.join(", ")
         );
     }
-    if entry.log.is_none() && signatures.iter().any(|it| it.remarks.is_guess) {
-        text += "  warning the entry may hide other crashes, because the log has no report of what \
-                 failed;\n          narrow it with --log and a line that only this bug prints\n";
+    if entry.log.is_none() && signatures.iter().any(|it| it.remarks.is_vague) {
+        text += "  warning the entry may hide other crashes, because the log names no function;\n\
+                 \x20         enable stack traces, or narrow it with --log and a line that only \
+                 this bug prints\n";
     }
     text
 }

@@ -316,7 +316,7 @@ mod tests {
     fn entry_for_an_orderly_exit_does_not_hide_a_panic() {
         let exit = crash("exit status: 1", "error: stopping\n");
         let panic = crash("exit status: 2", "panic: nil\nerror: stopping\n");
-        assert!(exit.remarks.is_guess && !panic.remarks.is_guess);
+        assert!(exit.remarks.is_vague);
         assert!(!entry_with(&exit.message.unwrap()).has_symptom(&panic));
     }
 

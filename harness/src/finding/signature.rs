@@ -37,9 +37,9 @@ pub(crate) struct Remarks {
     /// and campaigns of that version have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) former_message: Option<String>,
-    /// Whether the message of a crash is only a logged line or the status, for lack of a report.
+    /// Whether the message of a crash names no function, so that other crashes may have it too.
     #[serde(skip)]
-    pub(crate) is_guess: bool,
+    pub(crate) is_vague: bool,
 }
 
 impl Ord for Remarks {
@@ -105,7 +105,7 @@ impl Signature {
 
         let message = report.unwrap_or(guess);
         let mut signature = Signature::with_messages(AnomalyKind::Crash, message, &former);
-        signature.remarks.is_guess = report.is_none();
+        signature.remarks.is_vague = report.is_none_or(|it| split_function(it).1.is_none());
         signature
     }
 
