@@ -26,6 +26,7 @@ mod page_cache;
 mod progress;
 mod recovery;
 mod ruling;
+mod stalls;
 mod steps;
 mod survey;
 mod symptom;

@@ -88,9 +88,6 @@ pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, know
 /// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`, or
 /// at any time if the finding or the logs have none.
 fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
-    let Ok(pattern) = regex_lite::Regex::new(pattern) else {
-        return false;
-    };
     let window_ns = nanos(LOG_WINDOW);
     let during = match time {
         Some(Time(ns)) if logs.has_times() => {
@@ -98,14 +95,7 @@ fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
         }
         _ => Time(0)..Time(u64::MAX),
     };
-    logs.nodes().any(|node| {
-        let mut is_found = false;
-        logs.read(node, &during, |line| {
-            is_found = pattern.is_match(&line.text);
-            !is_found
-        });
-        is_found
-    })
+    logs.has_line(pattern, &during)
 }
 
 /// Like [`open_with_verdict`], and also identifies the findings of a verdict that an older version

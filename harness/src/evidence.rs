@@ -25,6 +25,7 @@ use crate::output::printable;
 use crate::plan::Plan;
 use crate::store::{HistoryFile, RunDirectory, confined};
 use crate::verdict::Verdict;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::StepEvent;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,8 @@ pub(crate) struct Evidence {
     pub(crate) history: HistoryFile,
     /// The events of the scenario's steps, if the plan has a scenario.
     pub(crate) steps: Vec<StepEvent>,
+    /// The fault and the time of each other line of `faults.jsonl`.
+    pub(crate) fault_times: Vec<(u32, Time)>,
     /// The changes in each node's role and term.
     pub(crate) cluster: Vec<Observation>,
     /// The evidence from inside the nodes.
@@ -144,6 +147,7 @@ impl Evidence {
         let evidence = Evidence {
             history: HistoryFile::of(&directory, record.events),
             steps,
+            fault_times: FaultLine::times(&faults),
             cluster: lines::all(&path.join("cluster.jsonl"))?,
             events: lines::all(&path.join("events.jsonl"))?,
             clocks: lines::all(&path.join("clocks.jsonl"))?,

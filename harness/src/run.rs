@@ -71,6 +71,7 @@ mod session;
 // Recording and the live log.
 mod line_pattern;
 mod live;
+mod live_known;
 mod reboot;
 mod recorder;
 mod recording;

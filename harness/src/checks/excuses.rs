@@ -5,7 +5,7 @@
 //! and to restart a node. A test writes the table into `docs/excuses.md`, and another requires for
 //! each row a run that needs it and a similar run that it does not excuse.
 
-use super::symptom::Symptom;
+use super::symptom::{Silence, Symptom};
 use crate::evidence::{Evidence, NodeDeath, Transition};
 use crate::finding::axis::Axis;
 use crate::finding::facts::Effect::{self, Excused, Undecided};
@@ -103,9 +103,9 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         name: "stall_after_backward_step",
         effect: Excused,
         manual: [
-            "A stall or an outage that ended when ordeal restarted the processes whose clock a \
-             heal had stepped back",
-            "In an episode or a final recovery that begins within 120 s of that heal",
+            "A stall that began before a clock had made up for the backward step of a heal, or a \
+             lack of service that ended when ordeal restarted the processes with that clock",
+            "If it, or its episode, begins within 120 s of that heal",
             "A correct process oversleeps by the size of the step",
         ],
         applies: stall_after_backward_step,
@@ -134,12 +134,25 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         name: "destroyed_data",
         effect: Excused,
         manual: [
-            "A violated invariant of a whole group, after a member has voted or led without data \
-             that a fault had destroyed",
-            "In that term",
+            "A term, a vote or entries that a member has forgotten because a fault destroyed its \
+             data, and a violated invariant of its group if it votes or leads without them. Also \
+             any finding of a Rust target's own auditor, if the plan can destroy data",
+            "At the member's restarts and in the process that the fault hit; for the group, in the \
+             terms of those votes; for an auditor, in the whole run",
             "Raft assumes that durable data survives",
         ],
         applies: destroyed_data,
+    },
+    Excuse {
+        name: "untraced_damage",
+        effect: Undecided,
+        manual: [
+            "A violated invariant of a whole group, if a fault has destroyed a member's data, and \
+             the members do not report all of `start`, `log`, `vote` and `ack`",
+            "For the whole run",
+            "The events cannot show what that member forgot, or whom it helped to elect",
+        ],
+        applies: untraced_damage,
     },
     Excuse {
         name: "recovery_cut_short",
@@ -166,8 +179,9 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         name: "starved_machine",
         effect: Undecided,
         manual: [
-            "An outage or a missed recovery, if the nodes got less than half of their time \
-             despite a tenfold wait. Not a node that never served while another recovered quickly",
+            "An outage, a stall or a missed recovery, if the nodes got less than half of their \
+             time despite a tenfold wait. Not a node that never served while another recovered \
+             quickly",
             "During that wait",
             "The machine was too busy",
         ],
@@ -411,22 +425,20 @@ fn no_promise_of_availability(symptom: Symptom<'_>, _: Circumstances<'_>) -> Opt
 }
 
 fn destroyed_data(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
-    matches!(symptom, Symptom::ViolationAfterDamage).then_some(Ground::Plain)
+    matches!(symptom, Symptom::ViolationAfterDamage { is_in_doubt } if !is_in_doubt)
+        .then_some(Ground::Plain)
+}
+
+fn untraced_damage(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    matches!(symptom, Symptom::ViolationAfterDamage { .. }).then_some(Ground::Plain)
 }
 
 // Waits that were too short.
 
-fn is_missed_recovery(symptom: Symptom<'_>) -> bool {
-    matches!(
-        symptom,
-        Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. }
-    )
-}
-
 fn recovery_cut_short(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let record = &circumstances.evidence?.record;
     let after_outage = record.last_halt() == Some(Halt::Abandoned);
-    (is_missed_recovery(symptom) && record.is_probe_cut_short)
+    (symptom.is_missed_recovery() && record.is_probe_cut_short)
         .then_some(Ground::CutShort { after_outage })
 }
 
@@ -445,6 +457,9 @@ fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Op
         }
         Symptom::Outage { outage, .. } => {
             (record.machine_load).starvation(Time(outage.start_ns), Time(outage.end_ns))
+        }
+        Symptom::Stall(Silence { since, until, .. }) => {
+            record.machine_load.starvation(since, until)
         }
         _ => None,
     };
@@ -488,7 +503,7 @@ fn stall_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
-    let (since, until) = ended_by_restart(symptom)?;
+    let (since, until) = possible_oversleep(symptom, circumstances)?;
     let fault = last_backward_step(until, circumstances)?;
     let (_, heal) = fault.window_ns?;
     (since.0 <= later(heal, AFTER_BACKWARD_STEP)).then(|| Ground::Fault(fault.into()))
@@ -498,7 +513,7 @@ fn late_stall_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
-    let (_, until) = ended_by_restart(symptom)?;
+    let (_, until) = possible_oversleep(symptom, circumstances)?;
     let doubt = last_backward_step(until, circumstances).and_then(|fault| {
         let &(node, _) = fault.met_by.first()?;
         Some(clock_doubt(fault, node, ClockCause::BackwardStep))
@@ -506,9 +521,16 @@ fn late_stall_after_backward_step(
     Some(doubt.unwrap_or(Ground::Plain))
 }
 
-/// Returns the period that contains `symptom`, if a restart of nodes has ended it.
-fn ended_by_restart(symptom: Symptom<'_>) -> Option<(Time, Time)> {
+/// Returns the period that contains `symptom`, if a backward step may have caused it.
+fn possible_oversleep(
+    symptom: Symptom<'_>,
+    circumstances: Circumstances<'_>,
+) -> Option<(Time, Time)> {
     match symptom {
+        Symptom::Stall(Silence { since, until, .. }) => {
+            let made_up = last_backward_step(until, circumstances)?.backward_step_end_ns()?;
+            (since.0 < made_up).then_some((since, until))
+        }
         Symptom::StallUntilRestart { since, until } => Some((since, until)),
         Symptom::Outage { episode, .. } if episode.needed_clock_restart => {
             Some((Time(episode.start_ns), Time(episode.end_ns)))
@@ -581,7 +603,7 @@ fn backward_step_reach(fault: &FaultReport) -> Option<u64> {
 }
 
 fn after_undecided_crash(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
-    if !is_missed_recovery(symptom) {
+    if !symptom.is_missed_recovery() {
         return None;
     }
 

@@ -46,6 +46,7 @@ pub(super) const CHECKS: &[Row] = &[
 
     (Progress,    "recovery",         needs_probe,       One(progress::recovery)),
     (Progress,    "groups",           always,            Maybe(progress::groups)),
+    (Progress,    "stalls",           has_history,       Maybe(progress::stalls)),
     (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
     (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
     (Progress,    "clock_faults",     always,            Maybe(conditions::clock_faults)),

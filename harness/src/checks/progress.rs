@@ -1,5 +1,5 @@
 //! The progress checks: every node must recover within the bound after the last heal, and no node
-//! may exit unexpectedly.
+//! may stall or exit unexpectedly.
 
 use super::excuses::{Ground, crashes};
 use super::page_cache;
@@ -8,7 +8,7 @@ use super::survey::Survey;
 use super::symptom::Symptom;
 use crate::evidence::NodeDeath;
 use crate::finding::check::Check;
-use crate::finding::facts::{Crashes, NodeCrash, ProbeCutShort, StalledGroups};
+use crate::finding::facts::{Crashes, NodeCrash, ProbeCutShort, Stall, StalledGroups, Stalls};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 
 /// Checks that every node served the probe in time.
@@ -43,6 +43,35 @@ pub(super) fn groups(survey: &Survey<'_>) -> Option<Finding> {
     finding.anomalies.extend(groups.iter().map(|group| {
         let mut anomaly = Anomaly::new("stalled_group", group);
         anomaly.nodes = group.silent.iter().map(ToString::to_string).collect();
+        anomaly
+    }));
+    Some(finding)
+}
+
+/// Reports the stalls that are not excused. If they have different results, only the worst are.
+pub(super) fn stalls(survey: &Survey<'_>) -> Option<Finding> {
+    let mut found = survey.rulings_on(|symptom| match symptom {
+        Symptom::Stall(silence) => Some(silence),
+        _ => None,
+    });
+    let validity = Some(worst(&found)).filter(|worst| *worst != Validity::Valid)?;
+    found.retain(|(_, ruling)| ruling.validity() == validity);
+
+    let stalls = Vec::from_iter(found.iter().map(|(silence, _)| Stall {
+        node: silence.node,
+        time: silence.since,
+        duration_ms: silence.until.0.saturating_sub(silence.since.0) / 1_000_000,
+        is_of_writes: silence.is_of_writes,
+    }));
+    let facts = Stalls {
+        count: stalls.len(),
+        first: stalls.first()?.clone(),
+    };
+
+    let mut finding = Check::Stalls.finding(validity, &facts);
+    finding.anomalies.extend(stalls.iter().map(|stall| {
+        let mut anomaly = Anomaly::new("stall", stall);
+        anomaly.nodes = vec![stall.node.to_string()];
         anomaly
     }));
     Some(finding)

@@ -5,6 +5,7 @@ use super::coverage::Coverage;
 use super::exercised::Exercised;
 use super::recovery::{Recovery, RecoveryObserver};
 use super::ruling::Ruling;
+use super::stalls::StallObserver;
 use super::symptom::{self, Symptom};
 use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
@@ -41,11 +42,13 @@ impl<'a> Survey<'a> {
         let mut tally = Tally::default();
         let mut coverage = Coverage::new(evidence, input.workload);
         let mut recovery = RecoveryObserver::new(evidence, &input.probe);
+        let mut stalls = StallObserver::new(evidence);
         let mut exercised = Exercised::new(evidence, input.workload);
         let mut measurements = evidence.plan.measurements();
         let mut record = |operation: &Operation| {
             coverage.record(operation);
             recovery.record(operation);
+            stalls.record(operation);
             exercised.record(operation);
         };
         let mut pairing = Pairing::default();
@@ -67,6 +70,9 @@ impl<'a> Survey<'a> {
         if evidence.plan.capabilities().has_history {
             symptoms.extend(recovery.symptom(evidence.record.phases.last_heal));
         }
+        let has_missed_recovery = symptoms.iter().any(|it| it.is_missed_recovery());
+        symptoms.extend(stalls.finish(has_missed_recovery));
+
         let rule = |symptom| Ruling::on(symptom, evidence);
         Ok(Survey {
             input,

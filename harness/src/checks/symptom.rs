@@ -2,13 +2,14 @@
 //!
 //! Detection makes no exceptions. `excuses.rs` decides which of these failures do not count.
 
-use crate::evidence::{Evidence, NodeDeath};
+use crate::evidence::{Evidence, NodeDeath, RunRecord};
 use crate::finding::axis::Axis;
 use crate::finding::facts::{NodeEvent, SymptomKind};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{EpisodeRecord, Outage, Step};
 use ordeal_nemesis::scenario::{Condition, StepEvent, StepStatus};
+use std::iter::repeat_n;
 
 /// One failure of the target, which may or may not be its own fault.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +26,8 @@ pub(crate) enum Symptom<'a> {
     },
     /// Groups did not work after the last heal.
     StalledGroups { since: Time },
+    /// A node did not answer for the recovery bound, although no fault was active.
+    Stall(Silence),
     /// The cluster recovered only after the harness had restarted nodes.
     StallUntilRestart { since: Time, until: Time },
     /// No write was answered, although enough nodes were running and connected.
@@ -38,10 +41,23 @@ pub(crate) enum Symptom<'a> {
         /// Whether an operation succeeded that should not have.
         is_about_success: bool,
     },
-    /// An invariant was violated only in terms in which a member acted on destroyed data.
-    ViolationAfterDamage,
+    /// An invariant was violated after a fault had destroyed data.
+    ViolationAfterDamage {
+        /// Whether that may be unrelated, for all that the events show.
+        is_in_doubt: bool,
+    },
     /// A check of this axis is invalid.
     Violation(Axis),
+}
+
+/// A period in which a node was asked again and again, and did not answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Silence {
+    pub(crate) node: Node,
+    /// Whether it only concerns writes.
+    pub(crate) is_of_writes: bool,
+    pub(crate) since: Time,
+    pub(crate) until: Time,
 }
 
 impl Symptom<'_> {
@@ -50,11 +66,18 @@ impl Symptom<'_> {
             Symptom::Exit(_) => SymptomKind::Exit,
             Symptom::Report(_) => SymptomKind::Error,
             Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. } => SymptomKind::NoRecovery,
-            Symptom::StallUntilRestart { .. } => SymptomKind::Stall,
+            Symptom::Stall(_) | Symptom::StallUntilRestart { .. } => SymptomKind::Stall,
             Symptom::Outage { .. } => SymptomKind::Outage,
             Symptom::FailedExpectation { .. } => SymptomKind::FailedExpectation,
-            Symptom::ViolationAfterDamage | Symptom::Violation(_) => SymptomKind::Violation,
+            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) => SymptomKind::Violation,
         }
+    }
+
+    pub(super) fn is_missed_recovery(self) -> bool {
+        matches!(
+            self,
+            Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. }
+        )
     }
 
     /// Returns the time at which it began, if it has one.
@@ -64,10 +87,11 @@ impl Symptom<'_> {
             Symptom::Report(event) => Some(event.time),
             Symptom::NoRecovery { since, .. }
             | Symptom::StalledGroups { since }
+            | Symptom::Stall(Silence { since, .. })
             | Symptom::StallUntilRestart { since, .. } => Some(since),
             Symptom::Outage { outage, .. } => Some(Time(outage.start_ns)),
             Symptom::FailedExpectation { step, .. } => Some(Time(step.time_ns)),
-            Symptom::ViolationAfterDamage | Symptom::Violation(_) => None,
+            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) => None,
         }
     }
 
@@ -76,6 +100,7 @@ impl Symptom<'_> {
         match self {
             Symptom::Exit(exit) => Some(exit.death.node),
             Symptom::Report(event) => Some(event.node),
+            Symptom::Stall(silence) => Some(silence.node),
             _ => None,
         }
     }
@@ -123,10 +148,21 @@ pub(super) fn detect(evidence: &Evidence) -> Vec<Symptom<'_>> {
         all.push(Symptom::StalledGroups { since: last_heal });
     }
 
-    let void = record.trace.iter();
-    let void = void.filter_map(|trace| trace.details["excused"].as_array());
-    all.extend(void.flatten().map(|_| Symptom::ViolationAfterDamage));
+    all.extend(violations_after_damage(record));
     all
+}
+
+/// Returns the violations of invariants that destroyed data may explain.
+fn violations_after_damage(record: &RunRecord) -> impl Iterator<Item = Symptom<'_>> {
+    let count = |key| {
+        let invariants = record.trace.as_ref()?.details[key].as_array()?;
+        Some(invariants.len())
+    };
+    let explained = count("excused").unwrap_or(0) + usize::from(record.has_void_audit);
+    let doubtful = count("in_doubt").unwrap_or(0);
+
+    let doubts = repeat_n(false, explained).chain(repeat_n(true, doubtful));
+    doubts.map(|is_in_doubt| Symptom::ViolationAfterDamage { is_in_doubt })
 }
 
 /// Returns the outage of `episode`, if it had one.

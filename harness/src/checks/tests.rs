@@ -7,6 +7,7 @@ mod episodes;
 mod excuses;
 mod preconditions;
 mod rules;
+mod stalls;
 
 use super::list::CHECKS;
 use super::{Events, History, Input, WorkloadResults, check_history};
@@ -76,6 +77,7 @@ impl Run {
         let mut run = Run::of(evidence());
         run.evidence.plan = plan(text).unwrap();
         run.evidence.cluster = vec![leader("n1", 0)];
+        run.evidence.fault_times.clear();
         run.evidence.record = RunRecord {
             phases: Milestones {
                 last_heal: Time(6000 * MS),

@@ -75,6 +75,11 @@ impl FaultLine {
         }
         (faults, steps)
     }
+
+    /// Returns the fault and the time of each of `updates`.
+    pub(crate) fn times(updates: &[FaultUpdate]) -> Vec<(u32, Time)> {
+        Vec::from_iter(updates.iter().map(|it| (it.fault, Time(it.time_ns))))
+    }
 }
 
 #[cfg(test)]

@@ -87,6 +87,9 @@ pub(crate) struct RunRecord {
     /// The result of checking the nodes' protocol events, or that of the target's own auditor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<Finding>,
+    /// Whether that auditor found a violation in a run whose plan can destroy data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_void_audit: bool,
     /// Measurements of whether the harness and the nodes got enough CPU time.
     #[serde(rename = "burden")]
     pub(crate) machine_load: MachineLoad,

@@ -130,7 +130,7 @@ static KINDS: &[Row] = {
         (Kind::WrongEcho, "wrong echo", &[]),
 
         (Kind::Crash, "crash", &["unplanned_death"]),
-        (Kind::NoRecovery, "no recovery", &["stalled_group"]),
+        (Kind::NoRecovery, "no recovery", &["stalled_group", "stall"]),
         (Kind::Outage, "outage", &["unavailable"]),
         (Kind::FailedExpectation, "failed expectation", &["expectation_failed"]),
         (Kind::FailedAssertion, "failed assertion", &[]),

@@ -35,7 +35,7 @@ pub(crate) use groups::{Cause, FrequentError, Group, Link, OutcomeCount, Outcome
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
     NodeOutput, NodeReport, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,
-    ReplicationLag, StalledGroup, StalledGroups,
+    ReplicationLag, Stall, StalledGroup, StalledGroups, Stalls,
 };
 pub(crate) use trace::{
     InvariantClass, ReachedSituations, TraceGap, TraceOutcome, TraceSummary, TraceViolation,

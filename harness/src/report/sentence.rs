@@ -54,6 +54,7 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         Exit::NoProgress if has_failed(Check::Recovery) || has_failed(Check::Groups) => {
             "the cluster did not recover after healing"
         }
+        Exit::NoProgress if has_failed(Check::Stalls) => "a node stopped serving",
         Exit::NoProgress if has_failed(Check::Expectations) => "an expectation failed",
         Exit::NoProgress if has_failed(Check::Availability) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",

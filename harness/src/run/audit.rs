@@ -5,8 +5,10 @@ mod event_reader;
 
 use super::error::RunError;
 use super::events::EventStream;
+use super::live_known::LiveKnown;
 use super::setting::RunSetting;
 use crate::checks::invariants;
+use crate::evidence::RunRecord;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::NodeEventKind;
 use crate::finding::known::KnownEntry;
@@ -15,7 +17,7 @@ use crate::plan::Plan;
 use crate::store::RunDirectory;
 use crate::target::{Auditor, Raft};
 use event_reader::EventReader;
-use ordeal_checker::finding::Finding;
+use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::protocol::Violation;
 use ordeal_nemesis::internal::ActionSpec;
 use ordeal_nemesis::{Damage, DiskFaultKind, Node};
@@ -86,7 +88,8 @@ impl Audit {
             let reader = EventReader::open(plan, &directory, setting.clock);
             let reader =
                 reader.map_err(directory.error_context("read", &directory.file("nodes")))?;
-            let (alerts, known) = (alerts.clone(), setting.known.clone());
+            let known = LiveKnown::new(&setting.known, directory.path());
+            let alerts = alerts.clone();
             events = Some(Task::spawn(move |stopped| {
                 check_events(reader, alerts, &known, &stopped)
             }));
@@ -107,11 +110,11 @@ impl Audit {
         })
     }
 
-    /// Returns the finding of the `trace` axis. Call this after every node has exited.
+    /// Adds the finding of the `trace` axis to `record`. Call this after every node has exited.
     ///
     /// # Errors
     /// If a task panicked.
-    pub(super) async fn end(self, plan: &Plan) -> Result<Option<Finding>, JoinError> {
+    pub(super) async fn end(self, plan: &Plan, record: &mut RunRecord) -> Result<(), JoinError> {
         let mut checked = Task::end(self.events).await?;
         if let Some(finding) = checked.as_mut().filter(|_| plan.is_bundled()) {
             let nodes = Node::first(plan.processes());
@@ -120,10 +123,13 @@ impl Audit {
             statistics.insert("log_turns".to_owned(), rotations.sum::<u64>().into());
         }
 
-        let audited = Task::end(self.auditor).await?;
-        let audited = audited.filter(|_| is_auditable(plan));
+        let mut audited = Task::end(self.auditor).await?;
+        let void = audited.take_if(|_| !is_auditable(plan));
+        record.has_void_audit = void.is_some_and(|it| it.validity == Validity::Invalid);
+
         let findings = checked.into_iter().chain(audited);
-        Ok(findings.max_by_key(|finding| finding.validity))
+        record.trace = findings.max_by_key(|finding| finding.validity);
+        Ok(())
     }
 }
 
@@ -132,12 +138,12 @@ impl Audit {
 fn check_events(
     mut reader: EventReader,
     mut alerts: Option<EventStream>,
-    known: &[KnownEntry],
+    known: &LiveKnown,
     stopped: &Receiver<()>,
 ) -> Option<Finding> {
     let is_new = |violation: &Violation| {
         let signature = Signature::of_kind(AnomalyKind::named(violation.invariant.name()));
-        violation.follows.is_none() && !known.iter().any(|entry| entry.has_symptom(&signature))
+        violation.follows.is_none() && !known.covers(&signature)
     };
 
     let mut has_news = false;

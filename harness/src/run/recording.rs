@@ -73,12 +73,13 @@ impl Recordings {
         record.events = self.history.finish()?;
         let history = HistoryFile::of(&self.directory, record.events);
         let clocks = self.clocks.map(Recording::finish).transpose()?;
-        let (_, steps) = FaultLine::split(self.faults.finish()?);
+        let (faults, steps) = FaultLine::split(self.faults.finish()?);
         Ok(Evidence {
             plan,
             record,
             history,
             steps,
+            fault_times: FaultLine::times(&faults),
             cluster: self.cluster.finish()?,
             events: self
                 .events

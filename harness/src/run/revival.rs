@@ -1,8 +1,8 @@
 //! Restarts the nodes that request it, and those whose crash is a known finding, so that the run
 //! can look for other bugs.
 
+use super::live_known::LiveKnown;
 use super::restart_requests::RestartRequests;
-use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::{FaultPhase, Stop};
@@ -26,7 +26,7 @@ pub(super) enum Reason {
 /// The exits after which a node is restarted, and the nodes that wait for a restart.
 #[derive(Debug, Default)]
 pub(super) struct Revival {
-    known: Vec<KnownEntry>,
+    known: LiveKnown,
     /// Unset until the cluster has served, because no node is restarted before that.
     requests: OnceLock<RestartRequests>,
     /// The nodes that wait. This lock is never held during a start, which may report an exit.
@@ -39,9 +39,9 @@ pub(super) struct Revival {
 }
 
 impl Revival {
-    pub(super) fn new(known: &[KnownEntry]) -> Self {
+    pub(super) fn new(known: LiveKnown) -> Self {
         Revival {
-            known: known.to_vec(),
+            known,
             ..Revival::default()
         }
     }
@@ -90,8 +90,7 @@ impl Revival {
     }
 
     pub(super) fn is_known(&self, exit: &UnexpectedExit) -> bool {
-        let crash = Signature::of_crash(exit);
-        self.known.iter().any(|entry| entry.has_symptom(&crash))
+        self.known.covers(&Signature::of_crash(exit))
     }
 
     pub(super) fn is_waiting(&self, node: Node) -> bool {

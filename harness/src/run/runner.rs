@@ -25,6 +25,7 @@ use super::error::RunError;
 use super::events::{EventStream, OutputMonitor, Subscriber};
 use super::limit::Limit;
 use super::live::Live;
+use super::live_known::LiveKnown;
 use super::load_monitor::LoadMonitor;
 use super::log_times::LogTimes;
 use super::observer::ClusterObservers;
@@ -97,7 +98,7 @@ impl<'a> Runner<'a> {
         let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
         let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
         let mut cluster = ClusterView::of(&plan, &*setting.parts.target);
-        cluster.revival = Revival::new(&setting.known);
+        cluster.revival = Revival::new(LiveKnown::new(&setting.known, setting.directory.path()));
         let cluster = Arc::new(cluster);
         let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         live.names = plan.node_names().into();
@@ -183,7 +184,7 @@ impl<'a> Runner<'a> {
         setting.parts.target.finish().await?;
         setting.declaration_error.check()?;
         record.signal = setting.interrupt.signal();
-        record.trace = audit.end(&plan).await?;
+        audit.end(&plan, &mut record).await?;
         Ok((plan, record))
     }
 
@@ -254,10 +255,9 @@ fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster)
 fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
     let is_watching = plan.watches_for_violations();
     let violation = setting.violation.clone();
-    let known = setting.known.clone();
+    let known = LiveKnown::new(&setting.known, setting.directory.path());
     Box::new(move |event| {
-        let is_known = |error: Signature| known.iter().any(|entry| entry.has_symptom(&error));
-        if Signature::of_event(event).is_some_and(is_known) {
+        if Signature::of_event(event).is_some_and(|error| known.covers(&error)) {
             return;
         }
         let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));

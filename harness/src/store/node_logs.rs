@@ -124,6 +124,22 @@ impl NodeLogs {
         range.map_or(0, |range| range.end - range.start)
     }
 
+    /// Returns true if a node printed a line that matches the regular expression `pattern`,
+    /// `during` an interval.
+    pub(crate) fn has_line(&self, pattern: &str, during: &Range<Time>) -> bool {
+        let Ok(pattern) = regex_lite::Regex::new(pattern) else {
+            return false;
+        };
+        self.nodes().any(|node| {
+            let mut is_found = false;
+            self.read(node, during, |line| {
+                is_found = pattern.is_match(&line.text);
+                !is_found
+            });
+            is_found
+        })
+    }
+
     /// Passes the lines that `node` printed `during` an interval to `visit`, while it returns true.
     pub(crate) fn read(
         &self,

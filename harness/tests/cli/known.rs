@@ -2,8 +2,11 @@
 
 use crate::builds::{PLAN, mark_unfinished};
 use crate::script::{assert_contains, assert_error, assert_exit};
-use crate::simulation::{Behavior, EARLY_ACK, Incident, PANIC, STALE_READS};
-use crate::{Array, Results, edit, read, stderr, stdout};
+use crate::simulation::{
+    Behavior, EARLY_ACK, INVENTED_VALUES, Incident, PANIC, STALE_READS, simulated_ordeal,
+};
+use crate::terminal::Terminal;
+use crate::{Array, Results, edit, read, stderr, stdout, words};
 use ordeal_nemesis::Node;
 use std::time::Duration;
 
@@ -11,11 +14,13 @@ tests! {
     accepted_bug_passes_until_another_appears,
     known_findings_stop_neither_a_run_nor_a_campaign,
     known_loss_lets_only_an_unrelated_finding_stop_a_run,
+    only_a_new_finding_pauses_a_run,
     crash_entry_names_the_function_or_gets_a_warning,
     side_effect_is_known_only_next_to_its_finding,
     expired_entry_no_longer_applies,
     known_crash_is_restarted_and_the_run_goes_on,
     log_pattern_narrows_an_entry,
+    crash_without_the_logged_line_stops_a_run,
     resumed_campaign_applies_the_current_entries,
     known_bug_does_not_pass_a_run_that_tested_too_little,
     accept_rejects_bad_input_and_changes_nothing,
@@ -126,6 +131,28 @@ fn known_loss_lets_only_an_unrelated_finding_stop_a_run() {
     assert_eq!(kind, "read of an unwritten value");
 }
 
+fn only_a_new_finding_pauses_a_run() {
+    let results = Results::new();
+    let entry = "[[finding]]\nkind = 'lost write'\nreason = 'r'\nside_effects = true\n";
+    results.write("known.toml", entry);
+    let plan = format!("seed = 1\nworkload = 'register'\n{PLAN}");
+    results.write("plan.toml", plan);
+    let start = |defect| {
+        results.build_kv(&[defect]);
+        let line = format!("{RUN} --known known.toml --pause-on-violation");
+        Terminal::start(results.enter(simulated_ordeal(&words(&line))))
+    };
+
+    let mut known = start(EARLY_ACK);
+    known.expect("KNOWN");
+    assert_eq!(known.exit_code(), Some(0));
+
+    let mut new = start(INVENTED_VALUES);
+    new.expect("frozen");
+    new.enter("continue", "VIOLATED");
+    assert_eq!(new.exit_code(), Some(1));
+}
+
 fn crash_entry_names_the_function_or_gets_a_warning() {
     let results = Results::new();
     let behavior = Behavior {
@@ -155,8 +182,11 @@ fn crash_entry_names_the_function_or_gets_a_warning() {
         assert_contains(&printed, &["to narrow it", "main.send"]);
     }
 
-    crash_with("");
-    assert_contains(&accept(), &["may hide other crashes"]);
+    for report in ["", "\"panic\": \"libc: free(): invalid pointer\","] {
+        results.write("known.toml", "");
+        crash_with(report);
+        assert_contains(&accept(), &["may hide other crashes"]);
+    }
 }
 
 fn side_effect_is_known_only_next_to_its_finding() {
@@ -265,6 +295,25 @@ fn log_pattern_narrows_an_entry() {
     accept("lease.*late", 0);
     results.exits("check runs/latest --known kv/known.toml", 0);
     results.simulated(RUN, 1);
+}
+
+fn crash_without_the_logged_line_stops_a_run() {
+    let results = Results::new();
+    let plan = results.plan(&format!("{PLAN}stop_on_violation = true"));
+    let file = results.at("known.toml");
+
+    for (log, is_known) in [("", true), ("log = 'never printed'", false)] {
+        let entry = format!("[[finding]]\nkind = 'crash'\nreason = 'r'\n{log}");
+        results.write("known.toml", entry);
+        let behavior = Behavior {
+            incidents: vec![(Duration::from_millis(2500), Incident::Crash(Node(2)))],
+            ..Behavior::default()
+        };
+
+        let output = results.simulate_with(behavior, &[&plan, "--known", file.to_str().unwrap()]);
+        assert_exit(&output, if is_known { 0 } else { 3 });
+        assert_eq!(results.verdict()["interrupted"].is_null(), is_known);
+    }
 }
 
 fn known_bug_does_not_pass_a_run_that_tested_too_little() {

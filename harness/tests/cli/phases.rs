@@ -19,6 +19,7 @@ tests! {
     exit_during_startup_gets_no_verdict,
     exit_during_the_warm_up_ends_the_run,
     stall_during_the_warm_up_gets_a_warning,
+    stall_for_the_bound_fails_a_run_that_recovers,
     unplanned_defect_gets_no_verdict,
     data_of_the_warm_up_is_durable,
     outage_beyond_the_bound_violates_progress,
@@ -148,8 +149,15 @@ fn stall_during_the_warm_up_gets_a_warning() {
         assert_exit(&output, 0);
         transcript(&output).matches("of the warm-up").count()
     };
-    assert_eq!(warnings(stalled(seconds(1)..seconds(5))), 1);
+    assert_eq!(warnings(stalled(seconds(1)..seconds(3))), 1);
     assert_eq!(warnings(Behavior::default()), 0);
+}
+
+fn stall_for_the_bound_fails_a_run_that_recovers() {
+    let (results, output) = run(stalled(seconds(1)..seconds(5)), "warm_up = '6s'");
+    assert_exit(&output, 3);
+    assert_eq!(results.finding("recovery")["validity"], "valid");
+    assert_eq!(results.finding("stalls")["details"]["count"], 3);
 }
 
 fn unplanned_defect_gets_no_verdict() {

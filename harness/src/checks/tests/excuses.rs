@@ -60,6 +60,12 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
             run.record().served = vec![None; 3];
         }
     }),
+    ("stall_after_backward_step", 3, |run, is_covered| {
+        oversleep(run);
+        run.record().faults[0].planned.fault =
+            (pick(is_covered, "clock n2: +3600s", "clock n2: +1s").parse()).unwrap();
+        stalls::silence(run, "", 7500..9000);
+    }),
     ("no_promise_of_availability", 3, |run, is_covered| {
         outage(run, !is_covered);
     }),
@@ -67,6 +73,17 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         let excused = Vec::from_iter(is_covered.then_some("entries_differ"));
         let validity = pick(is_covered, Validity::Valid, Validity::Invalid);
         let facts = json!({ "excused": excused });
+        run.record().trace = Some(Finding::new("trace", validity, &facts));
+    }),
+    ("destroyed_data", 1, |run, is_covered| {
+        run.record().has_void_audit = is_covered;
+        let validity = pick(is_covered, Validity::Valid, Validity::Invalid);
+        run.record().trace = Some(Finding::new("trace", validity, &""));
+    }),
+    ("untraced_damage", 1, |run, is_covered| {
+        let in_doubt = Vec::from_iter(is_covered.then_some("entries_differ"));
+        let validity = pick(is_covered, Validity::Unknown, Validity::Invalid);
+        let facts = json!({ "type": "untraced_damage", "in_doubt": in_doubt });
         run.record().trace = Some(Finding::new("trace", validity, &facts));
     }),
     ("recovery_cut_short", 3, |run, is_covered| {
@@ -92,6 +109,12 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         if is_covered {
             run.record().served = vec![None; 3];
         }
+    }),
+    ("starved_machine", 3, |run, is_covered| {
+        stalls::silence(run, "", 7100..10_000);
+        run.evidence.plan.phases.recovery_bound = "250ms".parse().unwrap();
+        run.record().phases.last_heal = Time(10_000 * MS);
+        wait_for_cpu(run, 9000, pick(is_covered, 99, 12));
     }),
     ("starved_convergence", 1, |run, is_covered| {
         run.own.as_mut().unwrap()[1].validity = Validity::Invalid;

@@ -41,7 +41,7 @@ pub(crate) enum SymptomKind {
     /// An error in a log, or a failed test command.
     Error,
     NoRecovery,
-    /// A lack of service that ended when the harness restarted nodes.
+    /// A lack of service without any fault, other than a missed recovery.
     Stall,
     Outage,
     FailedExpectation,

@@ -222,6 +222,23 @@ pub(crate) struct Expectations {
     pub(crate) overload: Option<Overload>,
 }
 
+/// The result of the `stalls` check, which exists only if it fails.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Stalls {
+    pub(crate) count: usize,
+    pub(crate) first: Stall,
+}
+
+/// A time in which a node did not answer, although no fault was active.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Stall {
+    pub(crate) node: Node,
+    pub(crate) time: Time,
+    pub(crate) duration_ms: u64,
+    /// Whether it still answered reads.
+    pub(crate) is_of_writes: bool,
+}
+
 /// The result of the `groups` check, which exists only if it fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct StalledGroups {

@@ -3,8 +3,8 @@
 use super::{duration, list, timestamp};
 use crate::finding::facts::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeOutput,
-    NodeReport, Overload, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,
-    StalledGroup, StalledGroups,
+    NodeReport, Overload, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary, Stall,
+    StalledGroup, StalledGroups, Stalls,
 };
 use ordeal_checker::render::counted;
 use std::fmt::{self, Display};
@@ -197,6 +197,28 @@ impl Display for Expectations {
             Some(first) => write!(f, "{} of {expected} failed; {first}", self.failed),
         }?;
         write_overload(f, self.overload)
+    }
+}
+
+impl Display for Stalls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", counted(self.count, "stall"), self.first)
+    }
+}
+
+impl Display for Stall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let request = if self.is_of_writes {
+            "write"
+        } else {
+            "request"
+        };
+        let (length, time) = (duration(self.duration_ms), timestamp(self.time));
+        write!(
+            f,
+            "{} served no {request} for {length} from {time}, although no fault was active",
+            self.node
+        )
     }
 }
 

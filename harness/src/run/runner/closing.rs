@@ -83,6 +83,8 @@ impl Runner<'_> {
             || !record.stalled_groups.is_empty();
         if !has_failed {
             let record_after = std::mem::replace(&mut self.record, record_before);
+            let stall = &mut self.record.stalled_until_restart;
+            *stall = stall.or(record_after.stalled_until_restart);
             if self.plan.checks.guarantees.loss_window.is_some() {
                 self.record.faults = record_after.faults;
             }

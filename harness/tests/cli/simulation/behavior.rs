@@ -16,6 +16,8 @@ pub(crate) const NO_STORAGE: &str = "no_storage";
 pub(crate) const LOCAL_READS: &str = "local_reads";
 /// A node exits when it is started again.
 pub(crate) const NO_RESTART: &str = "no_restart";
+/// Only a build can have this defect, which sets [`Behavior::invents_values_from`].
+pub(crate) const INVENTED_VALUES: &str = "invented_values";
 
 /// The seeded defects of the simulated target.
 pub(super) const DEFECTS: [&str; 6] = [
@@ -84,6 +86,7 @@ impl Behavior {
         let is_marked = |defect: &&str| text.contains(&format!("{DEFECT_MARK}{defect}"));
         Behavior {
             defects: DEFECTS.into_iter().filter(is_marked).collect(),
+            invents_values_from: is_marked(&INVENTED_VALUES).then_some(Duration::from_secs(2)),
             ..Behavior::default()
         }
     }

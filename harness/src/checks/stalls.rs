@@ -1,0 +1,128 @@
+//! Finds stalls: while no fault is active, a node that is asked must answer within the bound.
+//!
+//! The `recovery` check sees only the time from the last heal to the probe. A node can hang at any
+//! other time too, and a later kill can end that.
+
+mod disturbances;
+
+use super::symptom::{Silence, Symptom};
+use crate::evidence::Evidence;
+use crate::time::clock::nanos;
+use disturbances::Disturbances;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_workloads::internal::is_declined;
+use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::{Kind, Request};
+use std::collections::BTreeMap;
+
+/// The state of the search during one pass over a run's history.
+pub(super) struct StallObserver<'a> {
+    evidence: &'a Evidence,
+    disturbances: Disturbances,
+    /// The current silence of each node that has ever answered, for all requests and for writes.
+    current: BTreeMap<(Node, bool), Silence>,
+    /// The silences that have lasted for the bound, by their node, kind and start.
+    stalls: BTreeMap<(Node, bool, Time), Silence>,
+}
+
+impl<'a> StallObserver<'a> {
+    pub(super) fn new(evidence: &'a Evidence) -> Self {
+        StallObserver {
+            evidence,
+            disturbances: Disturbances::of(evidence),
+            current: BTreeMap::new(),
+            stalls: BTreeMap::new(),
+        }
+    }
+
+    /// Takes the next `operation`, in the order of completion.
+    pub(super) fn record(&mut self, operation: &Operation) {
+        let invocation = &operation.invocation;
+        let node = invocation.node.as_deref().and_then(|it| it.parse().ok());
+        let (Some(node), Some(completion)) = (node, &operation.completion) else {
+            return;
+        };
+
+        let kinds = self.evidence.plan.kinds();
+        let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
+        let is_answered = operation.success().is_some() || is_declined(completion);
+
+        // Not every client marks the refusals of a working node, and the probe has its own check.
+        let may_be_refusal = kinds.is_custom() || Request::may_be_declined(&invocation.f);
+        let is_probe = invocation.phase.as_deref() == Some("recovery");
+        if !is_answered && (is_probe || may_be_refusal && operation.has_failed()) {
+            return;
+        }
+
+        let concerned: &[bool] = if is_write { &[false, true] } else { &[false] };
+        for &is_of_writes in concerned {
+            let request = Silence {
+                node,
+                is_of_writes,
+                since: invocation.time,
+                until: completion.time,
+            };
+            if is_answered {
+                self.end_silence(request);
+            } else {
+                self.extend_silence(request);
+            }
+        }
+    }
+
+    fn end_silence(&mut self, answered: Silence) {
+        let since = answered.until;
+        let key = (answered.node, answered.is_of_writes);
+        self.current.insert(key, Silence { since, ..answered });
+    }
+
+    fn extend_silence(&mut self, unanswered: Silence) {
+        let Evidence { plan, record, .. } = self.evidence;
+        let key = (unanswered.node, unanswered.is_of_writes);
+        let Some(silence) = self.current.get_mut(&key) else {
+            return;
+        };
+        if self
+            .disturbances
+            .overlap(unanswered.since, unanswered.until)
+        {
+            return;
+        }
+
+        // A node that nobody asked for a while may have been able to answer.
+        let unasked_ns = unanswered.since.0.saturating_sub(silence.until.0);
+        if unasked_ns > nanos(plan.clients.op_timeout.0)
+            || self.disturbances.overlap(silence.since, unanswered.until)
+        {
+            silence.since = unanswered.since;
+        }
+        silence.until = silence.until.max(unanswered.until);
+
+        // The first comparison only saves time.
+        let bound = plan.phases.recovery_bound.0;
+        if silence.until.0.saturating_sub(silence.since.0) >= nanos(bound)
+            && record.machine_load.worked(silence.since, silence.until) >= bound
+        {
+            self.stalls.insert((key.0, key.1, silence.since), *silence);
+        }
+    }
+
+    /// Returns the stalls in the order of time. If the run `has_missed_recovery`, that failure
+    /// already includes those after the last heal.
+    pub(super) fn finish(self, has_missed_recovery: bool) -> Vec<Symptom<'static>> {
+        let last_heal = self.evidence.record.phases.last_heal;
+        let mut stalls = Vec::from_iter(self.stalls.values().copied());
+        stalls.retain(|stall| !(has_missed_recovery && stall.until > last_heal));
+
+        // A node that answers nothing answers no writes either.
+        let is_part_of = |part: &Silence, whole: &Silence| {
+            let overlaps = part.since <= whole.until && whole.since <= part.until;
+            part.is_of_writes && !whole.is_of_writes && part.node == whole.node && overlaps
+        };
+        stalls.retain(|part| !self.stalls.values().any(|whole| is_part_of(part, whole)));
+
+        stalls.sort_by_key(|stall| stall.since);
+        Vec::from_iter(stalls.into_iter().map(Symptom::Stall))
+    }
+}

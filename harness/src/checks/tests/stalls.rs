@@ -1,0 +1,82 @@
+//! Tests the rule that a node must answer while no fault is active.
+
+use super::{Run, expect, fault};
+use crate::tests::{MS, parse};
+use ordeal_checker::history::{EventKind, Time};
+use serde_json::json;
+use std::ops::Range;
+
+/// Gives the run a bound of 1 s, and makes n2 fail the requests in `times` whose name has `f`.
+pub(super) fn silence(run: &mut Run, f: &str, times: Range<u64>) {
+    run.evidence.plan.phases.recovery_bound = "1s".parse().unwrap();
+    for event in &mut run.events {
+        let is_selected = event.f.contains(f) && times.contains(&(event.time.0 / MS));
+        if event.kind == EventKind::Ok && event.node.as_deref() == Some("n2") && is_selected {
+            event.kind = EventKind::Fail;
+        }
+    }
+}
+
+#[test]
+fn node_that_is_silent_for_the_bound_has_stalled() {
+    // The first is ended by the kill, and the second by itself.
+    for (times, since_ms) in [(400..2000, 351), (7500..9000, 7401)] {
+        let verdict = expect("3 progress.stalls!", |run| silence(run, "", times.clone()));
+
+        let anomalies = &verdict.progress.findings[1].anomalies;
+        assert_eq!(anomalies.len(), 1, "{anomalies:?}");
+        assert_eq!(anomalies[0].nodes, ["n2"]);
+        assert_eq!(anomalies[0].details["time"], since_ms * MS);
+    }
+}
+
+#[test]
+fn answered_reads_do_not_hide_unanswered_writes() {
+    let verdict = expect("3 progress.stalls!", |run| {
+        silence(run, "write", 7500..9000);
+    });
+    let stall = &verdict.progress.findings[1].anomalies[0];
+    assert_eq!(stall.details["is_of_writes"], true);
+}
+
+#[test]
+fn shorter_silence_and_that_under_a_fault_are_no_stalls() {
+    expect("0", |run| silence(run, "", 7500..8200));
+    expect("0", |run| silence(run, "", 1500..6500));
+    expect("0", |run| {
+        silence(run, "", 7500..9000);
+        run.add_fault(fault(2, "kill n2", (8200, 8210)));
+    });
+    expect("0", |run| {
+        silence(run, "", 7500..9000);
+        run.evidence.fault_times = vec![(9, Time(7400 * MS)), (9, Time(8500 * MS))];
+    });
+}
+
+#[test]
+fn node_that_was_not_asked_has_not_stalled() {
+    expect("0", |run| {
+        silence(run, "", 7500..9500);
+        run.events
+            .retain(|event| !(7700..9100).contains(&(event.time.0 / MS)));
+    });
+}
+
+#[test]
+fn silence_after_a_crash_is_not_a_second_failure() {
+    expect("3 progress.unplanned_deaths!", |run| {
+        silence(run, "", 7500..9000);
+        let exit = json!({
+            "time": 7500 * MS, "node": "n2", "pid": 7, "status": "exit status: 1", "log_tail": [],
+        });
+        run.record().deaths.push(parse(exit));
+    });
+}
+
+#[test]
+fn stall_that_fails_the_probe_is_reported_once() {
+    expect("3 progress.recovery!", |run| {
+        silence(run, "", 7500..11_000);
+        run.record().served[1] = None;
+    });
+}

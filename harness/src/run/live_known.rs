@@ -1,0 +1,50 @@
+//! Recognizes known findings while a run is still going on.
+
+use crate::finding::known::KnownEntry;
+use crate::finding::signature::Signature;
+use crate::store::NodeLogs;
+use ordeal_checker::history::Time;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// The known findings of a run. A finding's workload and cause are not known before the verdict,
+/// so only its symptom and the logs so far decide.
+#[derive(Debug, Default)]
+pub(super) struct LiveKnown {
+    entries: Vec<KnownEntry>,
+    run: PathBuf,
+    /// The `log` patterns that a line has matched.
+    matched: Mutex<BTreeSet<String>>,
+}
+
+impl LiveKnown {
+    pub(super) fn new(entries: &[KnownEntry], run: &Path) -> Self {
+        LiveKnown {
+            entries: entries.to_vec(),
+            run: run.to_owned(),
+            matched: Mutex::default(),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns true if an entry may cover the finding with `signature`.
+    pub(super) fn covers(&self, signature: &Signature) -> bool {
+        self.entries.iter().any(|entry| {
+            entry.has_symptom(signature) && entry.log.iter().all(|it| self.was_logged(it))
+        })
+    }
+
+    fn was_logged(&self, pattern: &str) -> bool {
+        let mut matched = self.matched.lock();
+        if !matched.contains(pattern)
+            && NodeLogs::open(&self.run).has_line(pattern, &(Time(0)..Time(u64::MAX)))
+        {
+            matched.insert(pattern.to_owned());
+        }
+        matched.contains(pattern)
+    }
+}
