@@ -117,7 +117,7 @@ class SabotagedRun:
 
         expected = {
             ABORT: rf"progress unplanned_death: {strike.node} ",
-            HANG: r"progress (?!unplanned_death)",
+            HANG: rf"progress (?!unplanned_death).*\b{strike.node}\b",
             LOSS: r"(durability|consistency) ",
         }[self.sabotage.kind]
         verdict = latest_verdict(shell)

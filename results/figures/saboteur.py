@@ -19,7 +19,9 @@ from typing import Any
 
 ABORT, HANG, LOSS = "abort", "hang", "loss"
 ANY_FAULT = "any"
-POLL_SECONDS = 0.02
+POLL_SECONDS = 0.1
+# The time for which a hung node can run after ordeal has resumed or restarted it.
+REPRIEVE_SECONDS = 0.02
 LONGEST_DELAY_SECONDS = 1
 ERASE_TIMEOUT_SECONDS = 3
 
@@ -68,9 +70,9 @@ class Server:
             os.kill(self.pid, number)
 
 
-def servers(results: Path, program: str) -> list[Server]:
-    """Returns the processes of `program` in the runs under `results`."""
-    log = re.compile(rf"{re.escape(str(results))}/runs/[^/]+/nodes/(\w+)/log\.txt")
+def servers(results: Path, program: str, nodes: str = r"\w+") -> list[Server]:
+    """Returns the processes of `program` in the runs under `results`. `nodes` is a pattern."""
+    log = re.compile(rf"{re.escape(str(results))}/runs/[^/]+/nodes/({nodes})/log\.txt")
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with suppress(OSError):
@@ -101,8 +103,8 @@ class Saboteur:
             self._has_run_ended.set()
             thread.join()
 
-    def _polls(self) -> Iterator[None]:
-        while not self._has_run_ended.wait(POLL_SECONDS):
+    def _polls(self, seconds: float = POLL_SECONDS) -> Iterator[None]:
+        while not self._has_run_ended.wait(seconds):
             yield
 
     def _work(self) -> None:
@@ -143,12 +145,9 @@ class Saboteur:
                 consumed += sum(len(line) + 1 for line in lines)
                 yield from map(json.loads, lines)
 
-    def _servers(self) -> list[Server]:
-        return servers(self._results, self._sabotage.victim.program)
-
     def _choose(self, preferred: list[str]) -> Server | None:
         """Returns the main process of a node that runs, and is not paused."""
-        processes = self._servers()
+        processes = servers(self._results, self._sabotage.victim.program)
         pids = {it.pid for it in processes}
         running = [it for it in processes if it.parent not in pids and not it.is_stopped]
 
@@ -174,7 +173,7 @@ class Saboteur:
 
     def _keep_stopped(self, node: str) -> None:
         """Stops the node again whenever ordeal has resumed or restarted it."""
-        for _ in self._polls():
-            for server in self._servers():
-                if server.node == node and not server.is_stopped:
+        for _ in self._polls(REPRIEVE_SECONDS):
+            for server in servers(self._results, self._sabotage.victim.program, node):
+                if not server.is_stopped:
                     server.send(signal.SIGSTOP)

@@ -74,7 +74,9 @@ class Trial:
 
     @property
     def kind(self) -> str:
-        return list(KINDS)[(self.seed - 1) % len(KINDS)]
+        """The systems take turns too, so each turn of the kinds begins with the next one."""
+        turn, position = divmod(self.seed - 1, len(KINDS))
+        return list(KINDS)[(turn + position) % len(KINDS)]
 
     @property
     def job(self) -> Job:
