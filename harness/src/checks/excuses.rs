@@ -150,7 +150,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
             "A violated invariant of a whole group, if a fault has destroyed a member's data, and \
              the members do not report all of `start`, `log`, `vote` and `ack`",
             "For the whole run",
-            "The events cannot show what that member forgot, or whom it helped to elect",
+            "The events cannot show what that member forgot, or how it voted",
         ],
         applies: untraced_damage,
     },

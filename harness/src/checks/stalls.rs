@@ -1,4 +1,4 @@
-//! Finds stalls: while no fault is active, a node that is asked must answer within the bound.
+//! Finds stalls: while no fault is active, a node must answer requests within the bound.
 //!
 //! The `recovery` check sees only the time from the last heal to the probe. A node can hang at any
 //! other time too, and a later kill can end that.
@@ -48,8 +48,9 @@ impl<'a> StallObserver<'a> {
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         let is_answered = operation.success().is_some() || is_declined(completion);
 
-        // Not every client marks the refusals of a working node, and the probe has its own check.
-        let may_be_refusal = kinds.is_custom() || Request::may_be_declined(&invocation.f);
+        // Not every client marks a write that a working node refuses. The probe has its own check.
+        let may_be_refusal =
+            is_write && (kinds.is_custom() || Request::may_be_declined(&invocation.f));
         let is_probe = invocation.phase.as_deref() == Some("recovery");
         if !is_answered && (is_probe || may_be_refusal && operation.has_failed()) {
             return;
@@ -90,9 +91,9 @@ impl<'a> StallObserver<'a> {
             return;
         }
 
-        // A node that nobody asked for a while may have been able to answer.
-        let unasked_ns = unanswered.since.0.saturating_sub(silence.until.0);
-        if unasked_ns > nanos(plan.clients.op_timeout.0)
+        // During a gap between requests, the node may have been able to answer.
+        let gap_ns = unanswered.since.0.saturating_sub(silence.until.0);
+        if gap_ns > nanos(plan.clients.op_timeout.0)
             || self.disturbances.overlap(silence.since, unanswered.until)
         {
             silence.since = unanswered.since;

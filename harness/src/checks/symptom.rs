@@ -50,7 +50,7 @@ pub(crate) enum Symptom<'a> {
     Violation(Axis),
 }
 
-/// A period in which a node was asked again and again, and did not answer.
+/// A period in which a node received requests continually, and answered none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Silence {
     pub(crate) node: Node,

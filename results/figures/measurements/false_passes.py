@@ -46,7 +46,7 @@ class Setting:
     faults: int
 
 
-# Their number shares no factor with that of the kinds, so consecutive seeds meet every pair.
+# Their number shares no factor with that of the kinds, so every pair occurs.
 SETTINGS = (
     Setting("etcd", ETCD, ANY_FAULT, 150),
     Setting("postgres", POSTGRES, ANY_FAULT, 22),

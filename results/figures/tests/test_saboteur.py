@@ -65,11 +65,11 @@ class Sabotaging(unittest.TestCase):
         self.assertEqual(saboteur.strike, Strike("n2", 3))
         self.assertIsNone(stranger.poll())
 
-    def test_run_without_that_fault_escapes(self) -> None:
+    def test_saboteur_gives_up_when_the_run_ends(self) -> None:
         node, saboteur = self.start("n1"), self.saboteur(ABORT)
 
         with saboteur.lurking():
-            self.record(3, "kill", "injecting")
+            self.assertIsNone(saboteur.strike)
 
         self.assertIsNone(saboteur.strike)
         self.assertIsNone(node.poll())

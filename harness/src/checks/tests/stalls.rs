@@ -40,6 +40,19 @@ fn answered_reads_do_not_hide_unanswered_writes() {
 }
 
 #[test]
+fn custom_workload_may_refuse_writes_but_not_reads() {
+    for (f, has_stalled) in [("write", false), ("", true)] {
+        let mut run = Run::clean();
+        run.evidence.plan.clients.custom = Some(parse(json!({ "name": "own", "reads": ["read"] })));
+        silence(&mut run, f, 7500..9000);
+
+        let findings = run.verdict().progress.findings;
+        let has_finding = findings.iter().any(|finding| finding.check == "stalls");
+        assert_eq!(has_finding, has_stalled, "{f:?}");
+    }
+}
+
+#[test]
 fn shorter_silence_and_that_under_a_fault_are_no_stalls() {
     expect("0", |run| silence(run, "", 7500..8200));
     expect("0", |run| silence(run, "", 1500..6500));
@@ -54,7 +67,7 @@ fn shorter_silence_and_that_under_a_fault_are_no_stalls() {
 }
 
 #[test]
-fn node_that_was_not_asked_has_not_stalled() {
+fn node_without_requests_has_not_stalled() {
     expect("0", |run| {
         silence(run, "", 7500..9500);
         run.events
