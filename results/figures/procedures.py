@@ -7,6 +7,7 @@ import shlex
 import shutil
 import statistics
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -253,7 +254,7 @@ class CostRatio:
 
 @dataclass(frozen=True)
 class EventCost:
-    """Two valid runs of one plan, of which only one has protocol events.
+    """Two valid runs of one plan, side by side, of which only one has protocol events.
 
     The number `ratio` compares their whole CPU time. The operations and the number `events` are
     those of the run with events.
@@ -262,16 +263,17 @@ class EventCost:
     # The directory of a target that has `protocol_events`.
     target: str
     flags: str
-    are_events_first: bool
 
     def perform(self, shell: Shell) -> Outcome:
         silent_target = shell.directory / "silent-target"
         copy_without_events(shell.root / self.target, silent_target)
 
-        targets = {True: self.target, False: str(silent_target)}
-        order = (self.are_events_first, not self.are_events_first)
-        runs = {it: self._run(shell, targets[it], has_events=it) for it in order}
-        reporting, silent = runs[True], runs[False]
+        # Both runs see the same machine, whose speed varies from minute to minute.
+        with ThreadPoolExecutor() as threads:
+            first = threads.submit(self._run, shell, self.target, has_events=True)
+            second = threads.submit(self._run, shell, str(silent_target), has_events=False)
+        reporting, silent = first.result(), second.result()
+        shell.cpu += reporting.numbers["cpu"] + silent.numbers["cpu"]
 
         if not math.isclose(reporting.operations, silent.operations, rel_tol=OPERATIONS_TOLERANCE):
             counts = f"{reporting.operations} and {silent.operations} operations"
@@ -280,8 +282,12 @@ class EventCost:
         ratio = round(reporting.numbers["cpu"] / silent.numbers["cpu"], 3)
         return replace(reporting, numbers={"ratio": ratio, "events": reporting.numbers["events"]})
 
-    def _run(self, shell: Shell, target: str, has_events: bool) -> Outcome:
-        arguments, before = f"run --target {shlex.quote(target)} {self.flags}", shell.cpu
+    def _run(self, parent: Shell, target: str, has_events: bool) -> Outcome:
+        directory = parent.directory / ("with-events" if has_events else "without-events")
+        directory.mkdir()
+        shell = replace(parent, directory=directory, cpu=0)
+
+        arguments = f"run --target {shlex.quote(target)} {self.flags}"
         outcome = Run(arguments).perform(shell)
         events = checked_events(latest_verdict(shell))
 
@@ -289,7 +295,7 @@ class EventCost:
             result = f"exited with {outcome.exit} after {events} events"
             expected = f"a valid run {'with' if has_events else 'without'} events"
             raise JobError(FAILURE, f"`ordeal {arguments}` {result}; the ratio needs {expected}")
-        return replace(outcome, numbers={"cpu": shell.cpu - before, "events": events})
+        return replace(outcome, numbers={"cpu": shell.cpu, "events": events})
 
 
 def copy_without_events(target: Path, copy: Path) -> None:

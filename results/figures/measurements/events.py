@@ -64,8 +64,8 @@ class Adapter:
         flags = shlex.join([*self.setup.arguments, *PAIR_FLAGS.split()])
         return Job(
             f"events-cost/{self.setup.uses}/{number}",
-            EventCost(self.setup.target, flags, are_events_first=number % 2 == 1),
-            Cost(40, 80, is_exclusive=True),
+            EventCost(self.setup.target, flags),
+            Cost(40, 40, is_exclusive=True),
             (self.setup.uses,),
         )
 

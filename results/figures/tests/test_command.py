@@ -10,10 +10,12 @@ import subprocess
 import sys
 import time
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
-from .. import journal, source
+from .. import journal, procedures, source
 from ..command import main
 from ..measurements import sample
 from ..outcome import Entry
@@ -22,6 +24,8 @@ from .fixture import Repository
 
 GALERA = "published --only published/galera-crash/[123]"
 TARGET = 'protocol_events = true\ncommand = ["kv"]\n\n[client]\ncommand = ["client"]\n'
+# The mock of ordeal numbers its calls, so the two runs of a pair must come in a fixed order.
+IN_TURN = mock.patch.object(procedures, "ThreadPoolExecutor", partial(ThreadPoolExecutor, 1))
 
 
 class Command(Repository):
@@ -77,9 +81,10 @@ class Command(Repository):
         outcomes = [(it.outcome.exit, it.outcome.numbers) for it in self.entries()]
         self.assertEqual(outcomes, [(0, {"events": 7}), (70, {}), (2, {"events": 0})])
 
-    def test_pairs_alternate_and_divide_by_the_silent_run(self) -> None:
+    @IN_TURN
+    def test_pairs_divide_by_the_silent_run(self) -> None:
         self.write("results/systems/paxlib-1.1/target.toml", TARGET)
-        for run, events in enumerate([7, 0, 0, 7], 1):
+        for run, events in enumerate([7, 0, 7, 0], 1):
             self.set_verdict(run, events)
         run_command = Shell.run
 
@@ -92,10 +97,11 @@ class Command(Repository):
             _, calls = self.call("events-costs --only events-cost/*/[12]")
 
         targets = [Path(call.split()[2]).name for call in calls]
-        self.assertEqual(targets, ["paxlib-1.1", "silent-target", "silent-target", "paxlib-1.1"])
+        self.assertEqual(targets, ["paxlib-1.1", "silent-target"] * 2)
         numbers = [it.outcome.numbers for it in self.entries()]
         self.assertEqual(numbers, [{"ratio": 1.1, "events": 7}] * 2)
 
+    @IN_TURN
     def test_pair_of_unequal_runs_is_an_error(self) -> None:
         self.write("results/systems/paxlib-1.1/target.toml", TARGET)
         self.set_verdict(1, events=7)
