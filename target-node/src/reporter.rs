@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::Sender;
 
 use serde_json::{Value, json};
 
@@ -31,9 +32,16 @@ static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 /// One thread's descriptor of the file, so that a held write stalls only that thread.
 #[derive(Debug, Default)]
 pub(crate) struct EventFile {
-    file: Option<File>,
+    destination: Option<Destination>,
     /// The JSON fields that name the member and its group.
     author: String,
+}
+
+#[derive(Debug)]
+enum Destination {
+    File(File),
+    /// The simulation, which receives whole lines.
+    Memory(Sender<String>),
 }
 
 impl EventFile {
@@ -45,26 +53,39 @@ impl EventFile {
         let file = File::options().create(true).append(true).open(path);
         let (member, group) = (json!(name(node)), json!(cluster));
         EventFile {
-            file: file.inspect_err(give_up).ok(),
+            destination: file.inspect_err(give_up).ok().map(Destination::File),
             author: format!(r#""member":{member},"group":{group}"#),
         }
     }
 
+    /// Creates a file whose lines go to `lines`.
+    pub(crate) fn in_memory(node: NodeId, lines: Sender<String>) -> Self {
+        EventFile {
+            destination: Some(Destination::Memory(lines)),
+            author: format!(r#""member":{}"#, json!(name(node))),
+        }
+    }
+
     fn is_open(&self) -> bool {
-        self.file.is_some() && !HAS_FAILED.load(Ordering::Relaxed)
+        self.destination.is_some() && !HAS_FAILED.load(Ordering::Relaxed)
     }
 
     /// Writes an event of `kind` with the result of `fields`, a JSON object that is not empty.
     fn write(&self, kind: &str, fields: impl FnOnce() -> Value) {
-        let Some(file) = self.file.as_ref().filter(|_| self.is_open()) else {
+        let Some(destination) = self.destination.as_ref().filter(|_| self.is_open()) else {
             return;
         };
 
         let fields = fields().to_string();
         let (author, rest) = (&self.author, &fields[1..]);
         let line = format!("{{\"event\":\"{kind}\",{author},{rest}\n");
-        if let Err(error) = (&*file).write_all(line.as_bytes()) {
-            give_up(&error);
+        match destination {
+            Destination::File(file) => {
+                if let Err(error) = (&*file).write_all(line.as_bytes()) {
+                    give_up(&error);
+                }
+            }
+            Destination::Memory(lines) => _ = lines.send(line),
         }
     }
 

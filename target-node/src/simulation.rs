@@ -15,6 +15,7 @@ mod client;
 mod disk;
 mod environment;
 mod event_queue;
+mod events;
 mod fault;
 mod healing;
 mod host;
@@ -100,6 +101,9 @@ impl fmt::Display for Broken {
 
 /// The invariants that the simulation checks: Raft's safety properties (Raft paper, figure 3) and
 /// the guarantees to clients.
+///
+/// A step that would lead to the violation of a property is reported as that property. For example,
+/// a vote for an outdated log counts as [`LeaderCompleteness`](Self::LeaderCompleteness).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
     /// Each term has at most one leader.
@@ -125,8 +129,7 @@ pub enum Invariant {
     /// `base <= snapshot <= applied <= commit <= last` and `applied <= durable <= last`. The commit
     /// and applied indexes never decrease while a process runs.
     Order,
-    /// A node's term never decreases and its vote never changes within a term, on disk or in
-    /// memory.
+    /// A node's saved term never decreases, and its saved vote never changes within a term.
     MonotonicTerm,
     /// A node sends a vote or an acknowledgement only after it has persisted the state involved.
     PersistBeforeSend,

@@ -30,15 +30,15 @@ impl Disk {
         self.pending.push_back(batch);
     }
 
-    /// Makes all batches up to and including `upto` durable.
-    pub(super) fn sync(&mut self, upto: BatchId) -> Result<(), String> {
+    /// Makes all batches up to and including `upto` durable, and returns them.
+    pub(super) fn sync(&mut self, upto: BatchId) -> Result<Vec<Batch>, String> {
         let due = std::iter::from_fn(|| self.pending.pop_front_if(|batch| batch.id <= upto));
         let group: Vec<Batch> = due.collect();
         if let Some(files) = self.files.as_mut().filter(|_| !group.is_empty()) {
             files.write(&group).map_err(|error| error.to_string())?;
         }
         apply_records(&mut self.synced, &group, usize::MAX);
-        Ok(())
+        Ok(group)
     }
 
     /// Simulates a process exit of the given `kind` and returns the counters to increment.

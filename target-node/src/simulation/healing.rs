@@ -48,10 +48,6 @@ impl World {
         let agreement = self.agree();
         self.tolerate_if_not_live(agreement)?;
         self.summary.add(Count::Ticks, self.now() / TICK);
-        let logs = self.nodes.iter();
-        for raft in logs.filter_map(|node| node.raft.as_ref()) {
-            self.invariants.check_whole_log(raft)?;
-        }
         Ok(())
     }
 

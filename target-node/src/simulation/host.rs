@@ -13,15 +13,17 @@ use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use super::{Broken, Disks, Invariant};
 use crate::machine::Machine;
-use crate::raft::{
-    Batch, BatchId, Entry, Event, Index, LogId, Message, NodeId, Output, Raft, Role, Term,
-};
+use crate::raft::{Batch, BatchId, Entry, Event, Index, Message, NodeId, Output, Raft, Role, Term};
+use crate::reporter::{EventFile, Reporter};
 use crate::storage::ExitKind;
 
 #[derive(Default)]
 pub(super) struct Host {
     pub(super) raft: Option<Raft>,
     pub(super) disk: Disk,
+    pub(super) reporter: Reporter,
+    /// The file in which the disk's batches are reported once they are durable.
+    storage_events: EventFile,
     /// Outgoing messages, grouped by the batch that must be durable before they are sent.
     held_messages: VecDeque<(BatchId, Vec<Message>)>,
     pub(super) durable: BatchId,
@@ -86,7 +88,9 @@ impl World {
         let is_purged = self.rng.random();
         let mut config = self.environment.config(id, &mut self.rng);
         let (disks, is_monitored) = (self.plan.disks, self.lapses.is_some());
-        let node = self.node(id);
+        let node = &mut self.nodes[node_index(id)];
+        node.reporter = Reporter::new(self.events.file(id));
+        node.storage_events = self.events.file(id);
         node.incarnation += 1;
         if node.incarnation == 1 && disks == Disks::Files {
             node.disk
@@ -99,6 +103,7 @@ impl World {
         let recovered = node.disk.recover(is_purged);
         let raft = Raft::new(config, recovered, ChaCha8Rng::seed_from_u64(seed));
         let raft = node.raft.insert(raft.expect("the configuration is valid"));
+        node.reporter.started(raft);
         if is_monitored {
             raft.start_monitor();
         }
@@ -108,6 +113,7 @@ impl World {
             let tick = node.tick;
             self.event_queue.schedule(tick, ScheduledEvent::Tick(id));
         }
+        self.events.check()?;
         self.restore(id)
     }
 
@@ -115,15 +121,22 @@ impl World {
     /// the state that other nodes had after the same entry.
     fn restore(&mut self, id: NodeId) -> Result<(), Broken> {
         let node = &mut self.nodes[node_index(id)];
-        let snapshot = node.raft.as_ref().and_then(Raft::snapshot);
-        let last = snapshot.map_or(LogId::ZERO, |snapshot| snapshot.last);
-        let machine = match snapshot {
-            None => Some(Machine::default()),
-            Some(snapshot) => Machine::decode(&snapshot.state).ok(),
+        let Some(snapshot) = node.raft.as_ref().and_then(Raft::snapshot) else {
+            node.machine = Machine::default();
+            return Ok(());
         };
-        let hash = machine.as_ref().map(Machine::hash);
-        node.machine = machine.unwrap_or_default();
-        self.invariants.restored(id, last, hash)
+
+        let last = snapshot.last;
+        let machine = Machine::decode(&snapshot.state).ok();
+        let Some(machine) = machine.filter(|machine| machine.hash().index == last.index) else {
+            let detail = format!("the snapshot of node {id} is not a state after {last}");
+            return broken(Invariant::SnapshotEquality, detail);
+        };
+
+        node.reporter.restored(last, machine.hash());
+        node.machine = machine;
+        let checked = self.events.check();
+        checked.or_else(|violation| broken(Invariant::SnapshotEquality, violation.detail))
     }
 
     /// Takes a snapshot on node `id` if it has applied enough entries since the last one.
@@ -143,10 +156,9 @@ impl World {
     pub(super) fn crash(&mut self, id: NodeId, kind: ExitKind) -> Result<(), Broken> {
         let random = self.rng.random();
         let node = &mut self.nodes[node_index(id)];
-        let Some(raft) = node.raft.take() else {
+        if node.raft.take().is_none() {
             return Ok(());
-        };
-        self.invariants.check_whole_log(&raft)?;
+        }
         let counts = node.disk.crash(kind, random);
         let counts = counts.map_err(|detail| broken_recovery(id, &detail))?;
         node.held_messages.clear();
@@ -154,8 +166,6 @@ impl World {
         node.reads.clear();
         node.paused_until = 0;
         self.invariants.crashed(id);
-        let found = node.disk.synced().hard_state;
-        self.invariants.persisted(id, found)?;
         self.summary.add(Count::Crashes, 1);
         match kind {
             ExitKind::PowerLoss => {}
@@ -182,18 +192,17 @@ impl World {
         else {
             return Ok(());
         };
-        node.disk
-            .sync(batch)
-            .map_err(|detail| broken_recovery(id, &detail))?;
-        let found = node.disk.synced().hard_state;
-        self.invariants.persisted(id, found)?;
+        let synced = node.disk.sync(batch);
+        for batch in synced.map_err(|detail| broken_recovery(id, &detail))? {
+            node.storage_events.persisted(&batch);
+        }
         node.durable = batch;
         raft.persisted(batch);
         while let Some((_, messages)) = self.nodes[node_index(id)]
             .held_messages
             .pop_front_if(|(barrier, _)| *barrier <= batch)
         {
-            self.send(id, messages)?;
+            self.send(id, messages);
         }
         self.handle_output(id)
     }
@@ -201,9 +210,13 @@ impl World {
     /// Handles the core's output as the real driver does, and checks the invariants.
     pub(super) fn handle_output(&mut self, id: NodeId) -> Result<(), Broken> {
         self.observe(id);
-        let Some(raft) = &mut self.nodes[node_index(id)].raft else {
+        let node = &mut self.nodes[node_index(id)];
+        let Some(raft) = &mut node.raft else {
             return Ok(());
         };
+        let output = raft.take_output();
+        node.reporter.advanced(raft, &output);
+
         let Output {
             batch,
             send_now,
@@ -213,16 +226,16 @@ impl World {
             committed,
             reads,
             events,
-        } = raft.take_output();
+        } = output;
         if let Some(lapses) = &mut self.lapses {
             lapses.extend(raft.take_lapses());
         }
         if let Some(batch) = batch {
             self.write(id, batch);
         }
-        self.send(id, send_now)?;
+        self.send(id, send_now);
         if barrier <= self.node(id).durable {
-            self.send(id, send_durable)?;
+            self.send(id, send_durable);
         } else if !send_durable.is_empty() {
             self.node(id)
                 .held_messages
@@ -280,6 +293,7 @@ impl World {
         if let Some(breach) = raft.breach() {
             return Err(broken_recovery(id, &breach.to_string()));
         }
+        self.events.check()?;
         self.invariants.check_node(raft, &disks)
     }
 
@@ -316,11 +330,9 @@ impl World {
         broken(Invariant::LeaderInContact, detail)
     }
 
-    fn send(&mut self, id: NodeId, messages: Vec<Message>) -> Result<(), Broken> {
+    fn send(&mut self, id: NodeId, messages: Vec<Message>) {
         for message in messages {
-            let node = &self.nodes[node_index(id)];
-            self.invariants
-                .sent(&message, node.raft.as_ref(), node.disk.synced())?;
+            self.node(id).reporter.sending(&message);
             let link = (message.from, message.to);
             let disposition = self.network.send(link, &mut self.rng, &mut self.summary);
             let number = disposition.number;
@@ -335,7 +347,6 @@ impl World {
                 self.event_queue.schedule(delay, once);
             }
         }
-        Ok(())
     }
 
     fn take_events(&mut self, id: NodeId, events: &[Event]) {
@@ -362,8 +373,8 @@ impl World {
     fn apply(&mut self, id: NodeId, entry: &Entry) -> Result<(), Broken> {
         let node = self.node(id);
         let applied = node.machine.apply(entry.id, &entry.payload);
-        let hash = node.machine.hash();
-        self.invariants.applied(id, entry.id, hash)?;
+        node.reporter.applied(entry, || node.machine.hash());
+        self.events.check()?;
         self.check_once(id, entry.id)?;
         self.answer(id, entry, applied)
     }

@@ -6,6 +6,7 @@ use rand::{RngExt, SeedableRng};
 use super::client::SimulatedClients;
 use super::environment::Environment;
 use super::event_queue::{EventQueue, TICK, Time};
+use super::events::Events;
 use super::host::Host;
 use super::invariant::{Invariants, node_index};
 use super::network::Network;
@@ -53,6 +54,7 @@ pub(super) struct World {
     pub(super) nodes: Vec<Host>,
     pub(super) network: Network,
     pub(super) environment: Environment,
+    pub(super) events: Events,
     pub(super) invariants: Invariants,
     pub(super) summary: Summary,
     pub(super) clients: SimulatedClients,
@@ -83,6 +85,7 @@ impl World {
             nodes,
             network: Network::new(count, &mut rng),
             environment,
+            events: Events::new(),
             invariants: Invariants::new(count),
             summary: Summary::default(),
             clients: SimulatedClients::default(),
@@ -153,10 +156,22 @@ impl World {
         let (id, from, term) = (message.to, message.from, message.term);
         let is_overtaken = self.network.arrived((from, id), number);
         self.summary.add(Count::Reordered, u64::from(is_overtaken));
-        let Some(raft) = &mut self.node(id).raft else {
+        let Host {
+            raft: Some(raft),
+            reporter,
+            ..
+        } = self.node(id)
+        else {
             return Ok(());
         };
+
+        let was_leader = raft.role() == Role::Leader;
+        reporter.receiving(&message);
         raft.step(message);
+        if !was_leader {
+            reporter.followed(raft.commit());
+        }
+
         self.note_heard(id, from, term);
         self.handle_output(id)
     }

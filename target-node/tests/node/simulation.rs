@@ -26,6 +26,7 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         retries_without_a_session_are_applied_twice,
         excessive_clock_drift_causes_stale_lease_reads,
         committing_prior_term_violates_commit_on_quorum,
+        events_reveal_steps_that_no_client_sees,
     ]
 }
 
@@ -259,4 +260,21 @@ fn excessive_clock_drift_causes_stale_lease_reads() {
 
 fn committing_prior_term_violates_commit_on_quorum() {
     assert!(broken_by(Defect::CommitPriorTerm, 400).any(|it| it == Invariant::CommitOnQuorum));
+}
+
+/// Each first wrong step shows only in the nodes' protocol events.
+fn events_reveal_steps_that_no_client_sees() {
+    for (defect, invariant) in [
+        ("ack_before_fsync", Invariant::PersistBeforeSend),
+        ("vote_before_fsync", Invariant::PersistBeforeSend),
+        ("vote_on_half", Invariant::ElectionSafety),
+        ("vote_cleared_on_step_down", Invariant::MonotonicTerm),
+        ("commit_on_half", Invariant::CommitOnQuorum),
+    ] {
+        let defects = Defects::from_iter([defect.parse::<SeededDefect>().unwrap()]);
+        let plan = plan_with(defects);
+        let first = (0..100).find_map(|seed| simulate(seed, &plan).err());
+        let broken = first.map(|violation| violation.broken.invariant);
+        assert_eq!(broken, Some(invariant), "{defect}");
+    }
 }
