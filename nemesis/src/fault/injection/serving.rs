@@ -6,7 +6,7 @@ use super::{Failures, Injection};
 use crate::{
     fault::DiskFaultKind,
     node::Node,
-    process::{Lifecycle, State},
+    process::{Lifecycle, ProcessError, State},
     proof::{StoppedProcess, Successor},
     sync::{lock, millis},
 };
@@ -16,6 +16,15 @@ pub(crate) const LATE_EXIT: Duration = Duration::from_millis(500);
 
 /// The maximum number of times that one fault retries starting a node.
 pub(crate) const STARTS_MAX: u32 = 5;
+
+/// Starts `node`, or returns the process that the heal of an overlapping fault has started first.
+fn start_or_adopt(processes: &dyn Lifecycle, node: Node) -> Result<u32, ProcessError> {
+    let started = processes.start(node);
+    match (started, processes.state(node)) {
+        (Err(_), State::Running { pid }) => Ok(pid),
+        (started, _) => started,
+    }
+}
 
 impl Injection<'_> {
     /// Restarts all `ended` nodes, then waits until each serves and records its new process.
@@ -38,7 +47,7 @@ impl Injection<'_> {
             let pid = match processes.state(process.node()) {
                 // A failed kill may have left the process running.
                 State::Running { pid } => Ok(pid),
-                _ => processes.start(process.node()),
+                _ => start_or_adopt(processes, process.node()),
             };
             match pid {
                 Ok(pid) => waiting.push((process, pid)),
@@ -61,7 +70,7 @@ impl Injection<'_> {
     ) -> Result<Successor, String> {
         self.await_power();
         let started = Instant::now();
-        let pid = processes.start(node).map_err(|error| error.to_string())?;
+        let pid = start_or_adopt(processes, node).map_err(|error| error.to_string())?;
         self.await_serving(processes, node, pid, started)
     }
 

@@ -8,7 +8,7 @@ use ordeal_nemesis::{Fault, FaultClass};
 use super::admin::{Behavior, FakeAdmin};
 use super::clock::FakeClocks;
 use super::disks::{FakeDisks, IDLE_DISK};
-use super::fakes::{LATE_KILL, SLOW_RENEWAL};
+use super::fakes::{LATE_KILL, RIVAL_START, SLOW_RENEWAL};
 use super::*;
 
 /// Returns the message for a kill of n1 that timed out.
@@ -154,6 +154,15 @@ fn heal_starts_no_node_during_a_power_cut() {
             });
         });
     });
+}
+
+#[test]
+fn heal_accepts_the_process_that_another_heal_has_started() {
+    for fault in ["kill n1", "stop n1", "power-loss n1"] {
+        let records = run(&Fixture::failing(RIVAL_START), fault, &[]);
+        assert!(records[0].effect.is_installed(), "{records:?}");
+        assert!(records[0].healed, "{records:?}");
+    }
 }
 
 #[test]

@@ -31,6 +31,9 @@ pub(crate) const SLOW_RENEWAL: &str = "a slow renewal";
 /// A pseudo-call that makes the kill of n1 time out, so the process may still exit later.
 pub(crate) const LATE_KILL: &str = "a late kill";
 
+/// A pseudo-call that makes a start fail, because another heal has just started the node.
+pub(crate) const RIVAL_START: &str = "a rival start";
+
 /// A fake network. By default, a partition immediately drops one packet on each edge.
 #[derive(Default)]
 pub(crate) struct FakeNetwork {
@@ -257,6 +260,7 @@ impl Lifecycle for FakeProcesses {
             panic!("{node} was not killed")
         };
         self.set(node, State::Running { pid });
+        self.call(RIVAL_START, node)?;
         if let Some(last_line) = self.dies_after_start {
             self.die(node, pid, "exit status: 101", last_line);
         }
