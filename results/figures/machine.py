@@ -29,7 +29,8 @@ def description() -> str:
     model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     processor = " ".join(model[1].split()) if model else os.uname().machine
     kernel = ".".join(os.uname().release.split(".")[:2])
-    return f"{cores()} cores of {processor} with Linux {kernel}"
+    noun = "core" if cores() == 1 else "cores"
+    return f"{cores()} {noun} of {processor} with Linux {kernel}"
 
 
 def create_work_directory(path: Path) -> None:
