@@ -55,9 +55,13 @@ kinds! {
 /// The reason why a line is not an event.
 #[derive(Debug)]
 pub(crate) enum ParseError {
-    Json(serde_json::Error),
+    /// The error, and the field that has it, if one does.
+    Json(serde_json::Error, Option<String>),
     Version(u64),
-    MissingField { kind: Kind, field: &'static str },
+    MissingField {
+        kind: Kind,
+        field: &'static str,
+    },
     IndexTooLarge(Index),
     EntryAtZero,
 }
@@ -221,7 +225,10 @@ impl Event {
     pub(crate) fn parse(line: &[u8]) -> Result<Event, ParseError> {
         let mut fields: Fields = serde_json::from_slice(line).map_err(|error| {
             // Another version explains any other error.
-            other_version(line).map_or(ParseError::Json(error), ParseError::Version)
+            match other_version(line) {
+                Some(version) => ParseError::Version(version),
+                None => ParseError::Json(error, invalid_field(line)),
+            }
         })?;
         fields.validate()?;
 
@@ -241,6 +248,17 @@ impl Event {
             step: step.map_err(|field| ParseError::MissingField { kind, field })?,
         })
     }
+}
+
+/// Returns the path of the field whose value is invalid. Tracking paths is slow, so this parses
+/// the line again.
+fn invalid_field(line: &[u8]) -> Option<String> {
+    let mut parser = serde_json::Deserializer::from_slice(line);
+    let error = serde_path_to_error::deserialize::<_, Fields>(&mut parser).err()?;
+
+    let path = error.path().to_string();
+    let is_named = error.inner().to_string().contains(&format!("`{path}`"));
+    (error.inner().is_data() && path != "." && !is_named).then_some(path)
 }
 
 fn other_version(line: &[u8]) -> Option<u64> {

@@ -55,11 +55,12 @@ pub enum Problem {
 impl From<ParseError> for Problem {
     fn from(error: ParseError) -> Self {
         match error {
-            ParseError::Json(error) if error.is_eof() => Problem::Truncated,
-            ParseError::Json(error) => {
+            ParseError::Json(error, _) if error.is_eof() => Problem::Truncated,
+            ParseError::Json(error, field) => {
                 // The parser sees a single line, so its position would mislead.
                 let position = format!(" at line {} column {}", error.line(), error.column());
-                Problem::Invalid(error.to_string().replace(&position, ""))
+                let place = field.map_or(String::new(), |field| format!(" in `{field}`"));
+                Problem::Invalid(error.to_string().replace(&position, &place))
             }
             ParseError::Version(version) => Problem::Version(version),
             ParseError::MissingField { kind, field } => Problem::MissingField(kind, field),
