@@ -107,6 +107,7 @@ fn follows_a_race(anomaly: &Value, history: &[Value]) -> bool {
 
 /// Returns true if nats-server issue 4320 explains every violation of the latest run. Before
 /// 2.9.21, a stream accepts two concurrent messages that expect the same last sequence number.
+/// The client sends those for locks, registers and the committed offset of a log.
 fn is_nats_issue_4320(results: &Results) -> bool {
     let script = "PATH=$PATH:/usr/local/sbin:/usr/sbin nats-server --version";
     let version = stdout(&Command::new("sh").args(["-c", script]).finish());
@@ -117,9 +118,13 @@ fn is_nats_issue_4320(results: &Results) -> bool {
     let findings = findings.into_iter().flatten().flatten();
     let mut invalid = findings.filter(|finding| finding["validity"] == "invalid");
     let is_known = |finding: &Value| {
+        let is_conditional = |anomaly: &Value| {
+            let variant = anomaly["details"]["type"].as_str();
+            matches!(finding["workload"].as_str(), Some("lock" | "register"))
+                || matches!(variant, Some("stale_commit" | "lost_commit"))
+        };
         let mut anomalies = finding["anomalies"].items().iter();
-        matches!(finding["workload"].as_str(), Some("lock" | "register"))
-            && anomalies.all(|anomaly| follows_a_race(anomaly, &history))
+        anomalies.all(|anomaly| is_conditional(anomaly) && follows_a_race(anomaly, &history))
     };
     version.len() >= 3 && version < vec![2, 9, 21] && invalid.all(is_known)
 }
