@@ -3,7 +3,7 @@
 import shlex
 import statistics
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -23,6 +23,9 @@ from .libraries import FILE, Setup
 
 CONTROL_SEEDS = 30
 CONTROL_SECONDS = 240
+DISK_SEEDS = 10
+DISK_SECONDS = 90
+DISK_FLAGS = "--nemesis results/libraries/bad-disks.toml --unsurvivable"
 PAIRS = 5
 PAIR_FLAGS = "--workload register --nemesis none --nodes 3 --rate 200 --time 30s --seed 1"
 CHECKER = Benchmark(
@@ -52,10 +55,16 @@ class Adapter:
         return f"{self.library} {self.setup.title}"
 
     def default_run(self, seed: int) -> Job:
+        return self._control("events-control", seed, f"--seed {seed}", CONTROL_SECONDS)
+
+    def run_on_bad_disks(self, seed: int) -> Job:
+        return self._control("events-disks", seed, f"{DISK_FLAGS} --seed {seed}", DISK_SECONDS)
+
+    def _control(self, series: str, seed: int, flags: str, seconds: int) -> Job:
         return Job(
-            f"events-control/{self.setup.uses}/{seed}",
-            RunWithEvents(f"{self.setup.command} --seed {seed}"),
-            Cost(self.setup.cores * CONTROL_SECONDS, CONTROL_SECONDS),
+            f"{series}/{self.setup.uses}/{seed}",
+            RunWithEvents(f"{self.setup.command} {flags}"),
+            Cost(self.setup.cores * seconds, seconds),
             (self.setup.uses,),
             Violations.ATTRIBUTED,
         )
@@ -84,7 +93,16 @@ def measurements(
     adapters = load_adapters(root)
     if not adapters:
         return []
-    return [seeded_defects(defects), controls(adapters, causes), costs(adapters)]
+
+    def series(run: Callable[[Adapter, int], Job], seeds: int) -> dict[str, list[Job]]:
+        return {it.title: [run(it, seed) for seed in range(1, seeds + 1)] for it in adapters}
+
+    return [
+        seeded_defects(defects),
+        controls("events-controls", series(Adapter.default_run, CONTROL_SEEDS), causes),
+        controls("events-disks", series(Adapter.run_on_bad_disks, DISK_SEEDS), causes),
+        costs(adapters),
+    ]
 
 
 def defect_run(defect: str, seed: int, after: str = "") -> Job:
@@ -136,9 +154,10 @@ def seeded_defects(defects: Sequence[str]) -> Measurement:
     return Measurement("events-defects", jobs, blocks)
 
 
-def controls(adapters: Sequence[Adapter], causes: Mapping[str, Cause]) -> Measurement:
-    seeds = range(1, CONTROL_SEEDS + 1)
-    series = {it.title: [it.default_run(seed) for seed in seeds] for it in adapters}
+def controls(
+    name: str, series: Mapping[str, Sequence[Job]], causes: Mapping[str, Cause]
+) -> Measurement:
+    """Measures the false violations in `series`, which has the runs of each library."""
     jobs = [job for runs in series.values() for job in runs]
 
     def count(results: Results, runs: Sequence[Job], cause: str) -> int:
@@ -166,9 +185,9 @@ def controls(adapters: Sequence[Adapter], causes: Mapping[str, Cause]) -> Measur
         head = ["library", "valid", "undecided", "violations", "false violations", "causes"]
         text = table(head, (row(results, *it) for it in series.items()))
         provenance = f"{results.provenance(jobs)} {LABELS}"
-        return [section(TRACK_RECORD, "events-controls", summary, text, provenance)]
+        return [section(TRACK_RECORD, name, summary, text, provenance)]
 
-    return Measurement("events-controls", lambda _: jobs, blocks)
+    return Measurement(name, lambda _: jobs, blocks)
 
 
 def costs(adapters: Sequence[Adapter]) -> Measurement:
