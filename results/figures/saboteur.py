@@ -5,13 +5,15 @@ only processes that write to a node's log in the run's own directory.
 """
 
 import json
+import math
 import os
 import random
 import re
 import signal
 import subprocess
 import threading
-from collections.abc import Iterator, Mapping
+import time
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,6 +24,8 @@ ANY_FAULT = "any"
 POLL_SECONDS = 0.1
 # The time for which a hung node can run after ordeal has resumed or restarted it.
 REPRIEVE_SECONDS = 0.02
+# The time within which a new process becomes a server, if it ever does.
+START_SECONDS = 3
 LONGEST_DELAY_SECONDS = 1
 ERASE_TIMEOUT_SECONDS = 3
 
@@ -70,17 +74,23 @@ class Server:
             os.kill(self.pid, number)
 
 
-def servers(results: Path, program: str, nodes: str = r"\w+") -> list[Server]:
+def process_ids() -> list[int]:
+    return [int(name) for name in os.listdir("/proc") if name.isdigit()]
+
+
+def servers(
+    results: Path, program: str, nodes: str = r"\w+", among: Iterable[int] | None = None
+) -> list[Server]:
     """Returns the processes of `program` in the runs under `results`. `nodes` is a pattern."""
     log = re.compile(rf"{re.escape(str(results))}/runs/[^/]+/nodes/({nodes})/log\.txt")
     found = []
-    for pid in filter(str.isdigit, os.listdir("/proc")):
+    for pid in process_ids() if among is None else among:
         with suppress(OSError):
             if node := log.fullmatch(os.readlink(f"/proc/{pid}/fd/1")):
                 name, _, rest = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")
                 state, parent = rest.split()[:2]
                 if name.partition("(")[2] == program:
-                    found.append(Server(int(pid), int(parent), node[1], state == "T"))
+                    found.append(Server(pid, int(parent), node[1], state == "T"))
     return found
 
 
@@ -173,7 +183,14 @@ class Saboteur:
 
     def _keep_stopped(self, node: str) -> None:
         """Stops the node again whenever ordeal has resumed or restarted it."""
+        # Examining every process this often would take a tenth of a core from the run.
+        watched_until: dict[int, float] = {}
         for _ in self._polls(REPRIEVE_SECONDS):
-            for server in servers(self._results, self._sabotage.victim.program, node):
+            now = time.monotonic()
+            watched_until = {it: watched_until.get(it, now + START_SECONDS) for it in process_ids()}
+            watched = [pid for pid, until in watched_until.items() if now < until]
+
+            for server in servers(self._results, self._sabotage.victim.program, node, watched):
+                watched_until[server.pid] = math.inf
                 if not server.is_stopped:
                     server.send(signal.SIGSTOP)
