@@ -15,6 +15,7 @@ tests! {
     failing_custom_fault_is_an_error_of_the_description,
     log_pattern_stops_the_run,
     silent_group_violates_progress,
+    silent_node_violates_progress_although_its_clients_are_served,
     node_that_requests_a_restart_has_not_crashed,
     restart_request_of_an_earlier_process_excuses_nothing,
     restart_request_excuses_no_failure_to_start,
@@ -96,6 +97,22 @@ fn log_pattern_stops_the_run() {
 fn silent_group_violates_progress() {
     let (results, output) = run_layered(crashes(1, &[3]), IDLE);
     assert_exit(&output, 3);
+    let groups = results.finding("groups");
+    assert_eq!(groups["anomalies"][0]["nodes"], json!(["n3"]), "{groups:#}");
+}
+
+fn silent_node_violates_progress_although_its_clients_are_served() {
+    let results = Results::new();
+    let plan = results.plan(&format!(
+        "nodes = 3\nrate = 20\nrecovery_bound = '2s'\n{IDLE}"
+    ));
+    let behavior = Behavior {
+        hangs_unnoticed: Some((3, Duration::from_secs(2))),
+        ..Behavior::default()
+    };
+
+    assert_exit(&results.simulate_with(behavior, &[&plan]), 3);
+    assert_eq!(results.finding("recovery")["validity"], "valid");
     let groups = results.finding("groups");
     assert_eq!(groups["anomalies"][0]["nodes"], json!(["n3"]), "{groups:#}");
 }

@@ -123,7 +123,7 @@ impl Runner<'_> {
         let is_abandoned_early = self.is_abandoned_early();
         let notice = self.announce_extension(start, bound);
         let probing = CancellationToken::new();
-        let stalled_groups = spawn_blocking({
+        let unrecovered = spawn_blocking({
             let watch = RecoveryWatch::new(self);
             let probing = probing.clone();
             move || watch.wait(deadline, &probing)
@@ -133,7 +133,7 @@ impl Runner<'_> {
             served = self.served(probing) => served?,
             never = notice => match never {},
         };
-        self.record.stalled_groups = stalled_groups.await?;
+        self.record.stalled_groups = unrecovered.await?.beyond_probes(&self.record.served);
 
         let real_bound = clock
             .load

@@ -5,6 +5,7 @@ use crate::finding::facts::StalledGroup;
 use crate::run::cluster_view::ClusterView;
 use crate::run::deadline_clock::LoadAwareClock;
 use crate::run::deployed_cluster::Nodes;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::internal::{Deadline, DeadlineClock, Topology, Waiter};
@@ -24,18 +25,22 @@ pub(super) struct RecoveryWatch {
     topology: Topology,
     /// The groups whose status has yet to show a recovery. A probe reaches only one of them.
     pending_groups: Vec<String>,
+    /// Whether the probes' writes prove that the only group has a leader.
+    is_leader_probed: bool,
 }
 
 impl RecoveryWatch {
     pub(super) fn new(runner: &Runner<'_>) -> Self {
         let topology = runner.plan.topology();
-        let is_covered_by_probes =
-            topology.roles.len() <= 1 && runner.plan.capabilities().has_history;
-        let pending_groups = if is_covered_by_probes {
-            Vec::new()
-        } else {
-            topology.groups().into_iter().map(str::to_owned).collect()
-        };
+        let is_leader_probed = topology.roles.len() <= 1 && runner.plan.capabilities().has_history;
+
+        // A client that finds the leader by itself may serve a probe without its own node.
+        let has_status =
+            |group: &str| runner.cluster.reports_leader() && topology.reports_leader(group);
+        let mut groups = topology.groups();
+        groups.retain(|group| !is_leader_probed || has_status(group));
+        let pending_groups = groups.into_iter().map(str::to_owned).collect();
+
         RecoveryWatch {
             clock: runner.load_monitor.clock.clone(),
             is_out_of_time: Box::new(runner.setting.is_out_of_time()),
@@ -43,21 +48,21 @@ impl RecoveryWatch {
             nodes: runner.deployed.nodes.clone(),
             topology,
             pending_groups,
+            is_leader_probed,
         }
     }
 
     /// Blocks until `probing` has ended and no more groups can recover, or until `deadline`. Then
-    /// ends `probing`, and returns the groups that have not recovered.
-    pub(super) fn wait(
-        mut self,
-        deadline: Deadline,
-        probing: &CancellationToken,
-    ) -> Vec<StalledGroup> {
+    /// ends `probing`.
+    pub(super) fn wait(mut self, deadline: Deadline, probing: &CancellationToken) -> Unrecovered {
         deadline.wait(&mut self, |watch| {
             probing.is_cancelled() && watch.are_groups_settled()
         });
         probing.cancel();
-        self.stalled_groups()
+        Unrecovered {
+            groups: self.stalled_groups(),
+            is_leader_probed: self.is_leader_probed,
+        }
     }
 
     fn are_groups_settled(&mut self) -> bool {
@@ -73,7 +78,8 @@ impl RecoveryWatch {
         let leads = |node: &Node| self.cluster.view(*node).is_some_and(|view| view.leads);
         let stall_of = |group: &String| {
             let mut members = self.topology.members(Some(group));
-            let lacks_leader = self.topology.reports_leader(group) && !members.iter().any(leads);
+            let must_lead = !self.is_leader_probed && self.topology.reports_leader(group);
+            let lacks_leader = must_lead && !members.iter().any(leads);
             members.retain(|node| self.cluster.view(*node).is_none());
             (lacks_leader || !members.is_empty()).then(|| StalledGroup {
                 group: group.clone(),
@@ -93,5 +99,21 @@ impl Waiter for RecoveryWatch {
     fn pause(&mut self) -> bool {
         std::thread::sleep(POLL_INTERVAL);
         !(self.is_out_of_time)()
+    }
+}
+
+/// The groups whose status showed no recovery when the watch ended.
+pub(super) struct Unrecovered {
+    groups: Vec<StalledGroup>,
+    is_leader_probed: bool,
+}
+
+impl Unrecovered {
+    /// Returns what the status shows beyond the probes, given when they were `served`.
+    pub(super) fn beyond_probes(mut self, served: &[Option<Time>]) -> Vec<StalledGroup> {
+        if self.is_leader_probed && served.contains(&None) {
+            self.groups.clear();
+        }
+        self.groups
     }
 }

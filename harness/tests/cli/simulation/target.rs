@@ -200,7 +200,9 @@ impl Connection {
         let silence = world.now.saturating_sub(replica.heard_at).as_millis();
         let mut defects = world.request.defects.clone();
         defects.extend(world.behavior.reports_defect.then(|| DEFECTS[0].to_owned()));
-        world.is_active(node).then(|| NodeReport {
+        let hang = world.behavior.hangs_unnoticed;
+        let hangs = hang.is_some_and(|(hung, since)| Node(hung) == node && since <= world.now);
+        (world.is_active(node) && !hangs).then(|| NodeReport {
             role: if leads { "leader" } else { "follower" }.to_owned(),
             leads,
             term: replica.term,
