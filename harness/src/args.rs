@@ -197,7 +197,7 @@ pub(crate) struct RunArgs {
     /// Freeze all nodes at the first certain violation, with the faults in place, and open a prompt
     #[arg(long)]
     pub(crate) pause_on_violation: bool,
-    /// Print each fault with its evidence, and the status every few seconds
+    /// Print each fault with its evidence, the status every few seconds, and the whole verdict
     #[arg(long)]
     pub(crate) verbose: bool,
     /// Execute the commands that the plan embeds without asking

@@ -36,7 +36,7 @@ mod tests;
 mod unhealed;
 mod witness;
 
-pub(crate) use distinct::identify_findings;
+pub(crate) use distinct::{identify_findings, new_occurrences};
 #[cfg(test)]
 pub(crate) use excuses::EXCUSES;
 pub(crate) use excuses::{Circumstances, can_cause};

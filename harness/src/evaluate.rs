@@ -5,7 +5,7 @@ use crate::checks::{self, Events, History, Input, WorkloadResults};
 use crate::custom::{Checks, CustomError};
 use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
-use crate::finding::known::KnownEntry;
+use crate::finding::known::{KnownEntry, Occurrence};
 use crate::maelstrom::{MESSAGES_FILE, MessageCounts};
 use crate::store::{NodeLogs, confined};
 use crate::time::clock::{millis, nanos};
@@ -83,6 +83,17 @@ pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, know
     let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
     let search_logs = |pattern: &str, time| has_line(&logs, pattern, time);
     checks::identify_findings(verdict, evidence, known, &search_logs);
+}
+
+/// Returns the violations of `verdict` that no entry of `known` covers.
+pub(crate) fn new_occurrences(
+    verdict: &Verdict,
+    evidence: &Evidence,
+    known: &[KnownEntry],
+) -> Vec<Occurrence> {
+    let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
+    let search_logs = |pattern: &str, time| has_line(&logs, pattern, time);
+    checks::new_occurrences(verdict, evidence, known, &search_logs)
 }
 
 /// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`, or

@@ -14,7 +14,7 @@ mod machine_load;
 mod record;
 
 use crate::finding::facts::NodeEvent;
-pub(crate) use lines::{ClockReading, FaultLine, Observation};
+pub(crate) use lines::{ClockReading, FaultLine, Observation, POLL_LAG_NS};
 pub(crate) use machine_load::{CpuTime, MachineLoad};
 pub(crate) use record::{
     Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord, Transition,

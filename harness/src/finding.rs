@@ -7,4 +7,5 @@ pub(crate) mod details;
 pub(crate) mod facts;
 pub(crate) mod known;
 pub(crate) mod signature;
+pub(crate) mod traits;
 mod wording;

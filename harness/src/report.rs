@@ -42,6 +42,7 @@ mod sample;
 mod sentence;
 mod story;
 mod summary;
+mod suspects;
 mod table;
 mod term;
 #[cfg(test)]
@@ -61,7 +62,7 @@ pub(crate) use run_list::{
 };
 pub(crate) use story::{Entry, merged};
 pub(crate) use summary::Summary;
-pub(crate) use text::{summary_text, text};
+pub(crate) use text::{full_text, summary_text, text};
 
 use crate::evidence::fault_view::FaultView;
 use crate::evidence::{ClockReading, Observation};
@@ -91,14 +92,23 @@ impl<'a> Report<'a> {
             .map(|anomaly| anomaly.text.clone())
             .collect();
         let mut summary = Summary::of_run(run.verdict, texts);
-        let checked = summary.rows.iter().map(|row| row.operations);
-        let checked = checked.reduce(|sum, next| sum?.checked_add(next?));
-        let failures = outcomes::dominant_failures(&run.clients.outcomes, checked.flatten());
+        let failures = outcomes::dominant_failures(&run.clients.outcomes);
         summary.notes.extend(failures.map(|text| ("errors", text)));
         Report {
             run,
             summary,
             anomalies,
+        }
+    }
+
+    /// Copies the sentence about each explained group into `verdict`, which is that of the run.
+    pub(crate) fn add_statements(&self, verdict: &mut Verdict) {
+        for explained in &self.anomalies {
+            let current = verdict.groups.iter_mut().filter(|it| !it.is_from_guesses());
+            let mut incidents = current.map(|group| &mut group.first);
+            if let Some(incident) = incidents.find(|it| (it.axis, it.example) == explained.place) {
+                incident.statement = Some(explained.text.sentence.clone());
+            }
         }
     }
 }

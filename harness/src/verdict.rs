@@ -76,7 +76,7 @@ pub(crate) struct Verdict {
     /// The failures that do not count as violations, by excuse. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) excuses: Vec<AppliedExcuse>,
-    /// The anomalies by kind and cause, in reporting order. Older versions did not store them.
+    /// The incidents by workload and kind, in reporting order. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) groups: Vec<Group>,
     /// The distinct violations, new ones first. Older versions did not store them.
@@ -135,6 +135,12 @@ pub(crate) struct DistinctFinding {
     /// The entry that covers them, if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) known: Option<KnownEntry>,
+    /// How the closest entry differs, if they are new although one nearly covers them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) near_miss: Option<String>,
+    /// The report's sentence about the first. Only a campaign's journal has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) example: Option<String>,
 }
 
 /// The status of a run apart from its findings, which are all known.
@@ -294,9 +300,10 @@ impl Verdict {
 
     /// Returns the axis of `group`, its example, and the finding that has it.
     pub(crate) fn example(&self, group: &Group) -> Option<(Axis, &Finding, &Anomaly)> {
-        let (axis, result) = self.all_axes().find(|(axis, _)| *axis == group.axis)?;
-        let finding = result.findings.get(group.example.0)?;
-        Some((axis, finding, finding.anomalies.get(group.example.1)?))
+        let (finding_index, anomaly_index) = group.first.example;
+        let (axis, result) = self.all_axes().find(|(it, _)| *it == group.first.axis)?;
+        let finding = result.findings.get(finding_index)?;
+        Some((axis, finding, finding.anomalies.get(anomaly_index)?))
     }
 
     /// Merges this recomputed verdict with the one that an older version stored, for a run

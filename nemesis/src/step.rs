@@ -131,6 +131,11 @@ pub enum Workload {
 }
 
 impl Step {
+    /// Returns true if the step injects a fault, runs an admin command or closes links.
+    pub fn disturbs(&self) -> bool {
+        self.fault().is_some() || matches!(self, Self::Control(control) if control.disturbs())
+    }
+
     /// Returns the notation of the step's fault or admin command, if it has one.
     pub(crate) fn fault(&self) -> Option<&Template> {
         match self {

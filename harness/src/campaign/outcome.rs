@@ -70,7 +70,7 @@ pub(crate) struct Ground {
     origin: Origin,
     /// The kind of anomaly, such as `nonlinearizable`.
     pub(crate) kind: String,
-    /// A crash message, the class of the likely cause, or the reason why a check was inconclusive.
+    /// A crash message, the class of the cause, or the reason why a check was inconclusive.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) cause: String,
 }
@@ -114,11 +114,11 @@ impl Ground {
         let signature = &first.signature;
         let mut groups = verdict.groups.iter();
         let group =
-            groups.find(|group| group.axis == axis && group.anomaly_kind() == signature.kind);
+            groups.find(|group| group.first.axis == axis && group.anomaly_kind() == signature.kind);
         let cause = signature.message.as_ref().or(signature.cause.as_ref());
         let ground = Ground {
             origin: Origin::Check(axis),
-            kind: group.map_or_else(|| signature.kind.to_string(), |group| group.kind.clone()),
+            kind: group.map_or_else(|| signature.kind.to_string(), |it| it.first.kind.clone()),
             cause: cause.cloned().unwrap_or_default(),
         };
         Some((ground, result))
@@ -181,7 +181,7 @@ impl CaseOutcome {
             plan: self.plan.clone(),
             exit: verdict.exit().code(),
             with_known: verdict.with_known,
-            findings: verdict.findings.clone(),
+            findings: with_examples(verdict),
             summary: axis.map(|axis| axis.summary.clone()).unwrap_or_default(),
             ground,
             operations: verdict.operations.total(),
@@ -255,6 +255,20 @@ impl CaseOutcome {
     pub(crate) fn run(&self) -> (&str, &str) {
         (&self.case, &self.plan)
     }
+}
+
+/// Returns the findings of `verdict`, each with the sentence that the run's report has about it.
+fn with_examples(verdict: &Verdict) -> Vec<DistinctFinding> {
+    let with_example = |finding: &DistinctFinding| {
+        let mut shown = verdict.groups.iter().map(|group| &group.first);
+        let own =
+            shown.find(|it| it.anomaly_kind() == finding.signature.kind && it.time == finding.time);
+        DistinctFinding {
+            example: own.and_then(|incident| incident.statement.clone()),
+            ..finding.clone()
+        }
+    };
+    verdict.findings.iter().map(with_example).collect()
 }
 
 fn excused_failures(verdict: &Verdict) -> BTreeMap<String, u64> {

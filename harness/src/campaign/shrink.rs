@@ -1,9 +1,11 @@
 //! Chooses the next smaller plan to try, given whether the previous one reproduced the violation.
 //!
 //! ```text
-//!   only its cause or the faults before it ─▶ no closing steps ─▶ drop groups of faults or rounds,
-//!     then single ones ─▶ drop steps ─▶ earlier and shorter faults ─▶ fewer clients ─▶ fewer nodes
+//!   only its candidates or the faults before it ─▶ no closing steps ─▶ drop groups of faults or
+//!     rounds ─▶ drop each fault ─▶ drop steps ─▶ shorter faults ─▶ fewer clients ─▶ fewer nodes
 //! ```
+//!
+//! A fault is necessary if the violation never occurred without it.
 //!
 //! This module performs no I/O. The search is greedy, and backtracks only if the smallest plan
 //! fails its final verification.
@@ -18,7 +20,7 @@ use crate::config::span::Span;
 use crate::plan::{ClosingSteps, Plan};
 use crate::target::Targets;
 use ordeal_checker::render::counted;
-use ordeal_nemesis::internal::ScheduledFault;
+use ordeal_nemesis::internal::{ScheduledFault, Step};
 use std::collections::VecDeque;
 use std::fmt;
 
@@ -31,6 +33,9 @@ const AFTER_MS: u64 = 3_000;
 
 /// The most steps that are removed at once: about one term of a generated round.
 const STEPS_AT_ONCE: usize = 8;
+
+/// The most faults that are removed one by one before anything larger is tried.
+const FEW_FAULTS: usize = 6;
 
 /// The number of remaining candidates from which an estimate stops counting.
 const REMAINING_MAX: usize = 50;
@@ -46,8 +51,12 @@ pub(crate) enum Reduction {
     NoClosing,
     /// Remove a range of the steps of the distinct rounds, given as (count, first index).
     WithoutSteps(usize, usize),
+    /// Remove this fault from all rounds.
+    WithoutFault(Step),
     /// Remove a range of faults or rounds, given as (count, first index).
     Without(usize, usize),
+    /// Try [`Reduction::WithoutFault`] for each fault that is left by then.
+    EachFault,
     /// Shorten the gaps between faults, and end the run soon after the last one.
     Earlier,
     /// Halve the duration of long faults.
@@ -60,6 +69,20 @@ pub(crate) enum Reduction {
     Nodes(u16),
 }
 
+impl Reduction {
+    /// Returns the fault that it removes from `plan`, if that is all it does.
+    pub(crate) fn removed_fault(&self, plan: &Plan) -> Option<PlannedFault> {
+        match self {
+            Reduction::WithoutFault(step) => Some(PlannedFault::Step(step.clone())),
+            Reduction::Without(1, at) => {
+                let fault = plan.faults.scheduled().get(*at)?;
+                Some(PlannedFault::Scheduled(fault.id))
+            }
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for Reduction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -70,6 +93,8 @@ impl fmt::Display for Reduction {
             Reduction::WithoutSteps(count, at) => {
                 write!(f, "remove steps {} to {}", at + 1, at + count)
             }
+            Reduction::WithoutFault(step) => write!(f, "remove `{step}`"),
+            Reduction::EachFault => f.write_str("remove each fault"),
             Reduction::Without(1, _) => f.write_str("remove 1 fault or round"),
             Reduction::Without(count, _) => write!(f, "remove {count} faults or rounds"),
             Reduction::Earlier => f.write_str("shorten the gaps between faults"),
@@ -81,10 +106,28 @@ impl fmt::Display for Reduction {
     }
 }
 
+/// A fault of a plan.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum PlannedFault {
+    /// The fault of a schedule that has this id.
+    Scheduled(u32),
+    /// Each occurrence of this step in the episodes.
+    Step(Step),
+}
+
+/// A plan that has reproduced the violation.
+#[derive(Clone)]
+struct Stage {
+    plan: Plan,
+    tally: Tally,
+    /// The faults without which this plan or a larger one did not reproduce it.
+    necessary: Vec<PlannedFault>,
+}
+
 /// The state of the search for a minimal plan.
 pub(crate) struct Shrink {
-    /// Each plan that reproduced the violation, with its runs. The last is the smallest.
-    reproducing: Vec<(Plan, Tally)>,
+    /// The last is the smallest.
+    reproducing: Vec<Stage>,
     /// The reductions that are left, in order.
     untried: VecDeque<Reduction>,
     /// The candidate that awaits [`Shrink::record_result`].
@@ -96,13 +139,21 @@ impl Shrink {
     /// order.
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
-        let count = removable_count(&plan);
-        let untried = VecDeque::from([
+        let rounds = Reduction::Without(removable_count(&plan).div_ceil(2), 0);
+        let steps = Reduction::WithoutSteps(STEPS_AT_ONCE, 0);
+
+        // Single faults come first if they are few. Repetitions only give a situation more chances.
+        let removals = if steps::faults(&plan).len() <= FEW_FAULTS {
+            [Reduction::EachFault, steps, rounds]
+        } else {
+            [rounds, steps, Reduction::EachFault]
+        };
+        let first = [
             Reduction::Only(last(1)),
             Reduction::Only(last(2)),
             Reduction::NoClosing,
-            Reduction::Without(count.div_ceil(2), 0),
-            Reduction::WithoutSteps(STEPS_AT_ONCE, 0),
+        ];
+        let rest = [
             Reduction::Earlier,
             Reduction::Shorter,
             Reduction::NoExtraWorkers,
@@ -110,17 +161,22 @@ impl Shrink {
             Reduction::Nodes(3),
             Reduction::Nodes(2),
             Reduction::Stop,
-        ]);
+        ];
+
         Shrink {
-            reproducing: vec![(plan, Tally::default())],
-            untried,
+            reproducing: vec![Stage {
+                plan,
+                tally: Tally::default(),
+                necessary: Vec::new(),
+            }],
+            untried: first.into_iter().chain(removals).chain(rest).collect(),
             tried: None,
         }
     }
 
-    /// Tries `fault`, the likely cause in a schedule, alone before anything else is removed.
-    pub(crate) fn suspect(&mut self, fault: u32) {
-        self.untried.push_front(Reduction::Only(vec![fault]));
+    /// Tries these `faults` of a schedule alone, before anything else is removed.
+    pub(crate) fn suspect(&mut self, faults: Vec<u32>) {
+        self.untried.push_front(Reduction::Only(faults));
     }
 
     /// Disables [`Reduction::Stop`].
@@ -131,30 +187,46 @@ impl Shrink {
 
     /// Returns the smallest plan so far.
     pub(crate) fn best(&self) -> &Plan {
-        &self.last().0
+        &self.last().plan
     }
 
     /// Returns the runs of the smallest plan.
     pub(crate) fn tally(&self) -> &Tally {
-        &self.last().1
+        &self.last().tally
     }
 
-    fn last(&self) -> &(Plan, Tally) {
-        self.reproducing
-            .last()
-            .expect("the original plan is always kept")
+    /// Returns the faults of the smallest plan, each with whether it has proved necessary.
+    pub(crate) fn faults(&self) -> Vec<(PlannedFault, bool)> {
+        let Stage {
+            plan, necessary, ..
+        } = self.last();
+        let scheduled = (plan.faults.scheduled().iter()).map(|it| PlannedFault::Scheduled(it.id));
+        let steps = steps::faults(plan).into_iter().cloned();
+
+        let judged = scheduled.chain(steps.map(PlannedFault::Step)).map(|fault| {
+            let is_necessary = necessary.contains(&fault);
+            (fault, is_necessary)
+        });
+        judged.collect()
+    }
+
+    fn last(&self) -> &Stage {
+        (self.reproducing.last()).expect("the original plan is always kept")
+    }
+
+    fn last_mut(&mut self) -> &mut Stage {
+        (self.reproducing.last_mut()).expect("the original plan is always kept")
     }
 
     /// Replaces the runs of the smallest plan.
     pub(crate) fn seen(&mut self, tally: Tally) {
-        let last = self.reproducing.last_mut();
-        last.expect("the original plan is always kept").1 = tally;
+        self.last_mut().tally = tally;
     }
 
     /// Returns the number of candidates that are left, if none of them reproduces the violation.
     pub(crate) fn remaining(&self, targets: &Targets) -> usize {
         let mut rest = Shrink {
-            reproducing: vec![(self.best().clone(), Tally::default())],
+            reproducing: vec![self.last().clone()],
             untried: self.untried.clone(),
             tried: None,
         };
@@ -191,8 +263,20 @@ impl Shrink {
             return;
         };
         let has_reproduced = runs.is_some();
-        self.reproducing.extend(runs.map(|tally| (plan, tally)));
+        let necessary = self.last().necessary.clone();
+        self.reproducing.extend(runs.map(|tally| Stage {
+            plan,
+            tally,
+            necessary,
+        }));
         self.enqueue_next(&reduction, has_reproduced);
+    }
+
+    /// Records that the last candidate never reproduced the violation, although it could have.
+    pub(crate) fn record_absence(&mut self) {
+        let removed = (self.tried.as_ref()).and_then(|(it, _)| it.removed_fault(self.best()));
+        self.last_mut().necessary.extend(removed);
+        self.record_result(None);
     }
 
     /// Discards the smallest plan, which failed verification. Returns false if it is the original.
@@ -208,6 +292,13 @@ impl Shrink {
     /// violation.
     fn enqueue_next(&mut self, previous: &Reduction, has_reproduced: bool) {
         let next = match (previous, has_reproduced) {
+            (Reduction::EachFault, _) => {
+                let faults = Vec::from_iter(steps::faults(self.best()).into_iter().cloned());
+                for fault in faults.into_iter().rev() {
+                    self.untried.push_front(Reduction::WithoutFault(fault));
+                }
+                None
+            }
             (Reduction::Only(_), true) => {
                 self.untried
                     .retain(|reduction| !matches!(reduction, Reduction::Only(_)));
@@ -262,6 +353,8 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
                 .ok()?;
         }
         Reduction::WithoutSteps(size, at) => return steps::without_range(plan, *at..at + size),
+        Reduction::WithoutFault(fault) => return steps::without_fault(&plan, fault),
+        Reduction::EachFault => return None,
         Reduction::NoClosing => plan.phases.closing = ClosingSteps::default(),
         Reduction::Stop => plan.phases.stop_on_violation = true,
         Reduction::Only(ids) => {
@@ -362,6 +455,41 @@ mod tests {
         (shrink.best().clone(), tried)
     }
 
+    /// Shrinks `plan` with the oracle `shows`, and returns the faults that are left.
+    fn judged(plan: Plan, shows: impl Fn(&str) -> bool) -> Vec<(PlannedFault, bool)> {
+        let mut shrink = Shrink::of(plan, &[]);
+        while let Some((_, plan)) = shrink.next(&Targets::default()) {
+            if shows(&plan.to_toml()) {
+                shrink.record_result(Some(Tally::default()));
+            } else {
+                shrink.record_absence();
+            }
+        }
+        shrink.faults()
+    }
+
+    #[test]
+    fn fault_is_necessary_if_the_violation_never_occurs_without_it() {
+        let steps = "'inject pause n2 as nap', 'inject kill n1', 'heal nap', 'heal all'";
+        let episode = format!("[[episode]]\ntheme = 'a'\nround = [{{ steps = [{steps}] }}]\n");
+        let repeated = || crate::tests::plan(&episode.repeat(2)).unwrap();
+        let necessary = |step: &str| (PlannedFault::Step(step.parse().unwrap()), true);
+
+        let kill = judged(repeated(), |plan| plan.contains("inject kill"));
+        assert_eq!(kill, [necessary("inject kill n1")]);
+        let both = judged(repeated(), |it| {
+            it.contains("inject kill") && it.contains("inject pause")
+        });
+        assert_eq!(
+            both,
+            ["inject pause n2 as nap", "inject kill n1"].map(necessary)
+        );
+        assert_eq!(judged(repeated(), |_| true), []);
+
+        let scheduled = judged(many(), |plan| plan.contains("isolate n3"));
+        assert_eq!(scheduled, [(PlannedFault::Scheduled(3), true)]);
+    }
+
     fn faults(plan: &Plan) -> Vec<String> {
         let faults = plan.faults.scheduled().iter();
         faults.map(|fault| fault.fault.to_string()).collect()
@@ -397,9 +525,9 @@ mod tests {
     }
 
     #[test]
-    fn likely_cause_is_tried_alone_first() {
+    fn candidates_are_tried_alone_first() {
         let mut shrink = Shrink::of(many(), &[1, 2, 3, 4, 5]);
-        shrink.suspect(3);
+        shrink.suspect(vec![3]);
         shrink.without_stop();
         let (_, first) = shrink.next(&Targets::default()).unwrap();
         assert_eq!(faults(&first), ["isolate n3"]);

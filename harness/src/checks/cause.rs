@@ -1,19 +1,21 @@
-//! Groups the anomalies of a run by their workload, their kind and their likely cause.
+//! Turns the anomalies of a run into incidents, and groups those by their workload and symptom.
 //!
 //! ```text
-//!   anomaly ──its operations──▶ Scene ──the faults' evidence──▶ Cause ──▶ Group
+//!   anomalies ──by object──▶ Damage ──its window──▶ candidates ──evidence──▶ Incident ──▶ Group
 //! ```
 //!
-//! A cause rests on observations from outside the nodes, so it is a suspicion and not a proof. It
-//! never changes a result.
+//! An incident states only what the history and the faults' records prove. It names a cause if
+//! evidence ties exactly one fault to it, and otherwise leaves the question to `ordeal shrink`.
+//! Nothing here changes a result.
 
+mod damage;
 mod evidence;
 mod scene;
 #[cfg(test)]
 mod tests;
+mod traits;
 mod witnesses;
 
-pub(crate) use evidence::is_background;
 pub(crate) use witnesses::Witnesses;
 
 use crate::checks::diagnosis::Diagnosis;
@@ -23,118 +25,154 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::Group;
+use crate::finding::facts::{Group, Incident};
 use crate::verdict::{Exit, Verdict};
+use damage::Damage;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
-use scene::Scene;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The faults and status changes of a run.
 pub(crate) struct Course<'a> {
+    /// The faults, in order of their start.
     pub(crate) faults: &'a [FaultView],
     pub(crate) observations: &'a [Observation],
     /// The number of nodes, without spares.
     pub(crate) nodes: usize,
 }
 
+/// The importance of an incident. The least value is reported first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    validity: Reverse<Validity>,
+    /// False only for a wrong step before which no client saw an anomaly.
+    follows_first_step: bool,
+    /// Whether another axis decides the exit code.
+    is_secondary: bool,
+    /// A crash explains a failure to recover, and an unseen message may only be late.
+    is_weak: bool,
+}
+
 /// Returns the groups of the anomalies of `verdict`, given their `diagnoses`, in reporting order.
 ///
-/// Violations precede undecided results, and those that decide the exit code precede their
-/// consequences. A wrong step comes first, unless a client saw an anomaly before it. The first
-/// group of each kind precedes the others, so that a hundred stale reads do not hide one lost
-/// write. Otherwise, the groups are in order of time.
+/// The groups are ordered by their [`Rank`], and then by time. The first group of each kind
+/// precedes the others, so that stale reads in ten workloads do not hide one lost write.
 pub(crate) fn groups(
     verdict: &Verdict,
     diagnoses: &[Diagnosis<'_>],
     witnesses: &Witnesses,
     course: &Course<'_>,
 ) -> Vec<Group> {
-    let mut groups = BTreeMap::new();
-    let is_violated = verdict.exit() == Exit::Violated;
+    let damage = damage::by_object(diagnoses, witnesses, course);
+    let first_noticed = first_noticed_by_a_client(&damage);
+    let unprovoked = kinds_before_every_fault(&damage, course);
 
-    // A consequence has the kind, the time and the cause of the anomaly that it follows from.
-    let root_of = |position: usize| &diagnoses[diagnoses[position].root.unwrap_or(position)];
-    let scene_of = |position| {
-        let knows_responders = verdict.knows_responders();
-        Scene::of(root_of(position), witnesses, course, knows_responders)
-    };
-    let scenes = Vec::from_iter((0..diagnoses.len()).map(scene_of));
-    let first_noticed = first_noticed_by_a_client(diagnoses, &scenes);
-
-    for (position, (diagnosis, scene)) in diagnoses.iter().zip(scenes).enumerate() {
-        let root = root_of(position);
-        let step_time = details::time(diagnosis.anomaly).filter(|_| diagnosis.axis == Axis::Trace);
-        let cause = scene
-            .as_ref()
-            .and_then(|scene| evidence::cause(scene, course));
-        let time = scene.map(|scene| match cause {
-            Some((_, began)) => began.max(scene.from),
-            None => scene.time,
-        });
-        let time = time.or(step_time);
-        let axis = diagnosis.axis;
-        let finding = diagnosis.finding;
-        let group = Group {
-            axis,
-            kind: diagnosis.anomaly.kind.clone(),
-            symptom: Some(root.kind.clone()),
-            workload: finding.workload.clone(),
-            is_consequence: diagnosis.root.is_some(),
-            count: 0,
-            example: diagnosis.position,
-            write: root.writes.first().copied(),
-            time,
-            cause: cause.map(|(cause, _)| cause),
-        };
-        let is_secondary = axis == Axis::Coverage || axis == Axis::Progress && is_violated;
-        // A crash explains a failure to recover, and an unseen message may only be late.
-        let is_weak = group.is_consequence
-            || Check::Recovery.produced(finding)
-            || root.kind == AnomalyKind::UnseenMessage;
-        let is_first_step = step_time.is_some_and(|step| first_noticed.is_none_or(|it| step <= it));
-        let rank = (
-            Reverse(finding.validity),
-            !is_first_step,
-            is_secondary,
-            is_weak,
-        );
-        let order = (rank, time.unwrap_or(Time(u64::MAX)), position);
-        let fault = group.cause.map(|cause| cause.fault);
-        let key = (rank, axis, diagnosis.position.0, &root.kind, fault);
-        // The earliest anomaly of a group is its example. The others only add to the count.
-        let (first_order, first) = groups.entry(key).or_insert_with(|| (order, group.clone()));
-        if order < *first_order {
-            let count = first.count;
-            *first_order = order;
-            *first = Group { count, ..group };
+    let mut ranked = Vec::from_iter(damage.iter().map(|damage| {
+        let mut incident = incident(damage, witnesses, course);
+        if !unprovoked.contains(damage.kind) {
+            incident.cause = evidence::cause(damage, &incident, course, verdict.knows_responders());
         }
-        first.count += 1;
-    }
-    let mut groups = Vec::from_iter(groups.into_values());
-    groups.sort_by_key(|(order, _)| *order);
+        (rank(damage, verdict, first_noticed), incident)
+    }));
+    ranked.sort_by_key(|(rank, incident)| (*rank, incident.time.unwrap_or(Time(u64::MAX))));
+
     let mut seen_kinds = BTreeSet::new();
-    let ranked = groups.into_iter().map(|((rank, ..), group)| {
+    let mut groups = Vec::new();
+    for (rank, group) in alike(ranked) {
         let is_repeated = !seen_kinds.insert((rank, group.anomaly_kind()));
-        ((rank, is_repeated), group)
-    });
-    let mut ranked = Vec::from_iter(ranked);
-    ranked.sort_by_key(|(order, _)| *order);
-    ranked.into_iter().map(|(_, group)| group).collect()
+        groups.push(((rank, is_repeated), group));
+    }
+    groups.sort_by_key(|(order, _)| *order);
+    groups.into_iter().map(|(_, group)| group).collect()
+}
+
+/// Returns the facts about `damage`, without a cause.
+fn incident(damage: &Damage<'_>, witnesses: &Witnesses, course: &Course<'_>) -> Incident {
+    let example = damage.example;
+    let scene = damage.scene.as_ref();
+    let window = scene.map(|scene| scene.window);
+    let candidates = window.map(|window| evidence::candidates(window, witnesses, course));
+
+    Incident {
+        axis: example.axis,
+        kind: example.anomaly.kind.clone(),
+        symptom: Some(damage.kind.clone()),
+        workload: example.finding.workload.clone(),
+        example: example.position,
+        is_consequence: example.kind != *damage.kind,
+        consequences: damage.consequences,
+        write: example.writes.first().copied(),
+        time: scene.map(|scene| scene.time).or(step_time(example)),
+        window,
+        candidates: candidates.unwrap_or_default(),
+        cause: None,
+        necessary: None,
+        traits: (scene.map(|it| traits::of(it, course))).unwrap_or_default(),
+        statement: None,
+    }
+}
+
+/// Returns the time of a violated invariant.
+fn step_time(diagnosis: &Diagnosis<'_>) -> Option<Time> {
+    details::time(diagnosis.anomaly).filter(|_| diagnosis.axis == Axis::Trace)
+}
+
+fn rank(damage: &Damage<'_>, verdict: &Verdict, first_noticed: Option<Time>) -> Rank {
+    let Diagnosis { axis, finding, .. } = *damage.example;
+    let is_violated = verdict.exit() == Exit::Violated;
+    let precedes_clients = |step: Time| first_noticed.is_none_or(|noticed| step <= noticed);
+
+    Rank {
+        validity: Reverse(finding.validity),
+        follows_first_step: !step_time(damage.example).is_some_and(precedes_clients),
+        is_secondary: axis == Axis::Coverage || axis == Axis::Progress && is_violated,
+        is_weak: Check::Recovery.produced(finding) || *damage.kind == AnomalyKind::UnseenMessage,
+    }
+}
+
+/// Groups the `ranked` incidents, and keeps their order.
+fn alike(ranked: Vec<(Rank, Incident)>) -> Vec<(Rank, Group)> {
+    let mut positions = BTreeMap::new();
+    let mut lists: Vec<(Rank, Vec<Incident>)> = Vec::new();
+    for (rank, incident) in ranked {
+        // Both checks of a history can show the same symptom.
+        let check =
+            (!incident.axis.is_about_history()).then_some((incident.axis, incident.example.0));
+        let key = (
+            rank,
+            check,
+            incident.workload.clone(),
+            incident.anomaly_kind(),
+        );
+
+        let position = *positions.entry(key).or_insert(lists.len());
+        if position == lists.len() {
+            lists.push((rank, Vec::new()));
+        }
+        lists[position].1.push(incident);
+    }
+
+    let group = |(rank, incidents)| Some((rank, Group::of(incidents)?));
+    lists.into_iter().filter_map(group).collect()
+}
+
+/// Returns the kinds that occurred before the first fault, and so need none.
+fn kinds_before_every_fault<'a>(
+    damage: &[Damage<'a>],
+    course: &Course<'_>,
+) -> BTreeSet<&'a AnomalyKind> {
+    let first_fault = course.faults.iter().filter_map(|it| it.installed).min();
+    let is_early = |damage: &&Damage<'_>| {
+        (damage.scene.iter()).any(|scene| Some(scene.window.to) < first_fault)
+    };
+    damage.iter().filter(is_early).map(|it| it.kind).collect()
 }
 
 /// Returns when a client first saw a violation. What the nodes report does not count: their logs
 /// and their events are read with different delays, so those times give no order.
-fn first_noticed_by_a_client(
-    diagnoses: &[Diagnosis<'_>],
-    scenes: &[Option<Scene<'_>>],
-) -> Option<Time> {
-    diagnoses
-        .iter()
-        .zip(scenes)
-        .filter(|(it, _)| it.finding.validity == Validity::Invalid)
-        .filter(|(it, _)| matches!(it.axis, Axis::Consistency | Axis::Durability))
-        .filter_map(|(_, scene)| Some(scene.as_ref()?.to))
+fn first_noticed_by_a_client(damage: &[Damage<'_>]) -> Option<Time> {
+    let seen = damage.iter().filter(|it| damage::has_object(it.example));
+    seen.filter_map(|it| Some(it.scene.as_ref()?.window.to))
         .min()
 }

@@ -1,8 +1,7 @@
 //! Determines what each anomaly of a verdict is: its kind, and the write that went wrong.
 //!
 //! ```text
-//!   nonlinearizable ──proof──▶ stale read ──consequence──▶ lost write
-//!                 the operations on its key     the write that it missed is lost
+//!   nonlinearizable ──a proof from the operations on its key──▶ stale read
 //! ```
 //!
 //! The kind identifies a finding across runs and builds, so it should depend on the bug, and not on
@@ -20,10 +19,11 @@ mod subject;
 mod tests;
 mod wrong_sum;
 
+pub(crate) use consequence::can_explain;
 pub(crate) use early::{early_kinds, may_become};
 pub(crate) use proof::Proof;
 pub(crate) use register::written;
-pub(crate) use subject::Subject;
+pub(crate) use subject::{Subject, written_elements};
 
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
@@ -31,7 +31,7 @@ use crate::finding::details;
 use crate::verdict::Verdict;
 use excerpt::Excerpt;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_checker::history::{Event, Time};
+use ordeal_checker::history::Event;
 use ordeal_workloads::pairing::Operation;
 use serde::Deserialize;
 
@@ -49,12 +49,10 @@ pub(crate) struct Diagnosis<'a> {
     pub(crate) kind: AnomalyKind,
     /// The invocations of the writes that were lost or duplicated, as far as they are known.
     pub(crate) writes: Vec<u64>,
-    /// The invocation of the write that a stale operation missed, or of the lock's first grant.
-    missed: Option<u64>,
-    /// The time of that write, if a register's operations are also consistent with its loss.
-    possibly_lost_at: Option<Time>,
-    /// The index of the diagnosis of the loss or the duplicate from which this anomaly follows.
-    pub(crate) root: Option<usize>,
+    /// The invocations of the illegal result and of what it contradicts, if a proof names them.
+    pub(crate) proved_by: Vec<u64>,
+    /// Whether the operations are also consistent with the loss of the write that was missed.
+    pub(crate) fits_rollback: bool,
 }
 
 /// Diagnoses the anomalies of the findings that are not valid, in the order of the verdict.
@@ -78,7 +76,6 @@ pub(crate) fn diagnose<'a, E, I: Iterator<Item = Result<Event, E>>>(
     for diagnosis in &mut diagnoses {
         diagnosis.refine(&excerpt);
     }
-    consequence::link(&mut diagnoses, &excerpt);
     Ok(diagnoses)
 }
 
@@ -95,7 +92,7 @@ fn as_stored(verdict: &Verdict) -> Vec<Diagnosis<'_>> {
     diagnoses
 }
 
-/// Returns the first of `witnesses` that a few operations prove wrong, and that proof.
+/// Returns the earliest of `witnesses` that a few operations prove wrong, and that proof.
 ///
 /// `witnesses` are the operations of the non-linearizable `anomaly`. `history` must have every
 /// operation on their key, in order of invocation.
@@ -111,12 +108,13 @@ pub(crate) fn prove<'a>(
         let mut blamed = anomaly.events.iter().take(blamed_count);
         blamed.any(|index| *index == operation.invocation.index)
     };
-    witnesses.iter().take(WITNESSES_MAX).find_map(|&witness| {
+    let proofs = witnesses.iter().take(WITNESSES_MAX).filter_map(|&witness| {
         let proof = prove_one(witness, witnesses, history)?;
         let write = proof.other().filter(|other| other.invocation.f != "read");
         let fits = blamed_count == 0 || is_blamed(witness) || write.is_some_and(is_blamed);
         fits.then_some((witness, proof))
-    })
+    });
+    proofs.min_by_key(|(witness, _)| (witness.completed(), witness.invocation.index))
 }
 
 /// Infers the data type from the operations on the key of `operation`, and tries that type's proof.
@@ -168,9 +166,8 @@ impl<'a> Diagnosis<'a> {
             anomaly,
             kind: AnomalyKind::named(&anomaly.kind),
             writes: Vec::new(),
-            missed: None,
-            possibly_lost_at: None,
-            root: None,
+            proved_by: Vec::new(),
+            fits_rollback: false,
         }
     }
 
@@ -218,17 +215,18 @@ impl<'a> Diagnosis<'a> {
             return;
         };
         self.kind = proof.kind(observer);
+        let operations = std::iter::once(observer).chain(proof.other());
+        self.proved_by = operations.map(|it| it.invocation.index).collect();
+
         match proof {
             Proof::AppliedTwice(write) => self.writes.push(write.invocation.index),
             Proof::Stale(missed) | Proof::HeldTwice(missed) => {
-                self.missed = Some(missed.invocation.index);
                 // The final reads of a counter show every loss.
                 let is_counter = on_key
                     .iter()
                     .any(|operation| operation.invocation.f == "add");
-                if !is_counter && register::fits_rollback(observer, missed, on_key) {
-                    self.possibly_lost_at = Some(missed.invoked());
-                }
+                self.fits_rollback =
+                    !is_counter && register::fits_rollback(observer, missed, on_key);
             }
             Proof::Unwritten | Proof::FailedWrite(_) | Proof::FutureWrite(_) => {}
         }

@@ -6,8 +6,8 @@ use crate::evidence::Evidence;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
-use crate::finding::facts::{FailedStep, Group, NodeEvent};
-use crate::finding::known::{KnownEntry, LogSearch};
+use crate::finding::facts::{FailedStep, Group, Incident, NodeEvent};
+use crate::finding::known::{KnownEntry, LogSearch, Occurrence};
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit, Verdict, WithKnown};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -16,83 +16,117 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Outage;
 use std::collections::BTreeSet;
 
-/// One group of anomalies, or one error that a node reported.
-struct Occurrence {
-    signature: Signature,
+/// An occurrence, and its place in the verdict.
+struct Placed {
+    occurrence: Occurrence,
     axis: Axis,
     count: usize,
-    time: Option<Time>,
-    /// The index of its group in the verdict, if it has one.
-    group: Option<usize>,
+    /// The index of its group, and that of its incident there, if it has them.
+    place: Option<(usize, usize)>,
 }
 
 /// Fills in the distinct findings of `verdict`, and its status if `known` covers all of them. Moves
-/// the groups of new findings to the front, so that reports start with those.
+/// the incidents of new findings to the front, so that reports start with those.
 pub(crate) fn identify_findings(
     verdict: &mut Verdict,
     evidence: &Evidence,
     known: &[KnownEntry],
     search: LogSearch<'_>,
 ) {
+    let all = placed_occurrences(verdict, evidence);
+    let entries = covering_entries(&all, known, search);
+
     let mut findings = Vec::<DistinctFinding>::new();
-    let mut new_groups = Vec::new();
-    let occurrences = occurrences(verdict, evidence);
-    let entries = covering_entries(&occurrences, known, search);
-    for (occurrence, entry) in occurrences.into_iter().zip(entries) {
-        let signature = occurrence.signature;
-        let time = occurrence.time;
-        if entry.is_none() {
-            new_groups.extend(occurrence.group);
-        }
+    let mut new_places = BTreeSet::new();
+    for (placed, entry) in all.into_iter().zip(entries) {
+        let occurrence = &placed.occurrence;
+        new_places.extend(placed.place.filter(|_| entry.is_none()));
+
         let is_same = |finding: &&mut DistinctFinding| {
-            finding.signature == signature && finding.known.as_ref() == entry
+            finding.signature.symptom() == occurrence.signature.symptom()
+                && finding.signature.workload == occurrence.signature.workload
+                && finding.known.as_ref() == entry
         };
-        match findings.iter_mut().find(is_same) {
-            Some(finding) => finding.count += occurrence.count,
-            None => findings.push(DistinctFinding {
-                signature,
-                axis: occurrence.axis,
-                count: occurrence.count,
-                time,
-                known: entry.cloned(),
-            }),
+        if let Some(finding) = findings.iter_mut().find(is_same) {
+            finding.count = finding.count.saturating_add(placed.count);
+            continue;
         }
+
+        let mut missed_entries = known.iter().filter(|_| entry.is_none());
+        findings.push(DistinctFinding {
+            signature: occurrence.signature.clone(),
+            axis: placed.axis,
+            count: placed.count,
+            time: occurrence.time,
+            known: entry.cloned(),
+            near_miss: missed_entries.find_map(|it| it.near_miss(occurrence, search)),
+            example: None,
+        });
     }
+
     findings.sort_by_key(|finding| finding.known.is_some());
-    let known_count = findings
-        .iter()
-        .filter(|finding| finding.known.is_some())
-        .count();
+    let known_count = findings.iter().filter(|it| it.known.is_some()).count();
     if known_count > 0 {
-        let mut numbered = Vec::from_iter(verdict.groups.drain(..).enumerate());
-        numbered.sort_by_key(|(index, _)| !new_groups.contains(index));
-        verdict.groups = numbered.into_iter().map(|(_, group)| group).collect();
+        verdict.groups = new_ones_first(std::mem::take(&mut verdict.groups), &new_places);
         verdict.episode = culprit(verdict, evidence);
     }
+
     let are_all_known = known_count > 0 && known_count == findings.len();
     verdict.findings = findings;
     verdict.with_known = are_all_known.then(|| status_with_known(verdict, evidence));
 }
 
-/// Returns the entry of `known` that covers each of `occurrences`, if there is one.
+/// Returns the violations of `verdict` that no entry of `known` covers.
+pub(crate) fn new_occurrences(
+    verdict: &Verdict,
+    evidence: &Evidence,
+    known: &[KnownEntry],
+    search: LogSearch<'_>,
+) -> Vec<Occurrence> {
+    let all = placed_occurrences(verdict, evidence);
+    let entries = covering_entries(&all, known, search);
+    let new = all.into_iter().zip(entries).filter(|(_, it)| it.is_none());
+    new.map(|(placed, _)| placed.occurrence).collect()
+}
+
+/// Moves the incidents at `new_places` to the front. A group that also has others is split.
+fn new_ones_first(groups: Vec<Group>, new_places: &BTreeSet<(usize, usize)>) -> Vec<Group> {
+    let (mut front, mut back) = (Vec::new(), Vec::new());
+    for (index, group) in groups.into_iter().enumerate() {
+        let part = |is_new: bool| {
+            let numbered = group.incidents().enumerate();
+            let own = numbered.filter(|(it, _)| new_places.contains(&(index, *it)) == is_new);
+            Group::of(own.map(|(_, incident)| incident.clone()))
+        };
+        match (part(true), part(false)) {
+            (Some(new), Some(known)) => {
+                front.push(new);
+                back.push(known);
+            }
+            (Some(_), None) => front.push(group),
+            (None, _) => back.push(group),
+        }
+    }
+
+    front.append(&mut back);
+    front
+}
+
+/// Returns the entry of `known` that covers each of `all`, if there is one.
 fn covering_entries<'a>(
-    occurrences: &[Occurrence],
+    all: &[Placed],
     known: &'a [KnownEntry],
     search: LogSearch<'_>,
 ) -> Vec<Option<&'a KnownEntry>> {
-    let direct = Vec::from_iter(occurrences.iter().map(|occurrence| {
-        let mut entries = known.iter();
-        entries.find(|entry| entry.covers(&occurrence.signature, occurrence.time, search))
-    }));
+    let occurrences = all.iter().map(|placed| &placed.occurrence);
+    let covering = |occurrence| known.iter().find(|entry| entry.covers(occurrence, search));
+    let direct = Vec::from_iter(occurrences.clone().map(covering));
+
     // An entry covers side effects only in a run that also has the entry's own finding.
     let matched = BTreeSet::from_iter(direct.iter().flatten().copied());
-    let with_side_effects = occurrences.iter().zip(direct).map(|(occurrence, entry)| {
+    let with_side_effects = occurrences.zip(direct).map(|(occurrence, entry)| {
         let mut candidates = matched.iter().copied();
-        entry.or_else(|| {
-            candidates.find(|candidate| {
-                candidate.covers_as_side_effect(&occurrence.signature, occurrence.time, search)
-            })
-        })
+        entry.or_else(|| candidates.find(|it| it.covers_as_side_effect(occurrence, search)))
     });
     with_side_effects.collect()
 }
@@ -129,7 +163,7 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
 }
 
 /// Returns the violations of `verdict` that are not a consequence of another, in reporting order.
-fn occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Occurrence> {
+fn placed_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Placed> {
     if !matches!(verdict.exit(), Exit::Violated | Exit::NoProgress) {
         return Vec::new();
     }
@@ -142,31 +176,31 @@ fn occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Occurrence> {
             if finding.validity != Validity::Invalid || Check::FailedFsyncs.produced(finding) {
                 continue;
             }
-            let groups = verdict.groups.iter().enumerate();
-            let own = groups.filter(|(_, group)| group.axis == axis && group.example.0 == index);
-            all.extend(of_finding(axis, finding, &Vec::from_iter(own), evidence));
+            all.extend(of_finding(verdict, (axis, index), finding, evidence));
         }
     }
-    all.sort_by_key(|occurrence| occurrence.group.unwrap_or(usize::MAX));
+    all.sort_by_key(|placed| placed.place.unwrap_or((usize::MAX, 0)));
     all
 }
 
-/// Returns the occurrences of the invalid `finding`, which has these numbered `groups`.
+/// Returns the occurrences of the invalid `finding`, which has the position `index` on `axis`.
 fn of_finding(
-    axis: Axis,
+    verdict: &Verdict,
+    (axis, index): (Axis, usize),
     finding: &Finding,
-    groups: &[(usize, &Group)],
     evidence: &Evidence,
-) -> Vec<Occurrence> {
-    let single = |signature: Signature, time| {
-        let mut groups = groups.iter();
-        let group = groups.find(|(_, group)| group.anomaly_kind() == signature.kind);
-        Occurrence {
-            group: group.map(|(index, _)| *index),
-            signature,
+) -> Vec<Placed> {
+    let mut incidents = placed_incidents(verdict);
+    incidents.retain(|(.., incident)| (incident.axis, incident.example.0) == (axis, index));
+
+    let single = |signature: Signature, time: Option<Time>| {
+        let alike = (incidents.iter()).filter(|(.., it)| it.anomaly_kind() == signature.kind);
+        let closest = alike.min_by_key(|(.., incident)| incident.time != time);
+        Placed {
+            place: closest.map(|(place, ..)| *place),
+            occurrence: Occurrence::at(signature, time),
             axis,
             count: 1,
-            time,
         }
     };
     let reported = reported_errors(finding, evidence);
@@ -176,11 +210,14 @@ fn of_finding(
             .map(|(error, time)| single(error, Some(time)))
             .collect();
     }
+
     let is_consequence = |anomaly: &Anomaly| follows_from_crash(anomaly, evidence);
     if !finding.anomalies.is_empty() && finding.anomalies.iter().all(is_consequence) {
         return Vec::new();
     }
-    if groups.is_empty() {
+
+    // A finding whose anomalies are all consequences of another check's has no incidents.
+    if finding.anomalies.is_empty() || verdict.groups.is_empty() {
         let anomaly = finding.anomalies.first();
         let kind = anomaly.map_or(&finding.check, |anomaly| &anomaly.kind);
         let signature = Signature {
@@ -189,18 +226,54 @@ fn of_finding(
         };
         return vec![single(signature, None)];
     }
-    let of_group = |&(index, group): &(usize, &Group)| Occurrence {
-        signature: Signature {
-            workload: group.workload.clone(),
-            cause: cause_class(group, evidence),
-            ..Signature::of_kind(group.anomaly_kind())
-        },
-        axis,
-        count: group.count,
-        time: group.time,
-        group: Some(index),
+
+    let placed = incidents
+        .into_iter()
+        .map(|(place, count, incident)| Placed {
+            occurrence: of_incident(incident, evidence),
+            axis,
+            count,
+            place: Some(place),
+        });
+    placed.collect()
+}
+
+/// Returns each incident of `verdict`, after its place and the number of its anomalies.
+fn placed_incidents(verdict: &Verdict) -> Vec<((usize, usize), usize, &Incident)> {
+    let mut all = Vec::new();
+    for (index, group) in verdict.groups.iter().enumerate() {
+        // In an older verdict, the first incident stands for the whole group.
+        let later = (group.later.iter().map(Incident::anomalies)).fold(0, usize::saturating_add);
+        all.push(((index, 0), group.count.saturating_sub(later), &group.first));
+
+        let numbered = (1..).zip(&group.later);
+        all.extend(numbered.map(|(number, it)| ((index, number), it.anomalies(), it)));
+    }
+    all
+}
+
+fn of_incident(incident: &Incident, evidence: &Evidence) -> Occurrence {
+    let class = |id: &u32| {
+        let mut faults = evidence.record.faults.iter();
+        let fault = faults.find(|fault| fault.planned.id == *id)?;
+        Some(fault.planned.fault.class().to_string())
     };
-    groups.iter().map(of_group).collect()
+    let cause = incident.cause.as_ref().and_then(|it| class(&it.fault));
+    let fault_classes = match &cause {
+        Some(cause) => BTreeSet::from([cause.clone()]),
+        None => incident.candidates.iter().filter_map(class).collect(),
+    };
+
+    Occurrence {
+        signature: Signature {
+            workload: incident.workload.clone(),
+            cause,
+            ..Signature::of_kind(incident.anomaly_kind())
+        },
+        time: incident.time,
+        traits: incident.traits.clone(),
+        fault_classes: fault_classes.into_iter().collect(),
+    }
 }
 
 /// Returns the anomalies of `finding` that have a message of their own, with their times. One group
@@ -225,13 +298,6 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
     };
     let errors: Option<Vec<_>> = finding.anomalies.iter().map(error).collect();
     errors.unwrap_or_default()
-}
-
-fn cause_class(group: &Group, evidence: &Evidence) -> Option<String> {
-    let id = group.cause?.fault;
-    let mut faults = evidence.record.faults.iter();
-    let fault = faults.find(|fault| fault.planned.id == id)?;
-    Some(fault.planned.fault.class().to_string())
 }
 
 /// Returns true if `anomaly` is a lack of service that a crash explains: that of a node which

@@ -58,6 +58,7 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 /// Returns the episode in which the first group of anomalies came about, if there is a violation.
+/// That is the episode of its first proven cause, or else of its first incident.
 pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeRef> {
     let episodes = &evidence.record.episodes;
     let end_ns = episodes.last()?.end_ns;
@@ -65,13 +66,12 @@ pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeR
         return None;
     }
     let began = |group: &Group| {
+        let cause = group.incidents().find_map(|it| it.cause.as_ref());
         let mut faults = evidence.record.faults.iter();
-        let cause_id = group.cause.map(|cause| cause.fault);
-        let cause = faults.find(|report| Some(report.planned.id) == cause_id);
-        let began = cause
-            .and_then(|report| report.window_ns)
-            .map(|(start, _)| start);
-        began.or(group.time.map(|time| time.0))
+        let cause = faults.find(|report| cause.is_some_and(|it| it.fault == report.planned.id));
+
+        let began = cause.and_then(|report| report.window_ns);
+        (began.map(|(start, _)| start)).or(group.first.time.map(|time| time.0))
     };
     let time = verdict.groups.first().and_then(began);
     let time = time.or_else(|| stall_start_ns(evidence)).unwrap_or(end_ns);

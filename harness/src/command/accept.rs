@@ -1,18 +1,16 @@
 //! `ordeal accept`: adds the findings of runs to a file of known findings.
 
-use super::run_report::shell_quote;
 use crate::args::AcceptArgs;
 use crate::campaign::StoredCampaign;
-use crate::evaluate::{identify_findings, open_with_findings};
+use crate::evaluate::{identify_findings, new_occurrences, open_with_findings};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::finding::known::{
-    Date, KNOWN_FILE, KnownEntry, KnownFile, Observed, propose, side_effects,
-};
+use crate::finding::known::{Date, KNOWN_FILE, KnownEntry, KnownFile, Observed, propose};
 use crate::finding::signature::Signature;
 use crate::output::console::{exit_after_printing, print};
 use crate::output::printable;
+use crate::output::shell::shell_quote;
 use crate::store::confined;
 use crate::verdict::{Exit, Verdict};
 use std::collections::BTreeSet;
@@ -150,17 +148,15 @@ fn uncovered(runs: &mut [FailedRun], file: &KnownFile, args: &AcceptArgs) -> Vec
         let mut entries = file.entries.clone();
         entries.retain(|entry| entry.applies(&plan.cluster.target, &today));
         identify_findings(verdict, evidence, &entries);
-        let new = verdict
-            .findings
-            .iter()
-            .filter(|finding| finding.known.is_none());
-        let selected =
-            new.filter(|finding| kinds.is_empty() || kinds.contains(&finding.signature.kind));
-        observed.extend(selected.map(|finding| Observed {
+
+        let new = new_occurrences(verdict, evidence, &entries).into_iter();
+        let selected = new.filter(|it| kinds.is_empty() || kinds.contains(&it.signature.kind));
+        observed.extend(selected.map(|occurrence| Observed {
             run: index,
             target: plan.cluster.target.clone(),
             is_mix: plan.clients.workload.is_mix(),
-            signature: finding.signature.clone(),
+            signature: occurrence.signature,
+            traits: occurrence.traits,
         }));
     }
     observed
@@ -196,13 +192,8 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
         (None, false) => ", after any fault, even if another bug causes it",
     };
     let _ = writeln!(text, "  hides   {}{breadth}", entry.scope());
-    if entry.side_effects {
-        let kinds = Vec::from_iter(side_effects(&entry.kind).iter().map(ToString::to_string));
-        let _ = writeln!(
-            text,
-            "          and in a run that has one: {}",
-            kinds.join(", ")
-        );
+    if entry.message.is_none() && !entry.kind.is_about_nodes() {
+        text += "          and the later anomalies of the keys or elements that it has damaged\n";
     }
     if entry.log.is_none() && signatures.iter().any(|it| it.remarks.is_vague) {
         text += "  warning the entry may hide other crashes, because the log names no function;\n\
@@ -228,8 +219,8 @@ fn closing_advice(destination: &Destination) -> String {
         format!("To apply it, pass --known {}.", shell_quote(&path))
     };
     format!(
-        "\nAdded to {}. {use_it}\nReview and commit it. The keys `workload`, `cause` and `log` \
-         narrow an entry.\n",
+        "\nAdded to {}. {use_it}\nReview and commit it. The keys `workload`, `operation`, \
+         `answered_by`, `cause` and `log` narrow an entry.\n",
         printable::path(&destination.path)
     )
 }

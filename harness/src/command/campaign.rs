@@ -7,7 +7,6 @@ mod start;
 
 use super::approval::{self, Commands, Origin};
 use super::run::fresh_seed;
-use super::run_report::shell_quote;
 use super::summary::{name_of, publish, writing};
 use crate::args::{CampaignArgs, CampaignOptions, RunArgs};
 use crate::campaign::{
@@ -16,6 +15,7 @@ use crate::campaign::{
 use crate::config::file_kind::{FileKind, misplaced};
 use crate::config::names;
 use crate::failure::Failure;
+use crate::output::shell::shell_quote;
 use crate::plan;
 use crate::report::campaign::CampaignView;
 use crate::store::confined;

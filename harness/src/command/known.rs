@@ -3,11 +3,13 @@
 use crate::config::file_kind::{FileKind, misplaced};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
-use crate::finding::known::{Date, KNOWN_FILE, KnownEntry, KnownFile};
+use crate::finding::known::{Date, KNOWN_FILE, KnownEntry, KnownFile, ValidNames};
 use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::plan::Plan;
+use crate::target::Targets;
 use crate::target::system::Description;
+use ordeal_workloads::WorkloadName;
 use std::path::{Path, PathBuf};
 
 /// Returns the file that the user `named`, or else the one next to the plan's `target.toml` if it
@@ -36,15 +38,21 @@ pub(super) fn read(path: &Path) -> Result<KnownFile, Failure> {
 }
 
 /// Returns the entries about the target of `plan`, including expired ones, and prints warnings.
+/// `others` are the further plans of the same command.
 ///
 /// # Errors
 /// If the file is unreadable or invalid.
-pub(super) fn listed(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry>, Failure> {
+pub(super) fn listed(
+    plan: &Plan,
+    others: &[&Plan],
+    named: Option<&Path>,
+) -> Result<Vec<KnownEntry>, Failure> {
     let Some(path) = file_for(plan, named) else {
         return Ok(Vec::new());
     };
     let mut file = read(&path)?;
-    for warning in file.warnings(&plan.cluster.target, &Date::today()) {
+    let names = valid_names(&[others, &[plan]].concat());
+    for warning in file.warnings(&plan.cluster.target, &names, &Date::today()) {
         let path = printable::path(&path);
         print_error_line(format_args!("ordeal: warning: {path}: {warning}"));
     }
@@ -53,9 +61,21 @@ pub(super) fn listed(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry
     Ok(file.entries)
 }
 
+fn valid_names(plans: &[&Plan]) -> ValidNames {
+    let built_in = Targets::default();
+    let targets = plans.iter().map(|plan| plan.cluster.target.as_str());
+    let workloads = plans.iter().map(|plan| plan.workload_name().to_owned());
+    let built_in_workloads = WorkloadName::all().map(|name| name.to_string());
+
+    ValidNames {
+        targets: targets.chain(built_in.names()).map(str::to_owned).collect(),
+        workloads: workloads.chain(built_in_workloads).collect(),
+    }
+}
+
 /// Like [`listed`], without the entries that have expired.
 pub(super) fn applicable(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry>, Failure> {
-    let mut entries = listed(plan, named)?;
+    let mut entries = listed(plan, &[], named)?;
     let today = Date::today();
     entries.retain(|entry| !entry.has_expired(&today));
     Ok(entries)

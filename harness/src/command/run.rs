@@ -20,6 +20,7 @@ use crate::output::console::{exit_after_printing, print_document, print_error_li
 use crate::output::printable;
 use crate::plan::{Plan, PlanError, ResolvedPlan};
 use crate::prompt::Prompt;
+use crate::report::{self, Report};
 use crate::run::{self, Limit, Provider, RunError, RunSetting, on_signals};
 use crate::store::StoreError;
 use crate::target::Targets;
@@ -275,7 +276,12 @@ fn conclude(
     stored: Result<(), StoreError>,
     keep_data: bool,
 ) -> Result<Exit, Failure> {
-    let print = |text: &str| session::print_text(setting, text);
+    let render = if setting.is_verbose {
+        report::full_text
+    } else {
+        report::text
+    };
+    let print = |report: &Report<'_>| session::print_text(setting, &render(report));
     let published = publish(&setting.directory, evidence, verdict, keep_data, print);
     if let Err(error) = stored.map_err(Failure::from).and(published) {
         let failure = Failure::harness(format!("the run finished, but {error}"));

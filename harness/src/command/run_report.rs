@@ -2,11 +2,13 @@
 
 use crate::args::{RESULTS, RunArgs};
 use crate::checks::{Circumstances, Symptom, groups};
+use crate::evaluate::identify_findings;
 use crate::evidence::fault_view::FaultView;
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
+use crate::finding::facts::Group;
 use crate::output::console::print_error_line;
-use crate::output::printable;
+use crate::output::shell::shell_quote;
 use crate::plan::Plan;
 use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
 use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
@@ -31,7 +33,7 @@ pub(crate) fn publish(
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
-    print: impl FnOnce(&str) -> std::io::Result<()>,
+    print: impl FnOnce(&Report<'_>) -> std::io::Result<()>,
 ) -> Result<(), Failure> {
     with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
@@ -48,7 +50,7 @@ pub(crate) fn publish(
             dir.remove_node_data()?;
         }
         // Print the verdict even if the files could not be written.
-        if let Err(error) = print(&report::text(view)) {
+        if let Err(error) = print(view) {
             print_error_line(format_args!(
                 "ordeal: cannot write to stdout: {error}; the results are in {}",
                 view.run.directory
@@ -71,8 +73,8 @@ pub(super) fn with_report<T>(
     let record = &evidence.record;
     let mut names = evidence.plan.node_names();
     let mut verdict = verdict.clone();
-    if verdict.groups.is_empty() {
-        verdict.groups = groups(&verdict, evidence, || evidence.history.events(), None)?;
+    if verdict.groups.is_empty() || verdict.groups.iter().any(Group::is_from_guesses) {
+        verdict.groups = current_groups(&verdict, evidence)?;
     }
     let verdict = &verdict.with_names(&mut names);
     let observations = names.apply(&evidence.cluster);
@@ -121,6 +123,14 @@ pub(super) fn with_report<T>(
     })))
 }
 
+/// Returns the groups that this version finds in the `verdict` of an older one, new findings first.
+fn current_groups(verdict: &Verdict, evidence: &Evidence) -> Result<Vec<Group>, HistoryError> {
+    let mut current = verdict.clone();
+    current.groups = groups(verdict, evidence, || evidence.history.events(), None)?;
+    identify_findings(&mut current, evidence, &evidence.record.known);
+    Ok(current.groups)
+}
+
 /// Writes the verdict and the reports, and returns the first error. Every file is attempted,
 /// because a small one may still fit on a full disk.
 pub(super) fn store(
@@ -128,7 +138,9 @@ pub(super) fn store(
     verdict: &Verdict,
     view: &Report<'_>,
 ) -> Result<(), StoreError> {
-    let json = serde_json::to_vec_pretty(verdict).expect("a verdict is serializable");
+    let mut verdict = verdict.clone();
+    view.add_statements(&mut verdict);
+    let json = serde_json::to_vec_pretty(&verdict).expect("a verdict is serializable");
     let files = [
         dir.write("verdict.json", &json),
         dir.write("junit.xml", report::junit(view).as_bytes()),
@@ -156,26 +168,6 @@ pub(super) fn rerun(args: &RunArgs, plan: &Plan) -> Rerun {
         program: std::env::args().next().unwrap_or_default(),
         flags,
     }
-}
-
-/// Quotes `word` as a single shell argument that is safe to print on a terminal.
-pub(super) fn shell_quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    if word.contains('\n') || !printable::is_printable(word) {
-        // Only the `$'…'` form of quoting has escapes.
-        let chars = word.chars().map(|c| match c {
-            '\'' | '\\' => format!("\\{c}"),
-            c if c.is_control() || !printable::is_printable(c.encode_utf8(&mut [0; 4])) => {
-                format!("\\u{:04x}", u32::from(c))
-            }
-            c => c.to_string(),
-        });
-        return format!("$'{}'", chars.collect::<String>());
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Returns `path` relative to the current directory if it is inside it, and otherwise unchanged.
@@ -226,20 +218,4 @@ fn restarts(node: Node, record: &RunRecord) -> u64 {
         .filter_map(|fault| fault.effect.proof());
     let restarted = restarted.flat_map(ordeal_nemesis::internal::Confirmation::restarted);
     restarted.filter(|restarted| *restarted == node).count() as u64
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quoting_escapes_shell_and_control_characters() {
-        assert_eq!(
-            shell_quote("results/runs/x-1/plan.toml"),
-            "results/runs/x-1/plan.toml"
-        );
-        assert_eq!(shell_quote("my results/ünï"), "'my results/ünï'");
-        assert_eq!(shell_quote("it's"), r"'it'\''s'");
-        assert_eq!(shell_quote("a\u{1b}'\n"), r"$'a\u001b\'\u000a'");
-    }
 }

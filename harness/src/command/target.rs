@@ -5,12 +5,12 @@ mod conversion;
 mod placeholders;
 
 use super::run::runtime_failure;
-use super::run_report::shell_quote;
 use super::set_up::set_up;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::config::names;
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print, print_error_line};
+use crate::output::shell::shell_quote;
 use crate::plan::Draft;
 use crate::run::{InspectionResult, RunError, inspect, schedule_declared};
 use crate::store::TemporaryDirectory;

@@ -164,6 +164,23 @@ impl AnomalyKind {
         KINDS.iter().map(|(_, words, _)| *words)
     }
 
+    /// Returns true if it is a failure of a node or of the cluster, and not a wrong result.
+    pub(crate) fn is_about_nodes(&self) -> bool {
+        matches!(
+            self,
+            Self::Crash
+                | Self::NoRecovery
+                | Self::Outage
+                | Self::FailedExpectation
+                | Self::FailedAssertion
+                | Self::FailedCommand
+                | Self::ErrorInLog
+                | Self::SanitizerReport
+                | Self::DivergedState
+                | Self::UnrequestedMembership
+        )
+    }
+
     /// Returns true if an acknowledged write is missing for good.
     pub(crate) fn is_loss(&self) -> bool {
         matches!(

@@ -16,6 +16,11 @@ pub(crate) enum Axis {
 }
 
 impl Axis {
+    /// Returns true if its checks judge the clients' history.
+    pub(crate) fn is_about_history(self) -> bool {
+        matches!(self, Axis::Consistency | Axis::Durability)
+    }
+
     /// Returns the name in reports and in stored files.
     pub(crate) fn name(self) -> &'static str {
         match self {

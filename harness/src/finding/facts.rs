@@ -11,6 +11,7 @@ mod episodes;
 mod events;
 mod excuses;
 mod groups;
+mod outcomes;
 mod progress;
 mod trace;
 
@@ -31,7 +32,8 @@ pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };
 pub(crate) use excuses::{AppliedExcuse, Effect, SymptomKind};
-pub(crate) use groups::{Cause, FrequentError, Group, Link, OutcomeCount, Outcomes};
+pub(crate) use groups::{Cause, Group, Incident, Link, Window};
+pub(crate) use outcomes::{FrequentError, OutcomeCount, Outcomes};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
     NodeOutput, NodeReport, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,

@@ -2,23 +2,29 @@
 
 mod date;
 mod file;
+mod occurrence;
 mod proposal;
 mod side_effects;
 
 pub(crate) use date::Date;
-pub(crate) use file::{KNOWN_FILE, KnownFile};
+pub(crate) use file::{KNOWN_FILE, KnownFile, ValidNames};
+pub(crate) use occurrence::Occurrence;
 pub(crate) use proposal::{Observed, propose};
 pub(crate) use side_effects::side_effects;
 
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::signature::{Signature, former_identifying_part, identifying_part};
+use crate::finding::traits::Responder;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::process::internal::split_function;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
 
-/// The value of `cause` that covers findings for which no fault stands out.
+/// The value of `cause` that covers findings without a candidate fault.
 const NO_CAUSE: &str = "none";
+
+/// The share of two messages that must agree for one to be a near miss of the other.
+const SIMILARITY_MIN: f64 = 0.6;
 
 /// One `[[finding]]` table. A key that is absent does not narrow the entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,15 +41,21 @@ pub(crate) struct KnownEntry {
     #[serde(default, deserialize_with = "one_or_more")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) workload: Vec<String>,
-    /// The classes of faults, one of which must be its likely cause.
+    /// The classes of faults, one of which must be its cause, or a candidate if it has none.
     #[serde(default, deserialize_with = "one_or_more")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) cause: Vec<String>,
+    /// The type of the write that was lost or duplicated, or else of the illegal result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) operation: Option<String>,
+    /// The role of the node that answered that operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) answered_by: Option<Responder>,
     /// A regular expression for a line that a node must have printed around the finding's time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log: Option<String>,
     /// Whether the entry also covers the [`side_effects()`] of its kind, in a run that has the
-    /// finding itself.
+    /// finding itself. That includes objects which the finding has not damaged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) side_effects: bool,
     /// The reason why the finding is accepted.
@@ -85,6 +97,8 @@ impl KnownEntry {
             message: None,
             workload: Vec::new(),
             cause: Vec::new(),
+            operation: None,
+            answered_by: None,
             log: None,
             side_effects: false,
             reason: reason.to_owned(),
@@ -106,40 +120,88 @@ impl KnownEntry {
         self.expires.as_ref().is_some_and(|last| last < today)
     }
 
-    /// Returns true if the entry covers the finding with `signature` that came about at `time`.
-    pub(crate) fn covers(
-        &self,
-        signature: &Signature,
-        time: Option<Time>,
-        search: LogSearch<'_>,
-    ) -> bool {
-        self.has_symptom(signature) && self.allows_circumstances(signature, time, search)
+    pub(crate) fn covers(&self, occurrence: &Occurrence, search: LogSearch<'_>) -> bool {
+        self.has_symptom(&occurrence.signature) && self.difference(occurrence, search).is_none()
     }
 
     /// Like [`KnownEntry::covers`], for a run in which the entry covers another finding.
     pub(crate) fn covers_as_side_effect(
         &self,
-        signature: &Signature,
-        time: Option<Time>,
+        occurrence: &Occurrence,
         search: LogSearch<'_>,
     ) -> bool {
         self.side_effects
-            && side_effects(&self.kind).contains(&signature.kind)
-            && self.allows_circumstances(signature, time, search)
+            && side_effects(&self.kind).contains(&occurrence.signature.kind)
+            && self.difference(occurrence, search).is_none()
     }
 
-    fn allows_circumstances(
+    /// Names the key that keeps the entry from covering `occurrence`, if it nearly does.
+    pub(crate) fn near_miss(
         &self,
-        signature: &Signature,
-        time: Option<Time>,
+        occurrence: &Occurrence,
         search: LogSearch<'_>,
-    ) -> bool {
-        let allows = |names: &[String], name: &str| {
-            names.is_empty() || names.iter().any(|allowed| allowed == name)
+    ) -> Option<String> {
+        let signature = &occurrence.signature;
+        let difference = if self.has_symptom(signature) {
+            self.difference(occurrence, search)?
+        } else if self.kind == signature.kind {
+            near_message(self.message.as_ref()?, signature.message.as_deref())?
+        } else {
+            return None;
         };
-        allows(&self.workload, signature.workload.as_deref().unwrap_or(""))
-            && allows(&self.cause, signature.cause.as_deref().unwrap_or(NO_CAUSE))
-            && (self.log.as_ref()).is_none_or(|pattern| search(pattern, time))
+        Some(format!("the entry {:?} {difference}", self.reason))
+    }
+
+    /// Describes the first key, besides the kind and the message, that `occurrence` does not match.
+    fn difference(&self, occurrence: &Occurrence, search: LogSearch<'_>) -> Option<String> {
+        let Occurrence {
+            signature, traits, ..
+        } = occurrence;
+        let mut causes = occurrence.fault_classes.clone();
+        if causes.is_empty() {
+            causes.push(NO_CAUSE.to_owned());
+        }
+
+        let keys = [
+            (
+                "workload",
+                self.workload.clone(),
+                names(&signature.workload),
+            ),
+            (
+                "operation",
+                names(&self.operation),
+                names(&traits.operation),
+            ),
+            (
+                "answered_by",
+                names(&self.answered_by),
+                names(&traits.answered_by),
+            ),
+            ("cause", self.cause.clone(), causes),
+        ];
+        for (key, allowed, actual) in keys {
+            if !allowed.is_empty() && !actual.iter().any(|it| allowed.contains(it)) {
+                let actual = if actual.is_empty() {
+                    "none".to_owned()
+                } else {
+                    actual.join(", ")
+                };
+                let allowed = allowed.join(" or ");
+                return Some(format!(
+                    "has `{key}` {allowed}, but the finding has {actual}"
+                ));
+            }
+        }
+
+        let pattern = self.log.as_ref()?;
+        (!search(pattern, occurrence.time))
+            .then(|| format!("has `log` {pattern:?}, but no line near the finding matches it"))
+    }
+
+    /// Returns true if the entry has a key that only a finding in the history can match.
+    pub(crate) fn needs_operations(&self) -> bool {
+        !self.workload.is_empty() || self.operation.is_some() || self.answered_by.is_some()
     }
 
     /// Returns true if the kind and the message of `signature` are the entry's. During a run,
@@ -189,6 +251,12 @@ impl KnownEntry {
         if let Some(message) = &self.message {
             text += &format!(" with the message {message:?}");
         }
+        if let Some(operation) = &self.operation {
+            text += &format!(" of type {operation}");
+        }
+        if let Some(role) = &self.answered_by {
+            text += &format!(" that a {role} answered");
+        }
         if !self.workload.is_empty() {
             text += &format!(" in {}", self.workload.join(" or "));
         }
@@ -200,6 +268,28 @@ impl KnownEntry {
         }
         text
     }
+}
+
+fn names<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
+    values.into_iter().map(|it| it.to_string()).collect()
+}
+
+/// Describes how `pattern` fails to match `message`, unless the two have little in common.
+fn near_message(pattern: &str, message: Option<&str>) -> Option<String> {
+    let Some(message) = message else {
+        return Some("has a `message`, but this kind of finding has none".to_owned());
+    };
+
+    let masked = identifying_part(pattern);
+    let is_part = matches_wildcards(message, &format!("*{masked}*"));
+    let is_regex = regex_lite::Regex::new(pattern).is_ok_and(|it| it.is_match(message));
+    let is_similar = strsim::normalized_levenshtein(&masked, message) >= SIMILARITY_MIN;
+    (is_part || is_regex || is_similar).then(|| {
+        format!(
+            "has `message` {pattern:?}, which must match the whole message {message:?}; `*` \
+             matches any text"
+        )
+    })
 }
 
 /// Returns true if `text` is `pattern`, in which each `*` stands for any text.
@@ -234,24 +324,54 @@ mod tests {
     }
 
     #[test]
-    fn every_key_narrows_an_entry() {
-        let stale = parse(json!({ "kind": "stale read", "workload": "set", "cause": "pause" }));
+    fn every_key_narrows_an_entry_and_is_named_if_it_differs() {
+        let stale = Occurrence {
+            traits: parse(json!({ "operation": "read", "answered_by": "leader" })),
+            fault_classes: vec!["clock".into(), "pause".into()],
+            ..Occurrence::at(
+                parse(json!({ "kind": "stale read", "workload": "set" })),
+                None,
+            )
+        };
         let has_line = |pattern: &str, _| pattern == "printed";
-        for (keys, is_covered) in [
-            ("", true),
+        let judge = |keys: &str| {
+            let entry = entry(keys);
             (
-                "workload = 'set'; cause = ['kill', 'pause']; log = 'printed'",
-                true,
-            ),
-            ("workload = 'register'", false),
-            ("cause = 'none'", false),
-            ("log = 'absent'", false),
-            ("message = 'x'", false),
-        ] {
-            let entry = entry(&format!("kind = 'stale read'; {keys}"));
-            assert_eq!(entry.covers(&stale, None, &has_line), is_covered, "{keys}");
+                entry.covers(&stale, &has_line),
+                entry.near_miss(&stale, &has_line),
+            )
+        };
+
+        let all = "workload = 'set'; cause = ['kill', 'pause']; log = 'printed'; \
+                   operation = 'read'; answered_by = 'leader'";
+        for keys in ["", all] {
+            assert_eq!(judge(&format!("kind = 'stale read'; {keys}")), (true, None));
         }
-        assert!(!entry("kind = 'lost write'").covers(&stale, None, &has_line));
+        assert_eq!(judge("kind = 'lost write'"), (false, None));
+
+        for (key, value) in [
+            ("workload", "register"),
+            ("operation", "cas"),
+            ("answered_by", "follower"),
+            ("cause", "none"),
+            ("log", "absent"),
+            ("message", "x"),
+        ] {
+            let (is_covered, near_miss) = judge(&format!("kind = 'stale read'; {key} = '{value}'"));
+            assert!(
+                !is_covered && near_miss.unwrap().contains(&format!("`{key}`")),
+                "{key}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_similar_message_is_a_near_miss() {
+        let message = Some("fatal: the log has a gap at #");
+        for pattern in ["has a gap", "log .* gap", "fatal: the log has a hole at 5"] {
+            assert!(near_message(pattern, message).is_some(), "{pattern}");
+        }
+        assert_eq!(near_message("out of memory", message), None);
     }
 
     #[test]

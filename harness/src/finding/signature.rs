@@ -23,7 +23,7 @@ pub(crate) struct Signature {
     /// The workload whose check found the violation, if a workload's check did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) workload: Option<String>,
-    /// The class of the fault that is the likely cause, if there is no message and one stands out.
+    /// The class of the fault that evidence shows to be the cause, if there is no message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<String>,
     #[serde(flatten)]

@@ -69,8 +69,17 @@ impl Display for FaultRef {
 impl Display for CrashPointCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let tested = self.points.iter().filter(|point| !point.faults.is_empty());
-        let seen = counted(self.points.len(), "crash point");
-        write!(f, "{seen} seen, {} tested", tested.count())
+        let (tested, seen) = (tested.count(), self.points.len());
+        write!(
+            f,
+            "{} of {} tested",
+            grouped(tested),
+            counted(seen, "crash point")
+        )?;
+        if tested < seen {
+            f.write_str("; a longer run with --nemesis crash-points tests more")?;
+        }
+        Ok(())
     }
 }
 

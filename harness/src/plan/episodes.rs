@@ -4,7 +4,7 @@ use super::faults::{Episodes, FaultPolicy, FaultSource, Faults};
 use super::size::sizes;
 use super::themes::{self, THEMES, with_built_in_themes};
 use super::variation::settings_of;
-use super::{DiskSetting, Draft, Plan, PlanError};
+use super::{ClosingSteps, DiskSetting, Draft, Plan, PlanError};
 use crate::config::span::Span;
 use crate::target::Target;
 use crate::target::system::{Description, External};
@@ -309,6 +309,17 @@ impl Plan {
         };
         plan.faults = alone.checked(&plan).ok()?;
         Some(plan)
+    }
+
+    /// Returns the plan whose clients run for `time` without any fault.
+    pub(crate) fn without_faults(&self, time: Span) -> Plan {
+        let mut plan = self.clone();
+        plan.faults = Faults::Schedule(FaultPlan::default());
+        plan.injection.nemesis = Nemesis::None.into();
+        plan.phases.crash_first_start = false;
+        plan.phases.closing = ClosingSteps::default();
+        plan.phases.time = time;
+        plan
     }
 
     /// Returns the plan with the episodes of `list`, or `None` if they are invalid.

@@ -8,14 +8,14 @@ use super::anomaly_text::AnomalyText;
 use super::lead::{Claim, Narrator};
 use super::linearizable_prefix::LinearizablePrefix;
 use super::response::Voice;
-use super::story::{Entry, Source, cause_sentence, sequence};
+use super::story::{Entry, Source, sequence};
+use super::suspects::Suspects;
 use super::term::{Statement, title};
 use crate::checks::diagnosis::Subject;
-use crate::evidence::fault_view::FaultView;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::details;
-use crate::finding::facts::{Group, Link};
+use crate::finding::facts::Group;
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::internal::Cycle;
@@ -26,10 +26,12 @@ use ordeal_workloads::pairing::Operation;
 /// The number of groups that are explained. `verdict.json` has all of them.
 pub(super) const EXPLAINED_MAX: usize = 20;
 /// The number of operations in a sequence.
-const STEPS_MAX: usize = 3;
+const STEPS_MAX: usize = 4;
 
 /// The example of a group, with its description and its operations.
 pub(super) struct ExplainedAnomaly<'a> {
+    /// Its axis, the index of its finding there, and its own index in that finding.
+    pub(super) place: (Axis, (usize, usize)),
     pub(super) validity: Validity,
     pub(super) anomaly: &'a Anomaly,
     pub(super) text: AnomalyText,
@@ -45,8 +47,7 @@ pub(super) struct ExplainedAnomaly<'a> {
     /// The longest linearizable prefix of the key's operations, if `observer` cannot follow it.
     pub(super) prefix: Option<LinearizablePrefix<'a>>,
     pub(super) cycle: Option<Cycle>,
-    /// The likely cause. A fault that affected only other nodes is not shown as one.
-    pub(super) cause: Option<FaultView>,
+    pub(super) suspects: Suspects,
 }
 
 /// Returns the examples of the groups that are explained.
@@ -81,12 +82,7 @@ impl<'a> ExplainedAnomaly<'a> {
                 .iter()
                 .find(|operation| operation.invocation.index == *index)
         };
-        // The write of a consequence belongs to the group that it follows from.
-        let write = if group.is_consequence {
-            None
-        } else {
-            group.write.as_ref().and_then(invoked_at)
-        };
+        let write = group.first.write.as_ref().and_then(invoked_at);
         let mut subject = Subject::of(anomaly);
         if let Some(write) = write {
             subject.add_keys_of(&write.invocation);
@@ -103,6 +99,7 @@ impl<'a> ExplainedAnomaly<'a> {
             None
         };
         Some(ExplainedAnomaly {
+            place: (axis, group.first.example),
             validity: finding.validity,
             anomaly,
             text: AnomalyText::verbatim(axis, anomaly),
@@ -113,7 +110,7 @@ impl<'a> ExplainedAnomaly<'a> {
             subject,
             prefix,
             cycle: Cycle::of(anomaly),
-            cause: None,
+            suspects: Suspects::of(run, &group.first),
         })
     }
 
@@ -148,26 +145,32 @@ impl<'a> ExplainedAnomaly<'a> {
     }
 
     /// Centers the explanation on the operations of `claim`, and returns its statement.
+    ///
+    /// A check may have argued with other operations. Its cycle, its prefix and its message then
+    /// stay in `verdict.json`, so that the sentence, the sequence and the diagram agree.
     fn adopt(&mut self, claim: Claim<'a>) -> Statement {
         self.observer = Some(claim.observer);
         if self.blocked() != self.observer {
             self.prefix = None;
         }
-        self.witnesses.extend(claim.contradicted);
-        self.order_witnesses();
-        if let Some(contradicted) = claim.contradicted {
-            let conflicting = [claim.observer, contradicted];
-            self.steps = self.witnesses.clone();
-            self.steps.retain(|step| conflicting.contains(step));
-            if self.write.is_some() {
-                // The other final reads only repeat what the first one shows.
-                self.witnesses
-                    .retain(|witness| !witness.is_final() || conflicting.contains(witness));
-            }
+
+        let claimed = Vec::from_iter(std::iter::once(claim.observer).chain(claim.contradicted));
+        self.cycle
+            .take_if(|cycle| !claimed.iter().all(|it| is_in_cycle(it, cycle)));
+        if claim.contradicted.is_some() || self.cycle.is_some() {
+            let cycle = self.cycle.as_ref();
+            (self.witnesses).retain(|it| cycle.is_some_and(|cycle| is_in_cycle(it, cycle)));
         }
-        // The checker may cite other operations than `claim`, so its text is attributed.
+        self.witnesses.extend(&claimed);
+        self.order_witnesses();
+
+        let is_searched = AnomalyKind::named(&self.anomaly.kind) == AnomalyKind::NotLinearizable;
         let message = format!("Checker: {}", self.anomaly.details);
-        self.text.details = message.lines().map(str::to_owned).collect();
+        self.text.details = if is_searched && claim.contradicted.is_some() {
+            Vec::new()
+        } else {
+            message.lines().map(str::to_owned).collect()
+        };
         self.text.is_complete = true;
         claim.statement
     }
@@ -189,50 +192,49 @@ impl<'a> ExplainedAnomaly<'a> {
         }
     }
 
-    /// Sorts the witnesses by their invocation, and takes the last ones as the steps.
+    /// Sorts the witnesses by their invocation. The steps are the observer and the last others.
     fn order_witnesses(&mut self) {
         self.witnesses
             .sort_by_key(|witness| (witness.invoked(), witness.invocation.index));
         self.witnesses.dedup();
-        let first_step = self.witnesses.len().saturating_sub(STEPS_MAX);
-        self.steps = self.witnesses[first_step..].to_vec();
+
+        self.steps = self.witnesses.clone();
+        while self.steps.len() > STEPS_MAX {
+            let is_observer_first = self.observer == Some(self.steps[0]);
+            self.steps.remove(usize::from(is_observer_first));
+        }
     }
 
-    /// Writes the text: the size of `group`, its cause, its `example` and its sequence.
+    /// Writes the text: the size of `group`, its `example`, its cause and its sequence.
     fn describe(&mut self, run: &RunView<'a>, group: &Group, mut example: Statement) {
-        let fault = group.cause.and_then(|cause| {
-            let mut faults = FaultView::joined(run.faults).into_iter();
-            faults.find(|fault| fault.id == cause.fault)
-        });
-        if group
-            .cause
-            .is_some_and(|cause| cause.link > Link::Elsewhere)
-        {
-            self.cause = fault.clone();
-        }
+        let incident = &group.first;
         let kind = group.anomaly_kind();
         let name = title(self.text.axis, &kind);
-        self.text.sequence = sequence(run, self.moments(&name, &kind), fault.as_ref(), self.write);
-        // Nothing is known about the circumstances of an anomaly without a time, and a wrong step
-        // needs no other cause.
-        let has_circumstances = group.time.is_some() && group.axis != Axis::Trace;
-        let cause = if has_circumstances && self.validity == Validity::Invalid {
-            format!(" {}", cause_sentence(run, group.cause.zip(fault.as_ref())))
-        } else {
-            String::new()
-        };
+        self.text.sequence = sequence(run, self.moments(&name, &kind), &self.suspects, self.write);
+
+        let cause = self.suspects.sentence(run, incident);
+        let cause = cause.filter(|_| self.validity == Validity::Invalid);
+        let cause = cause.map_or(String::new(), |cause| format!(" {cause}"));
+        let heading = heading(run.verdict, group, &name);
         self.text.count = group.count;
-        self.text.brief = format!("{}.{cause}", heading(run.verdict, group, &name));
+        self.text.brief = format!("{heading}.{cause}");
+
         // Some checks end their messages with a period, and some do not.
         example.body = example.body.trim_end_matches('.').to_owned();
-        if group.count == 1 && !group.is_consequence {
-            self.text.sentence = format!("{example}.{cause}");
-        } else {
-            if example.title == Some(name) {
-                example.title = None;
-            }
-            self.text.sentence = format!("{} The first: {example}.", self.text.brief);
+        if incident.is_consequence {
+            example.title = Some(name.clone());
         }
+        self.text.sentence = if group.later.is_empty() {
+            format!("{example}.{cause}")
+        } else {
+            example.title.take_if(|title| *title == name);
+            let label = if incident.necessary.is_some() {
+                "One of them"
+            } else {
+                "The first"
+            };
+            format!("{heading}. {label}: {example}.{cause}")
+        };
     }
 
     /// Returns the moments of the anomaly itself, which has the title `name` and is of `kind`.
@@ -261,26 +263,34 @@ impl<'a> ExplainedAnomaly<'a> {
     }
 }
 
-/// Names and counts the anomalies of `group`, whose title is `name`: `3 writes lost in set`.
-fn heading(verdict: &Verdict, group: &Group, name: &str) -> String {
-    let kind = group.anomaly_kind();
-    let anomalies = match group.count {
-        count if group.is_consequence => format!("{} of a {kind}", counted(count, "consequence")),
-        1 => name.to_owned(),
-        count if kind.is_loss() => format!("{} lost", counted(count, "write")),
-        count => format!("{name}, {} times", grouped(count)),
-    };
-    // A run can have the same kind of anomaly in several workloads.
-    match &group.workload {
-        Some(workload) if *workload != verdict.workload => format!("{anomalies} in {workload}"),
-        _ => anomalies,
-    }
+fn is_in_cycle(operation: &Operation, cycle: &Cycle) -> bool {
+    let mut steps = cycle.steps.iter();
+    steps.any(|step| step.event == Some(operation.invocation.index))
 }
 
-/// Returns the kind of the example itself, even if `group` is the consequence of another anomaly.
+/// Names and counts the incidents of `group`, whose title is `name`: `3 writes lost in set`.
+fn heading(verdict: &Verdict, group: &Group, name: &str) -> String {
+    let incidents = group.incidents().count();
+    let mut text = match incidents {
+        1 => name.to_owned(),
+        count if group.anomaly_kind().is_loss() => format!("{} lost", counted(count, "write")),
+        count => format!("{name}, {} times", grouped(count)),
+    };
+
+    // A run can have the same kind of anomaly in several workloads.
+    if let Some(workload) = (group.first.workload.as_ref()).filter(|it| **it != verdict.workload) {
+        text += &format!(" in {workload}");
+    }
+    if group.count > incidents {
+        text += &format!(", with {}", counted(group.count - incidents, "consequence"));
+    }
+    text
+}
+
+/// Returns the kind of the example itself, even if it follows from a lost or duplicated write.
 fn own_kind(group: &Group) -> AnomalyKind {
-    if group.is_consequence {
-        AnomalyKind::named(&group.kind)
+    if group.first.is_consequence {
+        AnomalyKind::named(&group.first.kind)
     } else {
         group.anomaly_kind()
     }

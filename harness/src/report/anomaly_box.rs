@@ -9,6 +9,7 @@ use super::messages::messages;
 use super::operation::{completion_text, end, invocation_text, key_text, known_term};
 use super::operation_diagram::{DiagramOperation, diagram};
 use super::story::Entry;
+use super::suspects::{Suspects, named};
 use super::table::{TableRow, cells, figure, table};
 use super::{Report, events_of};
 use crate::checks::diagnosis::Subject;
@@ -99,7 +100,8 @@ fn anomaly_box(
                     @for entry in &text.sequence { dt { (at(entry.time)) } dd { (entry.text) } }
                 }
             }
-            @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause.as_ref(), subject)) }
+            @if !witnesses.is_empty() { (diagram(run, &shown, &explained.suspects, subject)) }
+            (candidates(&explained.suspects))
             (timeline_buttons(explained))
             @if let Some(found) = &explained.cycle { (cycle(found, number)) }
             @if let Some(step) = &wrong_step {
@@ -115,6 +117,19 @@ fn anomaly_box(
             @if !witnesses.is_empty() {
                 (as_table(&shown, subject))
                 details { summary { "How to read the diagram" } p.note { (LEGEND) } }
+            }
+        }
+    }
+}
+
+/// Lists all faults that were in effect, if the sentence has left any out.
+fn candidates(suspects: &Suspects) -> Markup {
+    let all = &suspects.candidates;
+    html! {
+        @if all.iter().any(|fault| !suspects.shown().contains(fault)) {
+            details {
+                summary { (counted(all.len(), "fault")) " in effect while it went wrong" }
+                ul { @for fault in all { li { (named(fault)) } } }
             }
         }
     }
@@ -156,7 +171,11 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
         None => !step.is_final(),
     };
     let zoomed = steps.clone().filter(is_in_zoom).flat_map(interval);
-    let cause = explained.cause.as_ref().and_then(|fault| fault.installed);
+    let cause = explained
+        .suspects
+        .proven
+        .iter()
+        .filter_map(|it| it.installed);
     let times = zoomed.chain(marks[0]).chain(cause).map(millis);
     let from_ms = times.clone().fold(f64::MAX, f64::min);
     let to_ms = times.fold(0.0, f64::max);

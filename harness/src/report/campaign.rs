@@ -16,6 +16,7 @@ use super::sentence::title;
 use crate::campaign::{CaseOutcome, Group, SettingCoverage, State, StoredCampaign, Summary, Trend};
 use crate::finding::known::{Date, KnownEntry};
 use crate::finding::signature::Signature;
+use crate::output::shell::shell_quote;
 use crate::verdict::{DistinctFinding, Exit};
 use ordeal_checker::render::{counted, grouped};
 use std::cmp::Reverse;
@@ -149,7 +150,9 @@ impl<'a> CampaignView<'a> {
         let adds_to_symptom = |first: &DistinctFinding| {
             group.symptom.message.is_some() && first.signature.symptom() == group.symptom
         };
-        if !group.is_finding() || run.findings.first().is_none_or(adds_to_symptom) {
+        if let Some((_, example)) = example_of(group) {
+            lines.push(example.to_owned());
+        } else if !group.is_finding() || run.findings.first().is_none_or(adds_to_symptom) {
             lines.push(run.summary.clone());
         }
         lines
@@ -291,6 +294,39 @@ fn result_of(run: &CaseOutcome) -> String {
     }
 }
 
+/// Returns the shortest run of `group` whose report states the finding, and that sentence.
+fn example_of(group: &Group) -> Option<(&CaseOutcome, &str)> {
+    group.runs.iter().find_map(|run| {
+        let own = (run.findings.iter())
+            .filter(|it| it.signature.symptom() == group.symptom && it.known == group.known);
+        let mut examples = own.filter_map(|finding| finding.example.as_deref());
+        Some((run, examples.next()?))
+    })
+}
+
+/// Returns the commands with which to continue from a finding, in the campaign's directory.
+fn commands(group: &Group) -> Vec<String> {
+    let run = example_of(group).map_or(&group.runs[0], |(run, _)| run);
+    let Some(kept) = run.kept.as_ref().filter(|_| group.is_finding()) else {
+        return Vec::new();
+    };
+
+    let run = shell_quote(&format!("./{}", kept.display()));
+    let kind = group.symptom.kind.to_string();
+    let finding = shell_quote(group.symptom.message.as_ref().unwrap_or(&kind));
+    let mut commands = vec![
+        format!("ordeal replay {run} --finding={finding}"),
+        format!("ordeal shrink {run} --finding={finding} --budget 5m"),
+    ];
+    if group.known.is_none() {
+        let kind = shell_quote(&kind);
+        commands.push(format!(
+            "ordeal accept . --finding={kind} --reason 'why it can wait'"
+        ));
+    }
+    commands
+}
+
 /// Returns the path of a run's report, or of its log, relative to the campaign directory.
 fn report_of(run: &CaseOutcome) -> Option<String> {
     let kept = run.kept.as_ref()?;
@@ -383,6 +419,11 @@ mod tests {
         let summary = Summary::of(&cases, &outcomes);
         let state = crate::tests::parse(state);
         let text = markdown(&CampaignView::new(hostile, &summary, &state, None));
+
+        // The commands are a code block, which only a line break could end.
+        assert_eq!(text.matches("\n    ordeal ").count(), 9);
+        let prose = text.lines().filter(|line| !line.starts_with("    ordeal "));
+        let text = Vec::from_iter(prose).join("\n");
         for active in "![|s://|www.c.invalid |**| $|<|\u{1b}|\n# ".split('|') {
             assert!(!text.contains(active), "{active:?} in {text}");
         }

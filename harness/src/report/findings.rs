@@ -30,6 +30,8 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         entry.narrowing(&finding.signature)
     }));
     notes.extend(advice.into_iter().map(|advice| ("too broad", advice)));
+    let near_misses = BTreeSet::from_iter(new.iter().filter_map(|it| it.near_miss.clone()));
+    notes.extend(near_misses.into_iter().map(|text| ("near miss", text)));
     if let Some(limit) = verdict.limit {
         notes.push(("limit", format!("{limit} left no time for the whole plan")));
     }

@@ -257,6 +257,7 @@ mod tests {
         anomalies.resize(EXPLAINED_MAX + 1, anomalies[0].clone());
         for (number, anomaly) in anomalies.iter_mut().enumerate() {
             anomaly.kind = number.to_string();
+            anomaly.key = Some(number.to_string());
         }
         let page = sample.render(html);
         let has = |attribute: &str, number| page.contains(&format!("{attribute}{number}\""));

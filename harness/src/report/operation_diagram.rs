@@ -7,8 +7,8 @@
 use super::RunView;
 use super::figure::{at, float};
 use super::operation::{known_term, timing, with_result};
+use super::suspects::Suspects;
 use crate::checks::diagnosis::Subject;
-use crate::evidence::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;
@@ -17,9 +17,6 @@ use std::collections::BTreeMap;
 
 /// The maximum number of operations in a diagram.
 const DIAGRAM_OPERATIONS_MAX: usize = 16;
-
-/// The maximum number of faults in a diagram.
-const FAULTS_MAX: usize = 3;
 
 /// An operation, and the CSS class of its role in the anomaly: `impossible` if its result shows the
 /// anomaly, `witness` if it conflicts with that one, and `around` if it is only context.
@@ -69,25 +66,23 @@ fn width(nanos: u64) -> f64 {
     1.0 + (1.0 + float(nanos) / 100_000.0).log10()
 }
 
-/// Renders `operations` as one lane each, below their `cause` and the faults nearest to it.
+/// Renders `operations` as one lane each, below the faults that `suspects` shows.
 pub(super) fn diagram(
     run: &RunView<'_>,
     operations: &[DiagramOperation<'_>],
-    cause: Option<&FaultView>,
+    suspects: &Suspects,
     subject: &Subject,
 ) -> Markup {
     let shown = &operations[..operations.len().min(DIAGRAM_OPERATIONS_MAX)];
     let times = shown
         .iter()
         .flat_map(|(operation, _)| [Some(operation.invoked()), operation.completed()]);
-    let ends = cause
-        .into_iter()
-        .flat_map(|fault| [fault.installed, fault.healed]);
+    let ends = (suspects.proven.iter()).flat_map(|fault| [fault.installed, fault.healed]);
     let axis = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {
             div.drawing {
-                (faults(run, &axis, cause))
+                (faults(run, &axis, suspects))
                 @for member in shown { (operation_lane(&axis, *member, subject)) }
                 div.lane.moments {
                     div.name {}
@@ -109,29 +104,20 @@ fn percent(position: f64) -> String {
     format!("{position:.2}%")
 }
 
-/// Renders `cause`, and the faults within the range of the axis that began nearest to it.
-fn faults(run: &RunView<'_>, axis: &CompressedAxis, cause: Option<&FaultView>) -> Markup {
-    let mut times = axis.positions.keys().copied();
-    let first = times.next().unwrap_or_default();
-    let last = times.next_back().unwrap_or(first);
-    let joined = FaultView::joined(run.faults);
-    let effective = joined
-        .iter()
-        .filter(|fault| fault.status != FaultStatus::NoEffect);
-    let windows = effective.filter_map(|fault| Some((fault.window(run.clients.end)?, fault)));
-    let mut all = Vec::from_iter(windows.filter(|((from, to), _)| *from <= last && *to >= first));
-    let center = cause.and_then(|fault| fault.installed).unwrap_or(first);
-    // The likely cause comes first, then the faults that began nearest to `center`.
-    all.sort_by_key(|((from, _), fault)| (Some(*fault) != cause, from.0.abs_diff(center.0)));
-    let more = all.len().saturating_sub(FAULTS_MAX);
-    all.truncate(FAULTS_MAX);
+/// Renders the cause, or else the first candidates.
+fn faults(run: &RunView<'_>, axis: &CompressedAxis, suspects: &Suspects) -> Markup {
+    let shown = suspects.shown();
+    let is_cause = !suspects.proven.is_empty();
+    let windows = (shown.iter()).filter_map(|fault| Some((fault.window(run.clients.end)?, fault)));
+    let more = (suspects.candidates.iter())
+        .filter(|it| !shown.contains(it))
+        .count();
     html! {
-        @for ((from, to), fault) in all {
-            @let is_cause = Some(fault) == cause;
+        @for ((from, to), fault) in windows {
             @let bar = format!("fault {}", fault.what.class());
             (lane(
                 if is_cause { "witness" } else { "around" },
-                if is_cause { "likely cause" } else { "fault" },
+                if is_cause { "cause" } else { "fault" },
                 &bar,
                 axis.position(from),
                 axis.position(to),

@@ -31,9 +31,8 @@ fn is_mostly_failing(f: &str, count: &OutcomeCount) -> bool {
 }
 
 /// Names the types of operations that mostly did not succeed, each with its most frequent error.
-/// Types with less than a tenth of all operations are left out. `checked` is the number of
-/// operations in the table of workloads, if every row has one.
-pub(super) fn dominant_failures(outcomes: &Outcomes, checked: Option<u64>) -> Option<String> {
+/// Types with less than a tenth of all operations are left out.
+pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
     let total = |count: &OutcomeCount| count.ok + count.fail + count.info;
     let all: u64 = outcomes.by_operation.values().map(total).sum();
     let counts = outcomes.by_operation.iter();
@@ -52,11 +51,7 @@ pub(super) fn dominant_failures(outcomes: &Outcomes, checked: Option<u64>) -> Op
         let [unsuccessful, attempted] = [count.fail + count.info, total(count)].map(grouped);
         format!("{unsuccessful} of {attempted} {f} operations did not succeed{error}")
     });
-    let mut text = parts.reduce(|all, part| format!("{all}; {part}"))?;
-    if checked.is_some_and(|checked| checked < all) {
-        text += "; the table omits operations with neither effect nor result";
-    }
-    Some(text)
+    parts.reduce(|all, part| format!("{all}; {part}"))
 }
 
 /// Renders the tables of outcomes and errors.
@@ -112,20 +107,5 @@ mod tests {
         assert!(is_mostly_failing("write", &count(10, 80, 10)));
         assert!(is_mostly_failing("cas", &count(0, 80, 10)));
         assert!(is_mostly_failing("cas", &count(10, 10, 80)));
-    }
-
-    #[test]
-    fn smaller_count_of_the_table_is_explained() {
-        let mut outcomes = Outcomes::default();
-        let count = OutcomeCount {
-            ok: 2,
-            fail: 8,
-            info: 0,
-        };
-        outcomes.by_operation.insert("read".into(), count);
-        for (checked, is_explained) in [(Some(2), true), (Some(10), false), (None, false)] {
-            let text = dominant_failures(&outcomes, checked).unwrap();
-            assert_eq!(text.contains("table"), is_explained, "{text}");
-        }
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         }
         Exit::Valid => return valid_headline(verdict, &scope),
         Exit::Violated => {
-            let first_axis = verdict.groups.first().map(|group| group.axis);
+            let first_axis = verdict.groups.first().map(|group| group.first.axis);
             return match violations(&verdict.consistency, Some(&verdict.durability)) {
                 Some(seen) if first_axis == Some(Axis::Trace) => {
                     format!("{WRONG_STEP}, and {seen}")

@@ -3,10 +3,10 @@
 use super::RunView;
 use super::figure::{at, listed};
 use super::operation::{end, known_term, with_result, write_text};
-use crate::checks::cause::is_background;
+use super::suspects::Suspects;
 use crate::checks::diagnosis::Subject;
-use crate::evidence::fault_view::{FaultStatus, FaultView, TimeInterval};
-use crate::finding::facts::{Cause, Link};
+use crate::evidence::POLL_LAG_NS;
+use crate::evidence::fault_view::{FaultStatus, FaultView};
 use crate::output::node_names::NodeNames;
 use crate::output::printable;
 use crate::store::LogLine;
@@ -20,13 +20,8 @@ use std::fmt;
 const FILES_MAX: usize = 3;
 /// The number of characters of an operation with its result.
 const OPERATION_CHARS_MAX: usize = 300;
-/// The number of faults in a sequence besides its cause.
-const OTHER_FAULTS_MAX: usize = 2;
 /// The number of elections in a sequence.
 const ELECTIONS_MAX: usize = 2;
-
-/// The time by which a status poll may trail a new leader's first response, in nanoseconds.
-const POLL_LAG_NS: u64 = 300_000_000;
 
 /// The time in which a cluster elects a leader after a fault has ended, in nanoseconds.
 const REACTION_NS: u64 = 2_000_000_000;
@@ -171,57 +166,33 @@ fn elections(run: &RunView<'_>) -> Vec<Entry> {
     entries.collect()
 }
 
-/// Returns the faults besides `cause` that belong in a sequence: those that were active on its
-/// nodes at the same time, or without a cause those that were active during `write`.
-fn other_faults(
-    run: &RunView<'_>,
-    cause: Option<&FaultView>,
-    write: Option<&Operation>,
-) -> Vec<FaultView> {
-    let window = |fault: &FaultView| fault.window(run.clients.end);
-    let pending = write.map(|write| (write.invoked(), end(write)));
-    let Some((from, to)) = cause.and_then(window).or(pending) else {
-        return Vec::new();
-    };
-    let overlaps = |(start, end): TimeInterval| start <= to && from <= end;
-    let accompanies_cause = |fault: &FaultView| {
-        cause.is_none_or(|cause| {
-            cause.id != fault.id && fault.nodes.iter().any(|node| cause.nodes.contains(node))
-        })
-    };
-    let mut faults = FaultView::joined(run.faults);
-    faults.retain(|fault| fault.status == FaultStatus::Confirmed && !is_background(fault));
-    faults.retain(|fault| window(fault).is_some_and(overlaps) && accompanies_cause(fault));
-    faults.truncate(OTHER_FAULTS_MAX);
-    faults
-}
-
-/// Returns the short sequence of an anomaly: its own `moments`, its `cause`, the faults that came
-/// with it, and the first elections after it. `write` is the write that was lost or duplicated, if
-/// one was.
+/// Returns the short sequence of an anomaly: its own `moments`, the faults that `suspects` shows,
+/// and the first elections. `write` is the write that was lost or duplicated, if one was.
 pub(super) fn sequence(
     run: &RunView<'_>,
     mut moments: Vec<Entry>,
-    cause: Option<&FaultView>,
+    suspects: &Suspects,
     write: Option<&Operation>,
 ) -> Vec<Entry> {
     let times = moments.iter().map(|entry| entry.time);
     let Some((first, last)) = times.clone().min().zip(times.max()) else {
         return moments;
     };
-    let others = other_faults(run, cause, write);
-    let faults = cause.into_iter().chain(&others);
-    let entries = faults.flat_map(|fault| fault_entries(run, fault));
+
+    let faults = suspects.shown();
+    let entries = faults.iter().flat_map(|fault| fault_entries(run, fault));
     moments.extend(entries.filter(|entry| entry.time <= last));
-    let from = cause.and_then(|fault| fault.installed).unwrap_or(first);
+
     // The final reads may show a write's fate long after it was decided. Elections therefore count
-    // only until shortly after both the write and the cause have ended.
-    let decided =
-        write.map(|write| end(write).max(cause.and_then(|fault| fault.healed).unwrap_or(from)));
-    let until = decided.map_or(last.0, |decided| {
-        last.0.min(decided.0.saturating_add(REACTION_NS))
+    // only until shortly after both the write and those faults have ended.
+    let heals = faults.iter().filter_map(|fault| fault.healed);
+    let until = write.map_or(last, |write| {
+        let decided = heals.fold(end(write), Time::max);
+        last.min(Time(decided.0.saturating_add(REACTION_NS)))
     });
-    moments.extend(first_elections(run, from, Time(until)));
+    let from = suspects.proven.iter().filter_map(|it| it.installed);
+    moments.extend(first_elections(run, from.fold(first, Time::min), until));
+
     moments.sort();
     moments
 }
@@ -239,35 +210,4 @@ fn first_elections(run: &RunView<'_>, from: Time, until: Time) -> Vec<Entry> {
         entry.text += &format!(", before {}", counted(more, "more election"));
     }
     entries
-}
-
-/// States the `cause` of a group of anomalies, or that no fault stands out.
-pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView)>) -> String {
-    let Some((Cause { link, .. }, fault)) = cause else {
-        let has_faults = run.faults.iter().any(|fault| fault.installed.is_some());
-        let text = if has_faults {
-            "No fault stands out as the cause."
-        } else {
-            "No fault was injected."
-        };
-        return text.to_owned();
-    };
-    let nodes = listed(&fault.nodes);
-    let label = fault.label();
-    let time = at(fault.installed.unwrap_or(fault.planned));
-    let evidence = match link {
-        Link::AnsweredAlone => format!(", which cut {nodes} off from the majority"),
-        Link::Destroyed => format!(", which destroyed data on {}", listed(&fault.lost_data)),
-        Link::Restarted => ", which restarted the node that shows it".to_owned(),
-        Link::StoppedMajority => ", which stopped a majority".to_owned(),
-        Link::Interrupted => ", while the write was in progress".to_owned(),
-        Link::Removed | Link::Active => String::new(),
-        Link::Preceded => ", which had just ended".to_owned(),
-        Link::Elsewhere => {
-            return format!(
-                "No fault stands out as the cause: {label} at {time} affected only other nodes."
-            );
-        }
-    };
-    format!("Likely cause: {label} at {time}{evidence}.")
 }

@@ -12,7 +12,7 @@ use super::sentence::{
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{Cause, Effect, EpisodeRef, Outages};
+use crate::finding::facts::{Effect, EpisodeRef, Outages};
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use coverage::{coverage_line, crash_points_note};
 use ordeal_checker::finding::{Counts, Finding};
@@ -208,20 +208,15 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let names = verdict.defects.join(", ");
     let defects = format!("{names} (seeded, so a violation is expected)");
     let episode = |EpisodeRef { number, theme }: &EpisodeRef| {
-        format!("{number} ({theme}); episode.toml in the run directory repeats it alone")
+        format!("{number} ({theme}); episode.toml in the run directory has only this episode")
     };
     let findings = [consistency, &verdict.progress].map(|axis| &axis.findings);
     let hint = findings.into_iter().flatten().find(|found| is_hint(found));
     let has_failed = consistency.validity.max(verdict.durability.validity) == Validity::Invalid;
     let documented = verdict.guarantees.documented_loss.clone();
-    let mut causes = verdict.groups.iter().filter_map(|group| group.cause);
-    let destroyed_data = |cause: Cause| {
-        verdict
-            .lost_files
-            .iter()
-            .any(|lost| lost.fault == cause.fault)
-    };
-    let may_be_false_alarm = verdict.sync_ignored && causes.any(destroyed_data);
+    let mut candidates = verdict.groups.iter().flat_map(|it| &it.first.candidates);
+    let destroyed_data = |id: &u32| verdict.lost_files.iter().any(|lost| lost.fault == *id);
+    let may_be_false_alarm = verdict.sync_ignored && candidates.any(destroyed_data);
     let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
                    this with `ordeal replay --disk ext4`";
     let is_violated = verdict.exit().validity() == Validity::Invalid;

@@ -146,7 +146,7 @@ fn worst_verdict_fits_in_thirty_lines() {
         sample.verdict.consistency = AxisVerdict::of(findings.collect());
         let text = sample.render(text);
         assert!(
-            text.lines().count() <= 30 && text.contains("Likely cause"),
+            text.lines().count() <= 30 && text.contains("In effect"),
             "{text}"
         );
         assert!(
@@ -196,15 +196,15 @@ fn dominant_errors_and_lost_files_are_named() {
 }
 
 #[test]
-fn crash_in_a_slow_start_is_attributed_to_the_restart() {
+fn restart_is_a_candidate_for_a_crash_in_a_slow_start() {
     // n1 is killed at 1.2 s, and does not answer again.
     let mut sample = stuck();
     sample.observations.pop();
     let mut crash = Anomaly::new("unplanned_death", &json!({ "time": 7_900_000_000_u64 }));
     crash.nodes = vec!["n1".into()];
     sample.verdict.progress.findings[0].anomalies = vec![crash];
-    let cause = sample.render(|report| report.run.verdict.groups[0].cause);
-    assert_eq!(cause.unwrap().fault, sample.faults[0].id);
+    let incident = sample.render(|report| report.run.verdict.groups[0].first.clone());
+    assert!(incident.candidates.contains(&sample.faults[0].id));
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! Renders a verdict for the terminal.
 //!
-//! A verdict must fit on one screen, so it is rendered with less and less detail until it does.
-//! A [`Layout`] says which details remain.
+//! A verdict must fit on one screen, and a valid one on half of that. It is therefore rendered with
+//! less and less detail until it does. A [`Layout`] says which details remain.
 
-use super::Report;
 use super::figure::at;
 use super::sentence::{outcomes, title};
 use super::summary::{Row, StatusLine, Summary, status};
+use super::{Report, RunView};
 use crate::output::printable;
+use crate::verdict::Exit;
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
@@ -18,6 +19,8 @@ const COLUMNS: usize = 100;
 const INDENT: usize = 12;
 /// The number of lines of the verdict of a run.
 const LINES_MAX: usize = 30;
+/// The same for a valid run.
+const VALID_LINES_MAX: usize = LINES_MAX / 2;
 
 /// How much of a verdict is printed. The report has everything.
 #[derive(Clone, Copy)]
@@ -28,7 +31,7 @@ struct Layout {
     is_brief: bool,
     /// Whether workloads that passed share one line.
     merges_rows: bool,
-    /// Whether checks that passed are left out, except for those of the workloads and faults.
+    /// Whether checks that passed are left out, except for the essential ones.
     hides_passed: bool,
     /// Whether a failed run omits the notes on its coverage, and has one line for undecided checks.
     hides_limits: bool,
@@ -71,30 +74,14 @@ impl Layout {
 /// Renders the verdict of a run in at most [`LINES_MAX`] lines. The last is the command that
 /// repeats the run.
 pub(crate) fn text(report: &Report<'_>) -> String {
-    let run = &report.run;
     let summary = &report.summary;
-    let directory = run.directory;
-    let program = run.program;
-    let mut footer = Vec::new();
-    if let Some(build) = &run.verdict.build {
-        footer.push(("build", build.to_string()));
-    }
-    footer.push(("operations", outcomes(run.verdict)));
-    footer.push(("report", format!("{directory}/report.html")));
-    let time = run.verdict.groups.first().and_then(|group| group.time);
-    if let Some(time) = time
-        && summary.lead().is_some()
-        && run.logs.has_times()
-    {
-        let time = at(time).replace(' ', "");
-        footer.push((
-            "logs",
-            format!("{program} logs {directory} --around {time}"),
-        ));
-    }
-    footer.push(("reproduce", run.reproduce.to_owned()));
-    let footer = footer_lines(&footer);
-    let room = LINES_MAX - 1 - footer.lines().count();
+    let footer = footer(report);
+    let lines_max = match summary.exit {
+        Exit::Valid => VALID_LINES_MAX,
+        _ => LINES_MAX,
+    };
+    let room = lines_max - 1 - footer.lines().count();
+
     // Each cut leaves out more detail. They are applied in order until the text fits.
     let cuts: [fn(&mut Layout); 13] = [
         |layout| layout.word_chars = COLUMNS - INDENT - 2,
@@ -127,6 +114,44 @@ pub(crate) fn text(report: &Report<'_>) -> String {
         }
     }
     clip(&text, room) + "\n" + &footer
+}
+
+/// Renders the verdict of a run with all of its checks and explained anomalies.
+pub(crate) fn full_text(report: &Report<'_>) -> String {
+    let layout = Layout {
+        anomalies: usize::MAX,
+        ..FULL
+    };
+    body(&report.summary, layout, "verdict.json") + "\n" + &footer(report)
+}
+
+/// Renders the totals of a run, and the paths and commands with which to continue.
+fn footer(report: &Report<'_>) -> String {
+    let RunView {
+        verdict,
+        directory,
+        program,
+        ..
+    } = report.run;
+
+    let mut lines = Vec::from_iter(verdict.build.iter().map(|it| ("build", it.to_string())));
+    lines.push(("operations", outcomes(verdict)));
+    lines.push(("report", format!("{directory}/report.html")));
+
+    let time = verdict.groups.first().and_then(|group| group.first.time);
+    if let Some(time) = time
+        && report.summary.lead().is_some()
+        && report.run.logs.has_times()
+    {
+        let time = at(time).replace(' ', "");
+        lines.push((
+            "logs",
+            format!("{program} logs {directory} --around {time}"),
+        ));
+    }
+
+    lines.push(("reproduce", report.run.reproduce.to_owned()));
+    footer_lines(&lines)
 }
 
 /// Renders `summary` with at most `max_anomalies` anomalies, and refers to `source` for the others.
@@ -176,9 +201,12 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
         blocks.append(&mut anomalies);
     }
     let hides_limits = layout.hides_limits && summary.lead().is_some();
-    let is_limit =
-        |label| hides_limits && ["early stop", "tested", "not tested", "points"].contains(&label);
-    let notes = summary.notes.iter().filter(|&&(label, _)| !is_limit(label));
+    let is_hidden = |label| match label {
+        "points" => layout.hides_passed,
+        "early stop" | "tested" | "not tested" => hides_limits,
+        _ => false,
+    };
+    let notes = summary.notes.iter().filter(|(label, _)| !is_hidden(label));
     let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines.max(2)));
     blocks.push(notes.collect());
     blocks.extend(check_blocks(summary, layout, hides_limits));
@@ -202,7 +230,11 @@ fn check_blocks(summary: &Summary, layout: Layout, merges_undecided: bool) -> Ve
         blocks.push(table(summary, &rows, layout));
     }
     let merged = merged_rows(&merged);
-    let is_essential = |line: &StatusLine| ["workloads", "faults"].contains(&line.label);
+    let is_essential = |line: &StatusLine| match line.label {
+        "workloads" | "faults" => true,
+        "trace" => summary.exit == Exit::Valid,
+        _ => false,
+    };
     let lines = merged.iter().chain(&summary.lines).filter(|line| {
         line.validity != Validity::Valid || !layout.hides_passed || is_essential(line)
     });

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// The known findings of a run. A finding's workload and cause are not known before the verdict,
-/// so only its symptom and the logs so far decide.
+/// The known findings of a run. A finding's cause is not known before the verdict, so only its
+/// symptom and the logs so far decide.
 #[derive(Debug, Default)]
 pub(super) struct LiveKnown {
     entries: Vec<KnownEntry>,
@@ -31,10 +31,12 @@ impl LiveKnown {
         self.entries.is_empty()
     }
 
-    /// Returns true if an entry may cover the finding with `signature`.
+    /// Returns true if an entry may cover the error with `signature`, which a node has reported.
     pub(super) fn covers(&self, signature: &Signature) -> bool {
         self.entries.iter().any(|entry| {
-            entry.has_symptom(signature) && entry.log.iter().all(|it| self.was_logged(it))
+            entry.has_symptom(signature)
+                && !entry.needs_operations()
+                && entry.log.iter().all(|it| self.was_logged(it))
         })
     }
 

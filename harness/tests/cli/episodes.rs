@@ -182,9 +182,10 @@ fn violation_names_the_episode_that_repeats_it() {
     assert_eq!(results.verdict()["episode"], crash(1));
 
     let (shrunk, output) = results.rerun("shrink", &run, 0);
-    assert_contains(&stderr(&output), &["round 1 of crash, repeated"]);
+    assert_contains(&stderr(&output), &[" of crash, with few clients"]);
     let shrunk = read(shrunk.join("plan.toml"));
-    assert_eq!(shrunk.matches("inject ").count(), 1, "{shrunk}");
+    assert!(shrunk.contains("inject power-loss"), "{shrunk}");
+    assert!(!shrunk.contains("inject pause"), "{shrunk}");
 }
 
 fn outage_is_a_violation_only_if_availability_is_declared() {

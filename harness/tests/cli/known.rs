@@ -17,6 +17,8 @@ tests! {
     only_a_new_finding_pauses_a_run,
     crash_entry_names_the_function_or_gets_a_warning,
     side_effect_is_known_only_next_to_its_finding,
+    accepted_entry_has_no_side_effects_on_other_objects,
+    entry_that_nearly_matches_is_explained,
     expired_entry_no_longer_applies,
     known_crash_is_restarted_and_the_run_goes_on,
     log_pattern_narrows_an_entry,
@@ -198,6 +200,57 @@ fn side_effect_is_known_only_next_to_its_finding() {
     results.simulated(RUN, 0);
     results.write("strict.toml", entry.replace("true", "false"));
     results.exits("check runs/latest --known strict.toml", 1);
+}
+
+fn accepted_entry_has_no_side_effects_on_other_objects() {
+    let results = with_stale_reads();
+    results.build_kv(&[STALE_READS, EARLY_ACK]);
+    results.simulated(RUN, 1);
+    results.simulated("accept runs/latest --reason r --finding lost+write", 0);
+
+    results.exits("check runs/latest --known kv/known.toml", 1);
+    results.simulated("accept runs/latest --reason r", 0);
+    results.exits("check runs/latest --known kv/known.toml", 0);
+}
+
+fn entry_that_nearly_matches_is_explained() {
+    let results = Results::new();
+    let behavior = Behavior {
+        incidents: vec![(Duration::from_millis(2500), Incident::Crash(Node(2)))],
+        ..Behavior::default()
+    };
+    assert_exit(&results.simulate_plan(behavior, PLAN), 3);
+
+    let last_word = PANIC.rsplit(' ').next().unwrap();
+    for (key, expected) in [
+        (
+            "target = 'KV'",
+            &["it is for \"KV\", but the target is"][..],
+        ),
+        (
+            "workload = 'registr'",
+            &["\"registr\" is no workload", "covers nothing"],
+        ),
+        (
+            &format!("message = '{last_word}'"),
+            &["near miss", "`message`"],
+        ),
+    ] {
+        results.write(
+            "k.toml",
+            format!("[[finding]]\nkind = 'crash'\nreason = 'r'\n{key}"),
+        );
+        let output = results.exits("check runs/latest --known k.toml", 3);
+        assert_contains(&(stderr(&output) + &stdout(&output)), expected);
+    }
+
+    // A file may be shared with other targets.
+    results.write(
+        "k.toml",
+        "[[finding]]\nkind = 'crash'\nreason = 'r'\ntarget = 'etcd'",
+    );
+    let output = results.exits("check runs/latest --known k.toml", 3);
+    assert!(!stderr(&output).contains("warning"));
 }
 
 fn expired_entry_no_longer_applies() {

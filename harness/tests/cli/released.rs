@@ -22,6 +22,7 @@ use crate::script::assert_contains;
 use crate::{Array, Finish, Results, copy_files, ordeal, prerequisite, read, stdout};
 use serde_json::Value;
 use std::fs;
+use std::mem::discriminant;
 
 tests! {
     stored_runs_keep_their_verdicts_and_can_be_reported,
@@ -108,15 +109,16 @@ impl Originals {
 /// Asserts that `new` has every key of `old`, with the same value unless it is prose or a timing.
 fn assert_extends(new: &Value, old: &Value, path: &str) {
     const FREE_TO_DIFFER: [&str; 5] = ["summary", "message", "checking_ms", "ordeal", "run"];
+    const BLAME: [&str; 5] = ["events", "lines", "nodes", "operations", "details"];
     match old {
         Value::Object(fields) => {
             for (key, old) in fields {
                 let path = format!("{path}.{key}");
                 let new = new.get(key).unwrap_or_else(|| panic!("{path} is missing"));
-                // The blamed operations were corrected, so only their presence is compared.
-                let is_blame = ["events", "lines"].contains(&key.as_str());
-                if is_blame && fields.get("kind").is_some_and(|it| it == "nonlinearizable") {
-                    assert!(new[0].is_u64(), "{path}");
+                // The blamed operations were corrected, so only their types are compared.
+                let is_blamed = fields.get("kind").is_some_and(|it| it == "nonlinearizable");
+                if is_blamed && BLAME.contains(&key.as_str()) {
+                    assert_eq!(discriminant(new), discriminant(old), "{path}");
                 } else if !FREE_TO_DIFFER.contains(&key.as_str()) {
                     assert_extends(new, old, &path);
                 }
@@ -242,7 +244,12 @@ fn known_files_cover_the_same_findings() {
         (LOST_WRITE_RUN, "known.toml", "trace-known.toml"),
         ("trace-run", "trace-known.toml", "known.toml"),
     ] {
-        let stored = originals.stored_verdict(run);
+        let mut stored = originals.stored_verdict(run);
+        if run == LOST_WRITE_RUN {
+            // The release blamed a kill, although the first illegal result precedes every fault.
+            let finding = stored["findings"][0].as_object_mut().unwrap();
+            finding.retain(|key, _| !["cause", "time", "axis"].contains(&key.as_str()));
+        }
         let checked = originals.check(&[run, "--known", file], 0);
         assert_eq!(checked["with_known"], "passed", "{run}");
         assert_extends(&checked["findings"], &stored["findings"], run);

@@ -211,11 +211,22 @@ fn shrink_of_episodes_shows_progress_and_leaves_a_plan() {
     let (_, output) = results.rerun("shrink", &run, 0);
     assert_contains(
         &stderr(&output),
-        &["repeated", "1 with the finding", "more to try, in about"],
+        &[
+            "with few clients",
+            "1 with the finding",
+            "more to try, in about",
+        ],
     );
     let plan = read(shrunk.join("plan.toml"));
     assert!(
         plan.contains("inject isolate") && !plan.contains("inject pause"),
         "{plan}"
+    );
+
+    assert_contains(&stdout(&output), &["needs   `inject isolate $old`;"]);
+    let report = read(run.join("report.html"));
+    assert_contains(
+        &report,
+        &["Cause: isolate n", "shrinking has proved necessary"],
     );
 }

@@ -93,10 +93,10 @@ fn bundled_defects_are_found_in_history_and_trace() {
         assert_eq!(verdict[axis]["validity"], "invalid", "{text}");
         let anomaly = first_violation(&verdict, axis);
         assert!(anomaly["nodes"][0].is_string(), "{anomaly}");
-        // A wrong step may precede what the clients saw, and has no likely cause.
+        // A wrong step may precede what the clients saw, and has no other cause.
         let mut groups = verdict["groups"].as_array().unwrap().iter();
         let seen = groups.find(|group| group["axis"] != "trace").unwrap();
-        assert!(seen["cause"].is_object(), "{text}");
+        assert!(seen["candidates"][0].is_u64(), "{text}");
         let time = seen["time"].as_u64().unwrap();
         let mut logs = ordeal(&["logs", "--within=1h", &format!("--around={time}ns")]);
         let logs = stdout(&logs.arg(results.path()).exits(0));

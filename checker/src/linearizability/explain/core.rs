@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 
 use super::bisection::{Bisection, CHECK_COST};
 use super::budget::ExplanationBudget;
-use super::recheck::{FactPairs, Recheck, check_facts};
+use super::recheck::{FactPairs, KnownFacts, Recheck, check_facts};
 use crate::finding::Validity;
 use crate::history::{OperationId, Relaxation, Time};
 use crate::indirect::SortIndirectly;
@@ -93,9 +93,40 @@ impl Core<'_> {
     }
 }
 
-/// Minimizes the contradiction in `object`. `core` is a conflict set, if the check found one, and
-/// `deepest` is the longest legal order found. Returns `None` if the history is too long.
+/// Minimizes the first contradiction in `object`. `core` is a conflict set, if the check found one,
+/// and `deepest` is the longest legal order found. Returns `None` if the history is too long.
 pub(super) fn narrow<'o>(
+    object: &'o dyn Object,
+    core: Option<&[u32]>,
+    deepest: &[u32],
+    budget: &'o ExplanationBudget,
+) -> Option<Core<'o>> {
+    let found = narrow_any(object, core, deepest, budget)?;
+    if object.count() > BISECTED_MAX {
+        return Some(found);
+    }
+
+    // A conflict set can have any wrong result, even one that only repeats an earlier one.
+    let all: Vec<u32> = (0..object.count()).collect();
+    let before = KnownFacts {
+        until: Time(found.until.0.saturating_sub(1)),
+        is_forgotten: vec![false; all.len()],
+    };
+    if check_facts(object, &before.facts(object, &all), budget).0 != Validity::Invalid {
+        return Some(found);
+    }
+
+    let mut narrowing = Narrowing {
+        object,
+        budget,
+        effort: 0,
+    };
+    let first = narrowing.forget(&all, |_| true);
+    first.filter(|first| first.is_minimal).or(Some(found))
+}
+
+/// Like [`narrow`], for whichever contradiction is cheapest to minimize.
+fn narrow_any<'o>(
     object: &'o dyn Object,
     core: Option<&[u32]>,
     deepest: &[u32],

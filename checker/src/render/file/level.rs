@@ -37,14 +37,16 @@ impl Display for Leveled<'_> {
         let strongest = listed(self.strongest_levels, 0);
         match (self.level, self.strongest_levels) {
             (None, []) => {}
-            (Some(level), []) => write!(f, "; checked at {level}, and no level was verified")?,
+            (Some(level), []) => write!(f, "; checked at {level}")?,
             (Some(level), [only]) if level == *only => {
-                write!(f, "; checked at {level}, the strongest level verified")?;
+                write!(
+                    f,
+                    "; checked at {level}, the strongest level that it passes"
+                )?;
             }
-            (level, all) => {
+            (level, _) => {
                 (level.iter()).try_for_each(|level| write!(f, "; checked at {level}"))?;
-                let plural = if all.len() > 1 { "s" } else { "" };
-                write!(f, "; strongest level{plural} verified: {strongest}")?;
+                write!(f, "; it passes a check at {strongest}")?;
             }
         }
         let permitted = self.permitted.iter().map(|(kind, count)| match kind {

@@ -1,34 +1,48 @@
-//! Proposes short plans from which to shrink a run of episodes.
+//! Proposes the plans from which to shrink a run of episodes, the smallest first.
+//!
+//! ```text
+//!   one round, few clients ─▶ the window's rounds, all clients ─▶ the episode ─▶ the whole plan
+//! ```
 //!
 //! A bug usually depends on lucky timing, so running its round once would seldom show it again, and
-//! the whole plan takes minutes. The first plans therefore repeat that round, with all clients on
-//! the workload that showed the bug.
+//! the whole plan takes minutes. The first plans therefore repeat that round in one cluster, with
+//! only the workload that showed the bug.
 
+use crate::config::span::Span;
 use crate::plan::{ClosingSteps, Plan};
 use crate::target::Targets;
 use crate::time::clock::nanos;
-use ordeal_nemesis::internal::EpisodeRecord;
-use std::time::Duration;
+use ordeal_nemesis::internal::{Episode, EpisodeRecord, RoundRecord};
+use std::ops::RangeInclusive;
 
 /// The time for which a round is repeated.
-const REPEATED_FOR: Duration = Duration::from_secs(15);
+pub(super) const REPEATED_FOR: Span = Span::from_secs(15);
 /// The most repetitions of a round.
 const REPETITIONS_MAX: u64 = 10;
-/// The number of a finding's occurrences whose rounds are tried.
-const SUSPECTS_MAX: usize = 3;
+/// The number of different rounds that are tried alone.
+const ROUNDS_MAX: usize = 3;
+/// The most operations per second that a client of a small plan sends.
+const RATE_PER_CLIENT_MAX: u32 = 40;
 
-/// One occurrence of a finding.
+/// One incident of a finding.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspect {
-    /// The id of its likely cause.
-    pub(crate) fault: Option<u32>,
+    /// The id of its cause, or else those of its candidates.
+    pub(crate) faults: Vec<u32>,
     /// The time at which it came about, in nanoseconds.
     pub(crate) time_ns: u64,
     /// The workload that showed it.
     pub(crate) workload: Option<String>,
 }
 
-/// Returns the plans to try, the most promising first, each with a description. The last is `plan`
+/// The round in which an incident came about.
+struct Location<'a> {
+    suspect: &'a Suspect,
+    episode: &'a EpisodeRecord,
+    round: usize,
+}
+
+/// Returns the plans to try, the smallest first, each with a description. The last is `plan`
 /// itself. `played` has its episodes as they ran.
 pub(crate) fn promising_plans(
     plan: &Plan,
@@ -36,26 +50,41 @@ pub(crate) fn promising_plans(
     suspects: &[Suspect],
     targets: &Targets,
 ) -> Vec<(String, Plan)> {
-    let located = suspects.iter().filter_map(|suspect| {
-        let (record, round) = locate(suspect, played)?;
-        Some((suspect, record, round))
-    });
-    let located = Vec::from_iter(located.take(SUSPECTS_MAX));
     let mut plans = Vec::new();
-    for &(suspect, record, round) in &located {
-        let label = format!("round {} of {}, repeated", round + 1, record.theme);
-        plans.extend(repeated(plan, record, round, suspect).map(|plan| (label, plan)));
+    let unprovoked = suspects.iter().find(|it| it.faults.is_empty());
+    if let Some(suspect) = unprovoked.filter(|_| !played.is_empty()) {
+        let quiet = on_workload_of(suspect, plan.without_faults(REPEATED_FOR));
+        plans.push(("no faults".to_owned(), Some(quiet)));
     }
-    if let Some((_, record, _)) = located.first() {
-        let label = format!("the episode {}", record.theme);
-        let alone = plan.with_only_episode(record.number);
+
+    let locations = locations(suspects, played);
+    for (index, location) in locations.iter().enumerate() {
+        let alone = location.repeated(plan, location.round..=location.round);
+        let label = format!("round {} of {}", location.round + 1, location.episode.theme);
+        plans.push((
+            format!("{label}, with few clients"),
+            alone.map(with_few_clients),
+        ));
+
+        if index == 0 {
+            let widened = location.repeated(plan, location.window());
+            plans.push((format!("{label} and its window, with all clients"), widened));
+        }
+    }
+
+    if let Some(Location { episode, .. }) = locations.first() {
+        let alone = plan.with_only_episode(episode.number);
         let shorter = alone.as_ref().and_then(without_unplayed_rounds);
         let candidate = shorter.or(alone.filter(|_| played.len() > 1));
-        plans.extend(candidate.map(|plan| (label, plan)));
+        plans.push((format!("the episode {}", episode.theme), candidate));
     }
+
     let mut distinct: Vec<(String, Plan)> = Vec::new();
     for (label, candidate) in plans {
-        if candidate.can_be_run(targets) && distinct.iter().all(|(_, other)| *other != candidate) {
+        if let Some(candidate) = candidate
+            && candidate.can_be_run(targets)
+            && distinct.iter().all(|(_, other)| *other != candidate)
+        {
             distinct.push((label, candidate));
         }
     }
@@ -72,58 +101,118 @@ fn without_unplayed_rounds(alone: &Plan) -> Option<Plan> {
     alone.with_episodes(vec![episode])
 }
 
-/// Returns the episode and the index of the round that has the cause of `suspect`, or else the last
-/// one that began before it.
-fn locate<'a>(
-    suspect: &Suspect,
-    played: &'a [EpisodeRecord],
-) -> Option<(&'a EpisodeRecord, usize)> {
-    let rounds = played.iter().flat_map(|record| {
-        let numbered = record.rounds.iter().enumerate();
-        numbered.map(move |(index, round)| (record, index, round))
-    });
-    let rounds = Vec::from_iter(rounds.filter(|(.., round)| !round.faults.is_empty()));
-    let mut all = rounds.iter();
-    let with_cause =
-        all.find(|(.., round)| suspect.fault.is_some_and(|id| round.faults.contains(&id)));
-    let preceding = || {
-        rounds
-            .iter()
-            .rfind(|(.., round)| round.start_ns <= suspect.time_ns)
-    };
-    let (record, index, _) = with_cause.or_else(preceding)?;
-    Some((record, *index))
+/// Returns the first few different rounds of `suspects`.
+fn locations<'a>(suspects: &'a [Suspect], played: &'a [EpisodeRecord]) -> Vec<Location<'a>> {
+    let mut locations: Vec<Location<'a>> = Vec::new();
+    for location in suspects.iter().filter_map(|it| Location::of(it, played)) {
+        let place = |it: &Location<'_>| (it.episode.number, it.round);
+        if locations.iter().all(|it| place(it) != place(&location)) {
+            locations.push(location);
+        }
+    }
+
+    locations.truncate(ROUNDS_MAX);
+    locations
 }
 
-/// Returns a plan that repeats the round with the index `round` of the episode `record`. If that
-/// round needs the previous one, it repeats both.
-fn repeated(plan: &Plan, record: &EpisodeRecord, round: usize, suspect: &Suspect) -> Option<Plan> {
-    let mut alone = plan.with_only_episode(record.number)?;
-    alone.phases.closing = ClosingSteps::default();
-    let mut episode = alone.faults.episodes().first()?.clone();
-    if plan.clients.workload.is_mix()
-        && let Some(workload) = &suspect.workload
-    {
-        episode.workloads = vec![workload.clone()];
+impl Suspect {
+    fn has_fault_in(&self, round: &RoundRecord) -> bool {
+        round.faults.iter().any(|id| self.faults.contains(id))
     }
-    let rounds = std::mem::take(&mut episode.rounds);
-    [round, round.saturating_sub(1)]
-        .into_iter()
-        .find_map(|first| {
-            let unit = rounds.get(first..=round)?;
-            let took_ns =
-                (record.rounds[round].end_ns).saturating_sub(record.rounds[first].start_ns);
-            let times = (nanos(REPEATED_FOR) / took_ns.max(1)).clamp(1, REPETITIONS_MAX);
-            episode.rounds = (0..times).flat_map(|_| unit.iter().cloned()).collect();
-            alone.with_episodes(vec![episode.clone()])
+}
+
+impl<'a> Location<'a> {
+    /// Returns the round that is nearest to the time of `suspect`, preferably one with its faults.
+    fn of(suspect: &'a Suspect, played: &'a [EpisodeRecord]) -> Option<Self> {
+        let all = played.iter().flat_map(|episode| {
+            let numbered = episode.rounds.iter().enumerate();
+            numbered.map(move |(index, round)| (episode, index, round))
+        });
+        let started = all.filter(|(.., round)| !round.faults.is_empty());
+
+        let (episode, round, _) = started.min_by_key(|(.., round)| {
+            let until_start = round.start_ns.saturating_sub(suspect.time_ns);
+            let since_end = suspect.time_ns.saturating_sub(round.end_ns);
+            (!suspect.has_fault_in(round), until_start.max(since_end))
+        })?;
+        Some(Location {
+            suspect,
+            episode,
+            round,
         })
+    }
+
+    /// Returns the round, and those of its two neighbors that have faults of the incident.
+    fn window(&self) -> RangeInclusive<usize> {
+        let is_included = |index: &usize| {
+            (self.episode.rounds.get(*index)).is_some_and(|it| self.suspect.has_fault_in(it))
+        };
+        let first = self.round.checked_sub(1).filter(is_included);
+        let last = Some(self.round + 1).filter(is_included);
+        first.unwrap_or(self.round)..=last.unwrap_or(self.round)
+    }
+
+    /// Returns a plan that repeats `rounds`, with the previous one if they need it. Each repetition
+    /// is an episode, and so has fresh keys.
+    fn repeated(&self, plan: &Plan, rounds: RangeInclusive<usize>) -> Option<Plan> {
+        let mut alone = plan.with_only_episode(self.episode.number)?;
+        alone.phases.closing = ClosingSteps::default();
+        let original = alone.faults.episodes().first()?.clone();
+        let focused = on_workload_of(self.suspect, alone);
+
+        let (first, last) = rounds.into_inner();
+        [first, first.saturating_sub(1)]
+            .into_iter()
+            .find_map(|first| {
+                let mut episode = Episode {
+                    rounds: original.rounds.get(first..=last)?.to_vec(),
+                    ..original.clone()
+                };
+                episode
+                    .workloads
+                    .retain(|_| focused.clients.workload.is_mix());
+
+                let played = &self.episode.rounds;
+                let took_ns = played[last].end_ns.saturating_sub(played[first].start_ns);
+                let times = (nanos(REPEATED_FOR.0) / took_ns.max(1)).clamp(1, REPETITIONS_MAX);
+                focused.with_episodes((0..times).map(|_| episode.clone()).collect())
+            })
+    }
+}
+
+/// Replaces the mix of `plan` by the workload of `suspect`, which also shortens the final reads.
+fn on_workload_of(suspect: &Suspect, mut plan: Plan) -> Plan {
+    let mut components = plan.components().into_iter();
+    let own = components.find(|it| Some(it.as_str()) == suspect.workload.as_deref());
+
+    if let Some(workload) = own.filter(|_| plan.clients.workload.is_mix()) {
+        plan.clients.workload = workload;
+        plan.clients.mix = None;
+        plan.checks.guarantees.select(&[workload]);
+    }
+    plan
+}
+
+/// Leaves each node that serves clients one client of each sort.
+fn with_few_clients(mut plan: Plan) -> Plan {
+    let serving = u32::from(plan.topology().serving_count());
+    let clients = &mut plan.clients;
+    for count in [
+        &mut clients.concurrency,
+        &mut clients.long_timeout_clients,
+        &mut clients.readers,
+    ] {
+        *count = serving.min(*count);
+    }
+
+    plan.clients.rate = (plan.clients.rate).min(RATE_PER_CLIENT_MAX * plan.workers().max(1));
+    plan
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tests::{SECOND, plan};
-    use ordeal_nemesis::internal::RoundRecord;
 
     #[test]
     fn generated_rounds_after_the_end_of_the_run_are_removed() {
@@ -154,21 +243,33 @@ mod tests {
             episode(1, [round(1), round(2)]),
             episode(2, [round(3), round(4)]),
         ];
-        let suspect = |fault, seconds| Suspect {
-            fault,
+        let suspect = |faults: &[u32], seconds| Suspect {
+            faults: faults.to_vec(),
             time_ns: seconds * SECOND,
-            workload: Some("set".into()),
+            workload: Some("append".into()),
         };
-        // The cause and the time lead to the same round.
-        let suspects = [suspect(Some(4), 99), suspect(None, 13)];
+
+        // Both have the same round, but the window of the first also has the one before.
+        let suspects = [suspect(&[3, 4], 13), suspect(&[4], 99)];
         let plans = promising_plans(&plan, &played, &suspects, &Targets::default());
-        let [(_, repeated), (_, alone), (_, whole)] = &plans[..] else {
+        let [(_, small), (_, wider), (_, alone), (_, whole)] = &plans[..] else {
             panic!("{plans:?}");
         };
+
         let original = &plan.faults.episodes()[1];
-        let episode = &repeated.faults.episodes()[0];
-        assert_eq!(episode.rounds, vec![original.rounds[1].clone(); 5]);
-        assert_eq!(episode.workloads, ["set"]);
+        let rounds =
+            |plan: &Plan| Vec::from_iter(plan.faults.episodes().iter().map(|it| it.rounds.clone()));
+        assert_eq!(rounds(small), vec![&original.rounds[1..2]; 5]);
+        assert_eq!(rounds(wider), vec![&original.rounds[0..2]; 2]);
+        assert_eq!(
+            (small.workload_name(), wider.workload_name()),
+            ("append", "append")
+        );
+        assert!(small.workers() <= 9 && wider.workers() == plan.workers());
         assert_eq!((&alone.faults.episodes()[0], whole), (original, &plan));
+
+        // An incident without candidates is first tried without faults.
+        let plans = promising_plans(&plan, &played, &[suspect(&[], 0)], &Targets::default());
+        assert!(plans[0].1.classes().is_empty() && plans[0].1.workload_name() == "append");
     }
 }

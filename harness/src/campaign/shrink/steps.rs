@@ -1,8 +1,9 @@
-//! Removes steps from the episodes of a plan. The repetitions of a round lose a step
+//! Removes steps from the episodes of a plan. The repetitions of a round or an episode lose a step
 //! together, because they only give one situation several chances.
 
+use super::start::REPEATED_FOR;
 use crate::plan::Plan;
-use ordeal_nemesis::internal::{Episode, Step};
+use ordeal_nemesis::internal::{Episode, Heal, Round, Step};
 use std::ops::Range;
 
 /// The place of a step in a plan.
@@ -17,6 +18,9 @@ struct Place {
 fn places(episodes: &[Episode]) -> Vec<Place> {
     let mut places = Vec::new();
     for (episode, Episode { setup, rounds, .. }) in episodes.iter().enumerate() {
+        if episodes[..episode].contains(&episodes[episode]) {
+            continue;
+        }
         let numbered = rounds.iter().enumerate();
         let distinct = numbered.filter(|(index, round)| !rounds[..*index].contains(round));
         let lengths = distinct.map(|(index, round)| (Some(index), round.steps.len()));
@@ -47,30 +51,69 @@ pub(super) fn without_range(plan: Plan, indexes: Range<usize>) -> Option<Plan> {
 /// Returns `plan` without the step with this `index`, or `None` if other steps depend on it, or if
 /// its round would have no fault.
 fn without(plan: &Plan, index: usize) -> Option<Plan> {
-    let mut episodes = plan.faults.episodes().to_vec();
-    let place = places(&episodes).into_iter().nth(index)?;
-    let episode = &mut episodes[place.episode];
-    // Without a step that it relies on, such as a heal, an expectation fails on any target.
-    if episode
-        .steps()
-        .any(|step| matches!(step, Step::Expect { .. }))
-    {
+    let episodes = plan.faults.episodes();
+    let place = places(episodes).into_iter().nth(index)?;
+    let original = &episodes[place.episode];
+    if has_expectation(original) {
         return None;
     }
-    let Some(original_round) = place.round.map(|round| episode.rounds[round].clone()) else {
-        episode.setup.remove(place.step);
-        return plan.with_episodes(episodes);
-    };
-    for round in episode
-        .rounds
-        .iter_mut()
-        .filter(|round| **round == original_round)
-    {
-        round.steps.remove(place.step);
-        if !round.disturbs() {
-            return None;
+
+    let mut smaller = original.clone();
+    if let Some(round) = place.round.map(|round| &original.rounds[round]) {
+        for repetition in smaller.rounds.iter_mut().filter(|it| *it == round) {
+            repetition.steps.remove(place.step);
+            if !repetition.disturbs() {
+                return None;
+            }
+        }
+    } else {
+        smaller.setup.remove(place.step);
+    }
+
+    let replaced = (episodes.iter()).map(|it| if it == original { &smaller } else { it });
+    plan.with_episodes(replaced.cloned().collect())
+}
+
+/// Without a step that it relies on, such as a heal, an expectation fails on any target.
+fn has_expectation(episode: &Episode) -> bool {
+    (episode.steps()).any(|step| matches!(step, Step::Expect { .. }))
+}
+
+/// Returns the distinct faults of the episodes of `plan`, in order.
+pub(super) fn faults(plan: &Plan) -> Vec<&Step> {
+    let mut faults = Vec::new();
+    for step in plan.faults.episodes().iter().flat_map(Episode::steps) {
+        if step.disturbs() && !faults.contains(&step) {
+            faults.push(step);
         }
     }
+    faults
+}
+
+/// Returns `plan` without any occurrence of `fault`, and without the steps that refer to it.
+pub(super) fn without_fault(plan: &Plan, fault: &Step) -> Option<Plan> {
+    let mut episodes = plan.faults.episodes().to_vec();
+    if episodes.iter().any(has_expectation) {
+        return None;
+    }
+    if faults(plan) == [fault] {
+        return Some(plan.without_faults(REPEATED_FOR));
+    }
+
+    let own_name = match fault {
+        Step::Inject { name, .. } => name.as_ref(),
+        _ => None,
+    };
+    let stays = |step: &Step| match step {
+        Step::Await(name) | Step::Heal(Heal::Named(name)) => Some(name) != own_name,
+        step => step != fault,
+    };
+    for episode in &mut episodes {
+        episode.setup.retain(stays);
+        (episode.rounds.iter_mut()).for_each(|round| round.steps.retain(stays));
+        episode.rounds.retain(Round::disturbs);
+    }
+    episodes.retain(|episode| !episode.rounds.is_empty());
     plan.with_episodes(episodes)
 }
 

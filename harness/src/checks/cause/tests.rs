@@ -1,168 +1,235 @@
-//! Tests which fault is named as the cause, on runs of five nodes with times in milliseconds.
+//! Tests the incidents that the real checks' findings give, on three nodes.
+//!
+//! The operations of a script begin at 1 s, 2 s and so on, take 10 ms, and go to n1, n2 and n3 in
+//! turn. Other times are in milliseconds, and a fault's id is its start.
+
+mod kinds;
 
 use super::evidence::leaves_majority;
 use super::*;
-use crate::checks::diagnosis::diagnose;
-use crate::finding::facts::Link::{self, *};
-use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use crate::checks::diagnosis::{diagnose, written_elements};
+use crate::finding::facts::{Link, Window};
+use crate::finding::traits::Responder;
+use crate::tests::{events_of, observation, verdict_of};
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Event;
 use serde_json::{from_value, json};
 use std::convert::Infallible;
+
+/// The notation of a fault, its nodes, its start and its end.
+type Fault<'a> = (&'a str, &'a str, u64, u64);
+
+const BLACKOUT: &str = "power-loss all";
+const ALL: &str = "n1 n2 n3";
 
 fn ms(count: u64) -> Time {
     Time(count * 1_000_000)
 }
 
-/// Returns the count, the start of the cause and the link of each group.
-///
-/// An operation is a function, a node and a time. It takes 10 ms, and its value is the node. The
-/// last may be a final read. An anomaly has a kind and positions in `operations`. A fault has a
-/// notation, nodes and an interval.
-fn causes(
-    operations: &[(&str, &str, u64)],
-    anomalies: &[(&str, &[u64])],
-    faults: &[(&str, &str, u64, u64)],
-) -> Vec<(usize, Option<(u32, Link)>)> {
-    let events = (0..).zip(operations).flat_map(|(index, (f, node, at))| {
-        [("invoke", *at), ("ok", at + 10)].map(|(kind, at)| {
-            let phase = (*f == "final").then_some("final");
-            let event = json!({
-                "index": index, "process": index, "type": kind, "f": f, "time": ms(at),
-                "node": node, "value": node, "phase": phase,
-            });
-            Ok::<Event, Infallible>(from_value(event).unwrap())
-        })
-    });
-    let mut verdict = crate::tests::stored_verdict();
-    let mut finding = Finding::new("check", Validity::Invalid, &"");
-    let anomaly = |(kind, events): &(&str, &[u64])| {
-        // Without operations, it is an exit of n1. A duplicate is one of the value n1.
-        let details = json!({ "time": ms(20_000), "element": "n1" });
-        let mut anomaly = Anomaly::new(kind, &details).with_events(events.iter().copied());
-        anomaly.nodes = vec!["n1".to_owned()];
-        anomaly
-    };
-    finding.anomalies = anomalies.iter().map(anomaly).collect();
-    verdict.consistency.findings = vec![finding];
-    let class = |event: &Event| (event.f == "write").then_some("");
-    let history = || Ok(events.clone());
-    let Ok(diagnoses) = diagnose(&verdict, true, history);
+fn window(from: u64, to: u64) -> Window {
+    Window {
+        from: ms(from),
+        to: ms(to),
+    }
+}
+
+/// Groups the anomalies of `verdict`, in a cluster that n1 leads.
+fn groups_of(verdict: &Verdict, events: &[Event], faults: &[Fault<'_>]) -> Vec<Group> {
+    let history = || Ok::<_, Infallible>(events.iter().cloned().map(Ok));
+    let class = |event: &Event| (!written_elements(event).is_empty()).then_some("");
+    let Ok(diagnoses) = diagnose(verdict, true, history);
     let Ok(witnesses) = Witnesses::of(&diagnoses, history, &class);
+
     let faults = faults.iter().map(|(what, nodes, from, to)| {
-        let nodes = Vec::from_iter(nodes.split(' '));
-        FaultView::sample(what, &nodes, (ms(*from), ms(*to)))
+        FaultView::sample(
+            what,
+            &Vec::from_iter(nodes.split(' ')),
+            (ms(*from), ms(*to)),
+        )
     });
     let course = Course {
         faults: &Vec::from_iter(faults),
-        observations: &[],
-        nodes: 5,
+        observations: &[observation(0, "n1", "leader", Some(1))],
+        nodes: 3,
     };
-    let groups = groups(&verdict, &diagnoses, &witnesses, &course).into_iter();
-    Vec::from_iter(groups.map(|group| {
-        (
-            group.count,
-            group.cause.map(|cause| (cause.fault, cause.link)),
-        )
-    }))
+    groups(verdict, &diagnoses, &witnesses, &course)
 }
 
-#[test]
-fn strongest_evidence_names_the_cause() {
-    let operations = [("write", "n1", 10_000), ("read", "n2", 40_000)];
-    let delay = ("packets all: delay 8ms", "n1 n2 n3 n4 n5", 1, 50_000);
-    // Each fault beats those before it.
-    let steps = [
-        (delay, None),
-        (("kill n4", "n4", 20_000, 21_000), Some(Elsewhere)),
-        (("kill n1", "n1", 8_000, 9_000), Some(Preceded)),
-        (("slow-cpu n2: 10%", "n2", 30_000, 45_000), Some(Active)),
-        (("pause n1", "n1", 12_000, 13_000), Some(Removed)),
-        (("kill n2", "n2", 15_000, 16_000), Some(Restarted)),
-        (
-            ("kill majority", "n3 n4 n5", 22_000, 23_000),
-            Some(StoppedMajority),
-        ),
-        (("power-loss n2", "n2", 27_000, 28_000), Some(Destroyed)),
-        (("isolate n2", "n2", 39_000, 41_000), Some(AnsweredAlone)),
-    ];
-    let mut faults = vec![("power-loss all", "n1 n2 n3 n4 n5", 42_000, 43_000)];
-    for (fault, link) in steps {
-        faults.push(fault);
-        let expected = link.map(|link| (u32::try_from(fault.2).unwrap(), link));
-        let found = causes(&operations, &[("nonlinearizable", &[1, 0])], &faults);
-        assert_eq!(found, [(1, expected)], "{fault:?}");
-    }
-    let equals = [
-        ("kill n4", "n4", 20_000, 21_000),
-        ("kill n5", "n5", 25_000, 26_000),
-    ];
-    let found = causes(&operations, &[("nonlinearizable", &[1, 0])], &equals);
-    assert_eq!(found, [(1, None)]);
+fn groups_in(workload: &str, events: &[Event], faults: &[Fault<'_>]) -> Vec<Group> {
+    groups_of(&verdict_of(workload, events), events, faults)
 }
 
+/// Returns the only incident of `script`.
+fn incident_of(workload: &str, script: &str, faults: &[Fault<'_>]) -> Incident {
+    let groups = groups_in(workload, &events_of(script), faults);
+    assert!(
+        groups.len() == 1 && groups[0].later.is_empty(),
+        "{groups:?}"
+    );
+    groups[0].first.clone()
+}
+
+fn cause_of(incident: Incident) -> Option<(u32, Link)> {
+    incident.cause.map(|cause| (cause.fault, cause.link))
+}
+
+/// n3 returns the new value at 3 s, and the old one at 6 s. n1 and n2 are right in between.
+const STALE_AT_N3: &str = "write 1 ok; write 2 ok; read null 2; read null 2; read null 2;
+    read null 1; final read null 2";
+
 #[test]
-fn surviving_writes_bound_the_cause_of_a_loss() {
-    let write = |at| ("write", "n1", at);
-    let mut operations = [
-        write(1_000),
-        write(5_000),
-        write(7_000),
-        ("final", "n1", 30_000),
-    ];
+fn window_begins_when_the_same_node_was_last_right() {
     let faults = [
-        ("isolate n1", "n1", 1_100, 2_000),
-        ("power-loss all", "n1 n2 n3 n4 n5", 9_000, 10_000),
+        ("pause n2", "n2", 1_100, 1_200),
+        ("packets all: delay 5ms", ALL, 2_500, 3_500),
+        ("kill n1", "n1", 3_600, 3_700),
+        (BLACKOUT, ALL, 6_100, 6_200),
     ];
-    let all: [(_, &[u64]); 3] =
-        [&[3, 2], &[3, 1], &[3, 0]].map(|events| ("lost_write", &events[..]));
-    let cut = Some((1_100, Removed));
-    let blackout = Some((9_000, Destroyed));
-    assert_eq!(causes(&operations, &all, &faults), [(3, blackout)]);
-    // The second write survived, so the power loss cannot have taken the first.
-    let found = causes(&operations, &[all[0], all[2]], &faults);
-    assert_eq!(found, [(1, cut), (1, blackout)]);
-    let found = causes(&operations, &[all[2]], &faults[1..]);
-    assert_eq!(found, [(1, blackout)], "no other fault explains it");
-    // The final read does not return the second write, so that one may have been lost too.
-    operations[1].1 = "n2";
-    let found = causes(&operations, &[all[0], all[2]], &faults);
-    assert_eq!(found, [(2, blackout)]);
+    let incident = incident_of("register", STALE_AT_N3, &faults);
+
+    assert_eq!(incident.window, Some(window(3_000, 6_010)));
+    assert_eq!(incident.candidates, [2_500, 3_600]);
+    assert_eq!(incident.cause, None);
 }
 
 #[test]
-fn loss_is_blamed_on_destroyed_data_and_not_on_a_harmless_fault() {
-    let write = |at| ("write", "n1", at);
-    let operations = [write(1_000), write(5_000), ("final", "n1", 30_000)];
-    let blackout = ("power-loss all", "n1 n2 n3 n4 n5", 9_000, 10_000);
-    for harmless in ["clients n1", "slow-cpu n1: 10%"] {
-        let faults = [(harmless, "n1", 1_005, 2_000), blackout];
-        let found = causes(&operations, &[("lost_write", &[2, 0])], &faults);
-        assert_eq!(found, [(1, Some((9_000, Destroyed)))], "{harmless}");
-    }
+fn fault_is_in_effect_until_its_nodes_have_served() {
+    let script = "write 1 ok; write 2 ok; write 3 ok; read null 2; final read null 3";
+    let faults = [("kill n2", "n2", 100, 200), ("kill n3", "n3", 300, 400)];
+    let incident = incident_of("register", script, &faults);
+
+    // n2 acknowledged a write at 2 s, but n3 only the one that the read missed.
+    assert_eq!(incident.window, Some(window(3_000, 4_010)));
+    assert_eq!(incident.candidates, [300]);
 }
 
 #[test]
-fn duplicate_is_blamed_on_the_fault_that_interrupted_its_write() {
-    let operations = [("write", "n1", 1_000), ("read", "n2", 20_000)];
+fn cut_is_the_cause_only_if_a_node_answered_during_it() {
+    let cause = |faults: &[Fault<'_>]| cause_of(incident_of("register", STALE_AT_N3, faults));
+    let observer = ("isolate n3", "n3", 5_900, 6_100);
+
+    assert_eq!(cause(&[observer]), Some((5_900, Link::AnsweredAlone)));
+    assert_eq!(cause(&[("isolate n3", "n3", 5_000, 5_900)]), None);
+    assert_eq!(cause(&[("isolate n1", "n1", 5_900, 6_100)]), None);
+    // The missed write was acknowledged in isolation too, so the evidence points at two faults.
+    assert_eq!(cause(&[("isolate n2", "n2", 1_900, 3_100), observer]), None);
+}
+
+#[test]
+fn power_loss_is_the_cause_only_if_it_took_the_latest_writes() {
+    let cause = |survivors: &str, faults: &[Fault<'_>]| {
+        let script = format!("add 1 ok; add 2 ok; add 3 ok; final read-set null {survivors}");
+        cause_of(incident_of("set", &script, faults))
+    };
+    let blackout = (BLACKOUT, ALL, 2_500, 2_600);
+
+    assert_eq!(cause("[1,3]", &[blackout]), Some((2_500, Link::Destroyed)));
+    assert_eq!(cause("[2,3]", &[blackout]), None, "a later write survived");
+    assert_eq!(
+        cause("[1,3]", &[("pause n2", "n2", 2_100, 2_200), blackout]),
+        None
+    );
+    assert_eq!(cause("[1,3]", &[("kill all", ALL, 2_500, 2_600)]), None);
+
+    let harmless = ("slow-cpu n2: 10%", "n2", 2_100, 2_200);
+    assert_eq!(
+        cause("[1,3]", &[harmless, blackout]),
+        Some((2_500, Link::Destroyed))
+    );
+}
+
+#[test]
+fn later_anomalies_of_an_object_are_consequences_of_its_first() {
+    let script = "write 1 ok; write 2 ok; read null 1; read null 2; write 3 ok; final read null 2";
+    let incident = incident_of("register", script, &[(BLACKOUT, ALL, 5_500, 5_600)]);
+
+    assert_eq!(incident.anomaly_kind(), AnomalyKind::StaleRead);
+    assert_eq!(
+        (incident.consequences, incident.window),
+        (1, Some(window(2_000, 3_010)))
+    );
+    assert!(incident.candidates.is_empty() && incident.cause.is_none());
+}
+
+#[test]
+fn loss_is_shown_by_its_first_illegal_result() {
+    let script = "write 1 ok; write 2 ok; read null 1; read null 1; final read null 1";
+    let incident = incident_of("register", script, &[(BLACKOUT, ALL, 3_500, 3_600)]);
+
+    assert_eq!(incident.anomaly_kind(), AnomalyKind::LostWrite);
+    assert_eq!(incident.window, Some(window(2_000, 3_010)));
+    assert_eq!(incident.axis, Axis::Consistency);
+    assert!(incident.candidates.is_empty() && incident.cause.is_none());
+}
+
+#[test]
+fn group_does_not_split_by_cause() {
+    let script = "add 1 ok; add 2 ok; add 3 ok; add 4 ok; add 5 ok; final read-set null [2,3,4]";
+    let events = events_of(script);
     let faults = [
-        ("one-way n1 -> n2 n3", "n1", 500, 1_500),
-        ("isolate n1", "n1", 1_005, 3_000),
-        ("power-loss all", "n1 n2 n3 n4 n5", 19_000, 19_500),
+        ("isolate n1", "n1", 900, 1_100),
+        (BLACKOUT, ALL, 5_500, 5_600),
     ];
-    let found = causes(&operations, &[("duplicate_element", &[1, 0])], &faults);
-    assert_eq!(found, [(1, Some((1_005, Interrupted)))]);
-    let found = causes(&operations, &[("duplicate_element", &[1, 0])], &faults[2..]);
-    assert_eq!(found, [(1, None)], "it began after the acknowledgement");
+    let groups = groups_in("set", &events, &faults);
+
+    assert_eq!((groups.len(), groups[0].count), (1, 2));
+    let causes = Vec::from_iter(groups[0].incidents().cloned().filter_map(cause_of));
+    assert_eq!(
+        causes,
+        [(900, Link::AnsweredAlone), (5_500, Link::Destroyed)]
+    );
 }
 
 #[test]
-fn crash_is_attributed_to_a_recent_restart() {
-    let slow = ("disk n1: slow-fsync 9ms", "n1", 10_000, 19_900);
-    for (end, expected) in [(19_000, (15_000, Destroyed)), (16_000, (10_000, Preceded))] {
-        let faults = [slow, ("power-loss n1", "n1", 15_000, end)];
-        let found = causes(&[], &[("unplanned_death", &[])], &faults);
-        assert_eq!(found, [(1, Some(expected))]);
-    }
+fn kind_that_precedes_every_fault_gets_no_cause() {
+    // The second half of the script is on a key of its own.
+    let causes = |first_read: &str| {
+        let script = format!("write 1 ok; read null {first_read}; write 2 ok; read null null");
+        let mut events = events_of(&script);
+        (events[4..].iter_mut()).for_each(|event| event.key = Some(4.into()));
+
+        let groups = groups_in("register", &events, &[("isolate n1", "n1", 3_900, 4_100)]);
+        groups[0]
+            .incidents()
+            .filter(|it| it.cause.is_some())
+            .count()
+    };
+    assert_eq!((causes("1"), causes("null")), (1, 0));
+}
+
+#[test]
+fn crash_is_tied_to_destroyed_data_only_until_the_node_has_served() {
+    let incident = |fault: Fault<'_>| {
+        let mut crash = Anomaly::new("unplanned_death", &json!({ "time": ms(4_500) }));
+        crash.nodes = vec!["n1".to_owned()];
+        let mut finding = Finding::new("check", Validity::Invalid, &"");
+        finding.anomalies = vec![crash];
+
+        // n1 serves at 1 s and at 4 s.
+        let events = events_of("write 1 ok; write 2 ok; write 3 ok; write 4 ok");
+        let mut verdict = verdict_of("register", &events);
+        verdict.progress.findings = vec![finding];
+        groups_of(&verdict, &events, &[fault]).remove(0).first
+    };
+
+    let at_start = incident(("power-loss n1", "n1", 4_100, 4_400));
+    assert_eq!(at_start.window, Some(window(4_000, 4_500)));
+    assert_eq!(cause_of(at_start), Some((4_100, Link::Destroyed)));
+    assert_eq!(incident(("power-loss n1", "n1", 1_100, 1_400)).cause, None);
+
+    let restarted = incident(("kill n1", "n1", 4_100, 4_400));
+    assert_eq!((restarted.candidates, restarted.cause), (vec![4_100], None));
+}
+
+#[test]
+fn traits_describe_the_operation_that_went_wrong() {
+    let stale = incident_of("register", STALE_AT_N3, &[]).traits;
+    assert_eq!(stale.operation.as_deref(), Some("read"));
+    assert_eq!(stale.answered_by, Some(Responder::Follower));
+
+    let lost = incident_of("set", "add 1 ok; final read-set null []", &[]).traits;
+    assert_eq!(lost.operation.as_deref(), Some("add"));
+    assert_eq!(lost.answered_by, Some(Responder::Leader));
 }
 
 #[test]
@@ -218,7 +285,9 @@ fn first_axis(read_at: u64) -> Axis {
         observations: &[],
         nodes: 5,
     };
-    groups(&verdict, &diagnoses, &witnesses, &course)[0].axis
+    groups(&verdict, &diagnoses, &witnesses, &course)[0]
+        .first
+        .axis
 }
 
 #[test]

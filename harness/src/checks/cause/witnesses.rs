@@ -1,152 +1,268 @@
-//! Reads from the history when and where the operations of the anomalies happened.
+//! Reads from the history when and where the operations of the anomalies happened, and what the
+//! other operations prove about their objects.
 
-use super::Course;
-use crate::checks::diagnosis::Diagnosis;
+mod survivors;
+
+use crate::checks::diagnosis::{Diagnosis, written_elements};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, Time};
 use ordeal_workloads::pairing::{Operation, Pairing};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use survivors::Survivors;
 
-/// The times, nodes and outcomes of the operations in a verdict's anomalies.
+/// What the history says about the anomalies of a verdict.
 #[derive(Default)]
 pub(crate) struct Witnesses {
-    /// The operations, by the index of their invocations.
-    pub(super) seen: BTreeMap<u64, Witness>,
-    /// The invocation and completion times of the acknowledged writes that are like a lost one, but
-    /// survived, in order.
-    pub(super) survivors: Vec<(Time, Time)>,
+    /// The operations of the anomalies, by the index of their invocations.
+    named: BTreeMap<u64, Witness>,
+    /// The invocation and completion of the acknowledged writes that were sent to each node.
+    served: BTreeMap<String, Vec<(Time, Time)>>,
+    /// The same for the writes that are like a lost one, but survived, in order.
+    survivors: Vec<(Time, Time)>,
+    /// The results that show each value which one of `named` wrote.
+    sightings: BTreeMap<Datum, Vec<Moment>>,
+    /// The successful operations on each key of `named`.
+    on_key: BTreeMap<i64, Vec<Moment>>,
+    /// The time of the last event.
+    pub(super) end: Time,
 }
 
 /// One operation of an anomaly.
 pub(super) struct Witness {
+    pub(super) index: u64,
+    pub(super) f: String,
+    key: Option<i64>,
+    pub(super) written: Vec<Datum>,
     pub(super) invoked: Time,
     pub(super) completed: Time,
     pub(super) node: Option<String>,
-    term: Option<u64>,
     pub(super) is_ok: bool,
     pub(super) is_final: bool,
+    is_write: bool,
+}
+
+/// A value or an element, and its key if the workload has keys.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Datum {
+    pub(super) key: Option<i64>,
+    pub(super) element: i64,
+}
+
+/// When and where an operation happened.
+#[derive(Clone)]
+struct Moment {
+    invoked: Time,
+    completed: Time,
+    node: Option<String>,
 }
 
 impl Witnesses {
-    /// Reads `history` if any of the anomalies has operations. `class` returns `None` for an
-    /// invocation that writes nothing, and equal values for writes that are checked alike.
+    /// Reads `history` at most twice. `class` returns `None` for an invocation that writes nothing,
+    /// and equal values for writes that are checked alike.
     ///
     /// # Errors
     /// If the history cannot be read.
     pub(crate) fn of<E, I: Iterator<Item = Result<Event, E>>>(
         diagnoses: &[Diagnosis<'_>],
-        history: impl FnOnce() -> Result<I, E>,
+        history: impl Fn() -> Result<I, E>,
         class: &dyn Fn(&Event) -> Option<&'static str>,
     ) -> Result<Self, E> {
-        let events = diagnoses
-            .iter()
-            .flat_map(|diagnosis| &diagnosis.anomaly.events);
-        let writes = diagnoses.iter().flat_map(|diagnosis| &diagnosis.writes);
-        let wanted = BTreeSet::from_iter(events.chain(writes));
-        let losses = diagnoses
-            .iter()
-            .filter(|diagnosis| diagnosis.kind.is_loss());
-        let lost = BTreeSet::from_iter(losses.flat_map(|loss| &loss.writes));
         let mut witnesses = Witnesses::default();
-        if wanted.is_empty() {
+        let wanted = BTreeSet::from_iter(diagnoses.iter().flat_map(|it| {
+            let events = it.anomaly.events.iter();
+            events.chain(&it.writes).chain(&it.proved_by)
+        }));
+        let has_violation = (diagnoses.iter()).any(|it| it.finding.validity == Validity::Invalid);
+        if wanted.is_empty() && !has_violation {
             return Ok(witnesses);
         }
-        // For each class and function: whether one of its writes was lost, and the other writes.
-        let mut writes: BTreeMap<_, (bool, Vec<_>)> = BTreeMap::new();
-        let mut final_values = BTreeSet::new();
-        let mut record = |operation: Operation| {
-            let witness = Witness::of(&operation);
-            let invocation = &operation.invocation;
-            // A declined compare-and-set has written nothing.
-            let has_written = operation
-                .success()
-                .is_some_and(|event| event.value != false);
-            if has_written
-                && !lost.is_empty()
-                && let Some(class) = class(invocation)
-            {
-                let (has_loss, kept) = writes.entry((class, invocation.f.clone())).or_default();
-                if lost.contains(&invocation.index) {
-                    *has_loss = true;
-                } else {
-                    kept.push((witness.invoked, witness.completed, replacement(invocation)));
-                }
+
+        let mut survivors = Survivors::of(diagnoses);
+        for_each_operation(history()?, |operation| {
+            let class = class(&operation.invocation);
+            survivors.observe(operation, class);
+            witnesses.observe_service(operation, class.is_some());
+            if wanted.contains(&operation.invocation.index) {
+                witnesses.add(Witness::of(operation, class.is_some()));
             }
-            if witness.is_final
-                && let Some(read) = operation.success()
-            {
-                final_values.insert(keyed_value(invocation, &read.value));
-            }
-            if wanted.contains(&invocation.index) {
-                witnesses.seen.insert(invocation.index, witness);
-            }
-        };
-        let mut pairing = Pairing::default();
-        for event in history()? {
-            pairing.observe(event?).into_iter().for_each(&mut record);
+        })?;
+        witnesses.survivors = survivors.finish();
+
+        if !wanted.is_empty() {
+            for_each_operation(history()?, |it| witnesses.observe_objects(it))?;
         }
-        pairing.into_pending().for_each(record);
-        let alike = writes.into_values().filter(|(has_loss, _)| *has_loss);
-        // The checks cannot tell whether a write was lost before another one replaced it.
-        let survivors = (alike.flat_map(|(_, kept)| kept)).filter(|(.., value)| {
-            value
-                .as_ref()
-                .is_none_or(|value| final_values.contains(value))
-        });
-        witnesses.survivors = survivors.map(|(from, to, _)| (from, to)).collect();
-        witnesses.survivors.sort_unstable();
         Ok(witnesses)
+    }
+
+    fn add(&mut self, witness: Witness) {
+        self.on_key.extend(witness.key.map(|key| (key, Vec::new())));
+        (self.sightings).extend(witness.written.iter().map(|datum| (*datum, Vec::new())));
+        self.named.insert(witness.index, witness);
+    }
+
+    fn observe_service(&mut self, operation: &Operation, is_write: bool) {
+        let completed = operation.completed().unwrap_or(operation.invoked());
+        self.end = self.end.max(completed);
+
+        if is_write
+            && operation.success().is_some()
+            && let Some(node) = &operation.invocation.node
+        {
+            let served = self.served.entry(node.clone()).or_default();
+            served.push((operation.invoked(), completed));
+        }
+    }
+
+    fn observe_objects(&mut self, operation: &Operation) {
+        if operation.success().is_none() {
+            return;
+        }
+
+        let moment = Moment::of(operation);
+        if let Some(moments) = key_of(operation).and_then(|key| self.on_key.get_mut(&key)) {
+            moments.push(moment.clone());
+        }
+        for datum in data_read(operation) {
+            if let Some(sightings) = self.sightings.get_mut(&datum) {
+                sightings.push(moment.clone());
+            }
+        }
+    }
+
+    /// Returns the operation of an anomaly whose invocation has this `index`.
+    pub(super) fn get(&self, index: u64) -> Option<&Witness> {
+        self.named.get(&index)
+    }
+
+    /// Returns when the node of `observer` last showed one of `data`, before `observer` began.
+    pub(super) fn last_sighting(&self, data: &[Datum], observer: Option<&Witness>) -> Option<Time> {
+        let sightings = data.iter().filter_map(|datum| self.sightings.get(datum));
+        last_answer_before(sightings.flatten(), observer?)
+    }
+
+    /// Returns when the node of `observer` last answered on its key. If it had not, returns when
+    /// the key was first used.
+    pub(super) fn last_answer_on_key(&self, observer: &Witness) -> Option<Time> {
+        let moments = self.on_key.get(&observer.key?)?;
+        let first_use = || moments.iter().map(|moment| moment.invoked).min();
+        last_answer_before(moments.iter(), observer).or_else(first_use)
+    }
+
+    /// Returns true if `write` was acknowledged, and no result shows it after `time`. The final
+    /// reads of a counter or a set show every loss, so an addition is never in doubt.
+    pub(super) fn may_be_lost(&self, write: &Witness, time: Time) -> bool {
+        let sightings = write.written.iter().filter_map(|it| self.sightings.get(it));
+        let is_seen = sightings.flatten().any(|moment| moment.invoked > time);
+        write.is_ok && write.is_write && write.f != "add" && !is_seen
+    }
+
+    /// Returns the completion of the first write after `lost` that is like it, but survived.
+    pub(super) fn next_survivor(&self, lost: &Witness) -> Option<Time> {
+        let next = (self.survivors).partition_point(|(invoked, _)| *invoked <= lost.completed);
+        self.survivors.get(next).map(|(_, completed)| *completed)
+    }
+
+    /// Returns the invocation of the last write that `node` had acknowledged by `time`.
+    pub(super) fn last_served(&self, node: &str, time: Time) -> Option<Time> {
+        let (before, _) = self.served_around(node, time);
+        before.last().map(|(invoked, _)| *invoked)
+    }
+
+    /// Returns when `node` first acknowledged a write that was sent after `time`.
+    pub(super) fn next_served(&self, node: &str, time: Time) -> Option<Time> {
+        let (_, after) = self.served_around(node, time);
+        let first = after.iter().find(|(invoked, _)| *invoked >= time);
+        first.map(|(_, completed)| *completed)
+    }
+
+    /// Splits the writes of `node` into those that had completed by `time`, and the others.
+    fn served_around(&self, node: &str, time: Time) -> (&[(Time, Time)], &[(Time, Time)]) {
+        let served = self.served.get(node).map_or(&[][..], Vec::as_slice);
+        served.split_at(served.partition_point(|(_, completed)| *completed <= time))
     }
 }
 
-/// Returns the key and the new value, if `invocation` replaces the whole value of a key.
-fn replacement(invocation: &Event) -> Option<String> {
-    let value = match invocation.f.as_str() {
-        "write" => &invocation.value,
-        "cas" => &invocation.value[1],
-        "delete" => &Value::Null,
-        _ => return None,
+/// Passes each operation of `history` to `observe`, in order of completion.
+fn for_each_operation<E>(
+    history: impl Iterator<Item = Result<Event, E>>,
+    mut observe: impl FnMut(&Operation),
+) -> Result<(), E> {
+    let mut pairing = Pairing::default();
+    for event in history {
+        pairing.observe(event?).iter().for_each(&mut observe);
+    }
+    pairing.into_pending().for_each(|it| observe(&it));
+    Ok(())
+}
+
+/// Returns the latest invocation among the answers that the node of `observer` gave before it.
+fn last_answer_before<'a>(
+    moments: impl Iterator<Item = &'a Moment>,
+    observer: &Witness,
+) -> Option<Time> {
+    let own = moments.filter(|it| it.node == observer.node);
+    let earlier = own.filter(|it| it.completed < observer.invoked);
+    earlier.map(|it| it.invoked).max()
+}
+
+fn key_of(operation: &Operation) -> Option<i64> {
+    operation.invocation.key.as_ref()?.as_i64()
+}
+
+/// Returns the values and elements that a successful read or transaction has returned.
+fn data_read(operation: &Operation) -> Vec<Datum> {
+    let data = |key: Option<i64>, result: &Value| {
+        let elements = (result.as_array()).map_or(std::slice::from_ref(result), Vec::as_slice);
+        let elements = elements.iter().filter_map(Value::as_i64);
+        Vec::from_iter(elements.map(|element| Datum { key, element }))
     };
-    Some(keyed_value(invocation, value))
+
+    let Some(completion) = operation.success() else {
+        return Vec::new();
+    };
+    match (operation.invocation.f.as_str(), &completion.value) {
+        ("txn", Value::Array(steps)) => {
+            let reads = steps.iter().filter(|step| step[0] == "r");
+            Vec::from_iter(reads.flat_map(|step| data(step[1].as_i64(), &step[2])))
+        }
+        ("read" | "read-set", result) => data(key_of(operation), result),
+        _ => Vec::new(),
+    }
 }
 
-/// Returns a text that identifies `value` at the key of `invocation`.
-fn keyed_value(invocation: &Event, value: &Value) -> String {
-    json!([invocation.key, value]).to_string()
-}
-
-impl Witness {
+impl Moment {
     fn of(operation: &Operation) -> Self {
-        Witness {
+        Moment {
             invoked: operation.invoked(),
             completed: operation.completed().unwrap_or(operation.invoked()),
             node: operation.node().map(str::to_owned),
-            // A client that knows no terms may report 0.
-            term: operation.term().filter(|term| *term > 0),
-            is_ok: operation.success().is_some(),
-            is_final: operation.is_final(),
         }
     }
+}
 
-    /// Returns the nodes that may have decided the result: the one that answered, and the leaders
-    /// to which it may have passed the request.
-    pub(super) fn deciders<'a>(&'a self, course: &Course<'a>) -> impl Iterator<Item = &'a str> {
-        let observations = course.observations;
-        let statuses: Vec<_> = if self.term.is_some() {
-            observations
-                .iter()
-                .filter(|seen| seen.term == self.term)
-                .collect()
-        } else {
-            let known =
-                &observations[..observations.partition_point(|seen| seen.time <= self.completed)];
-            let (before, during) =
-                known.split_at(known.partition_point(|seen| seen.time <= self.invoked));
-            let latest = BTreeMap::from_iter(before.iter().map(|seen| (&seen.node, seen)));
-            latest.into_values().chain(during).collect()
+impl Witness {
+    fn of(operation: &Operation, is_write: bool) -> Self {
+        let datum = |(key, element): (&Value, &Value)| {
+            Some(Datum {
+                key: key.as_i64(),
+                element: element.as_i64()?,
+            })
         };
-        let leaders = statuses.into_iter().filter(|seen| seen.role == "leader");
-        let leaders = leaders.map(|seen| seen.node.as_str());
-        leaders.chain(self.node.as_deref())
+        let written = written_elements(&operation.invocation).into_iter();
+
+        let moment = Moment::of(operation);
+        Witness {
+            index: operation.invocation.index,
+            f: operation.invocation.f.clone(),
+            key: key_of(operation),
+            written: written.filter_map(datum).collect(),
+            invoked: moment.invoked,
+            completed: moment.completed,
+            node: moment.node,
+            is_ok: operation.success().is_some(),
+            is_final: operation.is_final(),
+            is_write,
+        }
     }
 }

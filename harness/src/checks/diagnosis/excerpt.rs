@@ -80,7 +80,7 @@ impl Excerpt {
     }
 
     /// Returns the invocation with this `index`, if an anomaly names it.
-    pub(super) fn invocation(&self, index: u64) -> Option<&Event> {
+    fn invocation(&self, index: u64) -> Option<&Event> {
         self.invocations.get(&index)
     }
 

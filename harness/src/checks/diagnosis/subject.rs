@@ -87,15 +87,15 @@ impl Subject {
 }
 
 /// Returns each key and element that `invocation` writes. The key is null if there is none.
-pub(super) fn written_elements(invocation: &Event) -> Vec<(&Value, &Value)> {
+pub(crate) fn written_elements(invocation: &Event) -> Vec<(&Value, &Value)> {
+    let key = invocation.key.as_ref().unwrap_or(&Value::Null);
     match (invocation.f.as_str(), &invocation.value) {
         ("txn", Value::Array(steps)) => {
             let writes = steps.iter().filter(|step| step[0] != "r");
             writes.map(|step| (&step[1], &step[2])).collect()
         }
-        ("add" | "add-once" | "enqueue" | "send" | "write", element) => {
-            vec![(invocation.key.as_ref().unwrap_or(&Value::Null), element)]
-        }
+        ("add" | "add-once" | "enqueue" | "send" | "write", element) => vec![(key, element)],
+        ("cas", values) => vec![(key, &values[1])],
         _ => Vec::new(),
     }
 }

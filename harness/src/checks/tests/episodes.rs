@@ -266,10 +266,10 @@ fn outage_is_a_violation_only_with_declared_availability() {
 }
 
 #[test]
-fn violation_names_the_episode_of_its_cause() {
+fn violation_names_the_episode_of_its_window() {
     // These events are the results of the reads at 2.25 s and 4.25 s. 1800 was overwritten before
-    // the first episode, and 7 was never written.
-    for (event, value, number) in [(91, 1800, 1), (171, 1800, 1), (171, 7, 2)] {
+    // the first episode, but reads return the newer value until then. 7 was never written.
+    for (event, value, number) in [(91, 1800, 1), (171, 1800, 2), (171, 7, 2)] {
         let verdict = play("1 consistency.*! coverage.episodes", ["", ""], |run| {
             run.own = None;
             run.events[event].value = json!(value);

@@ -31,13 +31,15 @@ pub(super) fn current_state(
         is_unfinished: true,
         ..State::default()
     };
+    let plans = Vec::from_iter(cases.iter().map(|case| &case.plan));
+
     // Go backward, so that a seeded run determines each build. The regressions come first, and may
     // have other options.
     for Case { plan, .. } in cases.iter().rev() {
         if !state.builds.contains_key(&plan.cluster.target) {
             by_target.insert(
                 plan.cluster.target.clone(),
-                known::listed(plan, known_file)?,
+                known::listed(plan, &plans, known_file)?,
             );
             let build = build::of_plan(plan, targets)?;
             state.builds.insert(plan.cluster.target.clone(), build);

@@ -1,5 +1,6 @@
 //! `ordeal shrink`: prepares the search for a smaller plan, and prints its result.
 
+mod conclusion;
 mod search;
 
 use super::super::approval;
@@ -9,15 +10,16 @@ use crate::campaign::{RunPool, Shrink, Suspect, promising_plans};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
+use crate::finding::facts::Group;
 use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::output::printable;
 use crate::plan::Plan;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
+use conclusion::Conclusion;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::internal::FaultReport;
 use search::{Outcome, Search, describe, rounded};
-use std::cmp::Reverse;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -30,17 +32,25 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let original = subject.plan();
     let (replays, _held) = subject.replays(&args.rerun, "shrinks", original, &pool)?;
     let suspects = suspects(&subject);
-    let starts = promising_plans(original, &evidence.record.episodes, &suspects, targets);
+    let can_stop = can_stop(&subject.verdict, sought_axis(&subject));
+    let mut starts = promising_plans(original, &evidence.record.episodes, &suspects, targets);
+    for (_, plan) in starts
+        .iter_mut()
+        .filter(|(_, plan)| can_stop && plan != original)
+    {
+        plan.phases.stop_on_violation = true;
+    }
+
     let begin = |plan: Plan| {
         let last_heal = evidence.record.phases.last_heal.0;
         let at_ns = suspects
             .first()
             .map_or(last_heal, |suspect| suspect.time_ns);
         let mut shrink = Shrink::of(plan, &faults_started_by(evidence, at_ns));
-        if let Some(fault) = suspects.first().and_then(|suspect| suspect.fault) {
-            shrink.suspect(fault);
+        if let Some(suspect) = suspects.first() {
+            shrink.suspect(suspect.faults.clone());
         }
-        if !can_stop(&subject.verdict, sought_axis(&subject)) {
+        if !can_stop {
             shrink.without_stop();
         }
         shrink
@@ -68,7 +78,26 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     }
     let example = search.shrink.tally().kept.first().cloned();
     remove_other_runs(&replays.directory, example.as_deref());
-    let printed = print(&result(&subject, &search, example.as_deref()));
+    let example = example.map(|directory| directory.join("runs/latest"));
+
+    let conclusion =
+        (search.outcome != Outcome::NotReproduced).then(|| Conclusion::of(&search.shrink));
+    if let Some(conclusion) = &conclusion {
+        for run in example
+            .as_deref()
+            .into_iter()
+            .chain([subject.run.directory.path()])
+        {
+            conclusion.add_to_report(run, &subject.sought);
+        }
+    }
+
+    let printed = print(&result(
+        &subject,
+        &search,
+        conclusion.as_ref(),
+        example.as_deref(),
+    ));
     let exit = match (searched, search.outcome) {
         (Err(failure), _) => failure.report(),
         (Ok(()), Outcome::NotReproduced) => Exit::Undecided,
@@ -80,20 +109,30 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     ))
 }
 
-/// Returns the occurrences of the sought finding, those with the clearest cause first.
+/// Returns the incidents of the sought finding, those with the fewest faults to choose from first.
 fn suspects(subject: &Subject) -> Vec<Suspect> {
-    let groups = subject.verdict.groups.iter();
-    let mut own =
-        Vec::from_iter(groups.filter(|group| group.anomaly_kind() == subject.sought.kind));
-    own.sort_by_key(|group| Reverse(group.cause.map(|cause| cause.link)));
-    let suspects = own.into_iter().filter_map(|group| {
+    let incidents = subject.verdict.groups.iter().flat_map(Group::incidents);
+    let own = incidents.filter(|it| it.anomaly_kind() == subject.sought.kind);
+
+    let mut suspects = Vec::from_iter(own.filter_map(|incident| {
+        let time_ns = incident.time?.0;
+        let faults = match incident.proven_faults() {
+            proven if !proven.is_empty() => proven,
+            // A wrong step has no window.
+            _ if incident.window.is_none() => {
+                Vec::from_iter(faults_started_by(&subject.run.evidence, time_ns).pop())
+            }
+            _ => incident.candidates.clone(),
+        };
+        let workload = incident.workload.clone();
         Some(Suspect {
-            fault: group.cause.map(|cause| cause.fault),
-            time_ns: group.time?.0,
-            workload: group.workload.clone(),
+            faults,
+            time_ns,
+            workload,
         })
-    });
-    suspects.collect()
+    }));
+    suspects.sort_by_key(|suspect| suspect.faults.len());
+    suspects
 }
 
 fn sought_axis(subject: &Subject) -> Axis {
@@ -139,7 +178,12 @@ fn remove_other_runs(directory: &Path, example: Option<&Path>) {
 }
 
 /// Describes the best plan of `search`, of which `example` is a run with the finding.
-fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> String {
+fn result(
+    subject: &Subject,
+    search: &Search<'_>,
+    conclusion: Option<&Conclusion>,
+    example: Option<&Path>,
+) -> String {
     let original = subject.plan();
     let tally = search.shrink.tally();
     let sought = &subject.sought;
@@ -166,8 +210,9 @@ fn result(subject: &Subject, search: &Search<'_>, example: Option<&Path>) -> Str
     } else {
         format!("\n{sought} recurred in {rate}{caveat}\n\n")
     };
+    text += &conclusion.map(ToString::to_string).unwrap_or_default();
     if let Some(run) = example {
-        let run = printable::path(&run.join("runs/latest"));
+        let run = printable::path(run);
         text += &format!("report  {run}/report.html\nreplay  ordeal replay {run}\n");
     }
     let flag = original.has_external_faults().then_some(" --allow-faults");

@@ -1,104 +1,148 @@
-//! Anomalies that share a kind and a cause, and the outcomes of a run's operations.
+//! What went wrong in a run: each damaged object once, and grouped by its symptom.
 
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
-use ordeal_checker::history::{EventKind, Time};
+use crate::finding::traits::Traits;
+use ordeal_checker::history::Time;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
-/// The anomalies of one axis and workload that have the same symptom and the same likely cause.
+/// The incidents of one workload that have the same symptom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Group {
-    pub(crate) axis: Axis,
-    /// The name under which the check stored the earliest member.
-    pub(crate) kind: String,
-    /// What went wrong. Older versions did not store it, so use [`Group::anomaly_kind`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) symptom: Option<AnomalyKind>,
-    /// The workload whose check found the anomalies. In a mix, that is a component.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) workload: Option<String>,
-    /// Whether the members only follow from the lost or duplicated writes of another group.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_consequence: bool,
+    /// The incident that reports show.
+    #[serde(flatten)]
+    pub(crate) first: Incident,
+    /// The number of anomalies, including consequences.
     pub(crate) count: usize,
-    /// The earliest member: the index of its finding in the axis, and its index in that finding.
-    pub(crate) example: (usize, usize),
-    /// The invocation of the write that was lost or duplicated in that member.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) write: Option<u64>,
-    /// The best estimate of when that member came about, which may be long before it was noticed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) time: Option<Time>,
-    /// The fault that stands out, if one does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cause: Option<Cause>,
+    /// The other incidents, in order of time. Older versions only counted them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) later: Vec<Incident>,
 }
 
 impl Group {
+    /// Returns the group of `incidents`, unless there are none.
+    pub(crate) fn of(incidents: impl IntoIterator<Item = Incident>) -> Option<Self> {
+        let mut incidents = incidents.into_iter();
+        let mut group = Group {
+            first: incidents.next()?,
+            count: 0,
+            later: incidents.collect(),
+        };
+        group.count = (group.incidents().map(Incident::anomalies)).fold(0, usize::saturating_add);
+        Some(group)
+    }
+
+    pub(crate) fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        std::iter::once(&self.first).chain(&self.later)
+    }
+
+    /// Returns what went wrong.
+    pub(crate) fn anomaly_kind(&self) -> AnomalyKind {
+        self.first.anomaly_kind()
+    }
+
+    /// Returns true if an older version stored the group, whose cause is then a guess.
+    pub(crate) fn is_from_guesses(&self) -> bool {
+        let first = &self.first;
+        first.axis != Axis::Trace && first.time.is_some() && first.window.is_none()
+    }
+}
+
+/// The first illegal result of one object, or one failure of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Incident {
+    /// The axis of `example`.
+    pub(crate) axis: Axis,
+    /// The name under which the check stored `example`.
+    pub(crate) kind: String,
+    /// What went wrong. Older versions did not store it, so use [`Incident::anomaly_kind`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) symptom: Option<AnomalyKind>,
+    /// The workload whose check found it. In a mix, that is a component.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<String>,
+    /// The anomaly that shows it: the index of its finding in the axis, and its index there.
+    pub(crate) example: (usize, usize),
+    /// Whether `example` only follows from a lost or duplicated write, which gives the symptom.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_consequence: bool,
+    /// The number of the object's other anomalies.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) consequences: usize,
+    /// The invocation of the write that was lost or duplicated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) write: Option<u64>,
+    /// The moment to look at first, which may be long before a client noticed anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) window: Option<Window>,
+    /// The ids of the faults that were in effect during `window`, in order of their start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) candidates: Vec<u32>,
+    /// The only candidate that evidence ties to the incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<Cause>,
+    /// The ids of the faults that a shrink has proved necessary. It is empty if none is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) necessary: Option<Vec<u32>>,
+    #[serde(default, skip_serializing_if = "Traits::is_empty")]
+    pub(crate) traits: Traits,
+    /// The sentence with which the run's report states the incident, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) statement: Option<String>,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]
+fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
+
+impl Incident {
     /// Returns what went wrong.
     pub(crate) fn anomaly_kind(&self) -> AnomalyKind {
         let stored = || AnomalyKind::named(&self.kind);
         self.symptom.clone().unwrap_or_else(stored)
     }
+
+    /// Returns the number of its anomalies.
+    pub(crate) fn anomalies(&self) -> usize {
+        self.consequences.saturating_add(1)
+    }
+
+    /// Returns the ids of the faults that an experiment or other evidence shows to be the cause.
+    pub(crate) fn proven_faults(&self) -> Vec<u32> {
+        let by_evidence = || Vec::from_iter(self.cause.as_ref().map(|cause| cause.fault));
+        self.necessary.clone().unwrap_or_else(by_evidence)
+    }
 }
 
-/// The fault that most likely caused an anomaly.
+/// The time in which an incident came about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Window {
+    /// The last moment at which the object was provably right, or the node served.
+    pub(crate) from: Time,
+    /// The moment of the first illegal result, or of the node's failure.
+    pub(crate) to: Time,
+}
+
+/// A fault, and the evidence that it caused an incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cause {
     /// The fault's id.
     pub(crate) fault: u32,
     pub(crate) link: Link,
 }
 
-/// The evidence that connects a fault with an anomaly, weakest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The evidence that ties a fault to an incident.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Link {
-    /// It affected other nodes, and was the only fault at the time.
-    Elsewhere,
-    /// It had affected a node involved just before.
-    Preceded,
-    /// It was active on a node involved.
-    Active,
-    /// It stopped a node involved, or cut it off.
-    Removed,
-    /// It began to do so while the duplicated write was in progress.
-    Interrupted,
-    /// It made the node whose answer shows the anomaly rebuild its state.
-    Restarted,
-    /// It stopped a majority of the nodes.
-    StoppedMajority,
-    /// It destroyed data on a node involved, or on a majority.
-    Destroyed,
     /// A node answered one of the operations while the fault cut it off from the majority.
     AnsweredAlone,
-}
-
-/// The outcomes of a run's operations.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outcomes {
-    /// The counts of each function, such as `read`.
-    pub(crate) by_operation: BTreeMap<String, OutcomeCount>,
-    /// The most frequent errors, in that order.
-    pub(crate) errors: Vec<FrequentError>,
-}
-
-/// The number of completions of each type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OutcomeCount {
-    pub(crate) ok: u64,
-    pub(crate) fail: u64,
-    pub(crate) info: u64,
-}
-
-/// The errors of one function whose messages differ only in their numbers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FrequentError {
-    pub(crate) f: String,
-    pub(crate) outcome: EventKind,
-    pub(crate) code: String,
-    /// The first of the messages.
-    pub(crate) message: String,
-    pub(crate) count: u64,
+    /// It destroyed the latest writes, or data of the node that then failed before it served.
+    Destroyed,
+    /// The rank that an older version gave its guess.
+    #[serde(untagged)]
+    Guess(String),
 }

@@ -6,6 +6,7 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::output::printable;
 use ordeal_nemesis::internal::FaultKind;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -17,7 +18,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// The start of a new file.
 const HEADER: &str = "\
 # Known findings. A run whose findings are all listed here exits with 0.
-# Each of `target`, `message`, `workload`, `cause` and `log` narrows an entry.
+# Every key besides `kind`, `reason`, `link` and `expires` narrows an entry.
 ";
 
 /// The contents of a `known.toml`.
@@ -81,28 +82,28 @@ impl KnownFile {
         })
     }
 
-    /// Returns a warning for each entry about `target` that has expired, or whose kind looks like a
-    /// typo. Any other kind may be that of a custom workload.
-    pub(crate) fn warnings(&self, target: &str, today: &Date) -> Vec<String> {
-        let warning = |entry: &KnownEntry| {
-            if let Some(last_day) = &entry.expires
-                && entry.has_expired(today)
-            {
-                let scope = entry.scope();
-                return Some(format!("the entry for {scope} expired after {last_day}"));
-            }
-            let AnomalyKind::Other(name) = &entry.kind else {
-                return None;
+    /// Returns a warning for each entry that has expired, or that looks like a mistake, when
+    /// `target` is tested.
+    pub(crate) fn warnings(&self, target: &str, names: &ValidNames, today: &Date) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (number, entry) in (1..).zip(&self.entries) {
+            let doubts = match &entry.target {
+                Some(name) if name == target => entry.doubts(names, today),
+                Some(name) if names.targets.contains(name) => continue,
+                Some(name) => vec![format!("it is for {name:?}, but the target is {target:?}")],
+                None => entry.doubts(names, today),
             };
-            let is_close = |known: &&str| strsim::levenshtein(known, &name.to_lowercase()) <= 2;
-            let meant = AnomalyKind::names().find(is_close)?;
-            Some(format!(
-                "{name:?} is not a built-in kind; did you mean {meant:?}?"
-            ))
-        };
-        let entries = self.entries.iter().filter(|entry| entry.is_about(target));
-        entries.filter_map(warning).collect()
+            warnings.extend(doubts.iter().map(|it| format!("entry {number}: {it}")));
+        }
+        warnings
     }
+}
+
+/// The targets and workloads that are built in, or that the command uses.
+#[derive(Default)]
+pub(crate) struct ValidNames {
+    pub(crate) targets: BTreeSet<String>,
+    pub(crate) workloads: BTreeSet<String>,
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
@@ -115,6 +116,39 @@ fn read_text(path: &Path) -> io::Result<String> {
 }
 
 impl KnownEntry {
+    /// Returns the reasons why the entry covers less than its author seems to expect.
+    fn doubts(&self, names: &ValidNames, today: &Date) -> Vec<String> {
+        let mut doubts = Vec::new();
+        if let Some(last_day) = self.expires.as_ref().filter(|_| self.has_expired(today)) {
+            let scope = self.scope();
+            doubts.push(format!("the entry for {scope} expired after {last_day}"));
+        }
+
+        // Any other kind may be that of a custom workload.
+        if let AnomalyKind::Other(name) = &self.kind {
+            let is_close = |known: &&str| strsim::levenshtein(known, &name.to_lowercase()) <= 2;
+            let meant = AnomalyKind::names().find(is_close);
+            let hint = |meant| format!("{name:?} is not a built-in kind; did you mean {meant:?}?");
+            doubts.extend(meant.map(hint));
+        }
+
+        for name in self
+            .workload
+            .iter()
+            .filter(|it| !names.workloads.contains(*it))
+        {
+            doubts.push(format!("{name:?} is no workload; `ordeal list` names them"));
+        }
+        if self.kind.is_about_nodes() && self.needs_operations() {
+            doubts.push(format!(
+                "a finding of the kind \"{}\" has no `workload`, `operation` or `answered_by`, so \
+                 the entry covers nothing; remove those keys",
+                self.kind
+            ));
+        }
+        doubts
+    }
+
     fn check(&self) -> Result<(), String> {
         if self.reason.trim().is_empty() {
             return Err("the reason is empty; say why the finding is accepted".to_owned());
@@ -174,7 +208,7 @@ mod tests {
     fn expired_and_misspelled_entries_get_warnings() {
         let warnings = |text: String, today: &str| {
             let file = KnownFile::parse(text).unwrap();
-            file.warnings("kv", &today.parse().unwrap()).len()
+            (file.warnings("kv", &ValidNames::default(), &today.parse().unwrap())).len()
         };
         assert_eq!(warnings(FILE.into(), "2027-03-01"), 0);
         assert_eq!(warnings(FILE.into(), "2027-03-02"), 1);

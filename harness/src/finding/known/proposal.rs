@@ -4,21 +4,24 @@
 //! Across seeds, the parts of a bug's signature behave differently:
 //!
 //! - The kind and the message stay the same, so an entry has them.
-//! - The likely cause varies, because many faults can trigger one bug.
+//! - The cause varies, because many faults can trigger one bug.
 //! - The workload varies, because each seed pairs the workloads with other faults. An entry names
 //!   it only if no other workload seems able to show the bug.
-//! - The side effects vary, so an entry covers all of them.
+//! - A trait stays the same for some bugs. An entry has it if enough incidents agree on it.
 
-use super::{KnownEntry, side_effects};
-use crate::finding::anomaly_kind::AnomalyKind;
+use super::KnownEntry;
 use crate::finding::signature::Signature;
+use crate::finding::traits::Traits;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of runs that must all show a symptom in the same workload of a mix, before it counts
 /// as a property of that workload. If only half of all runs did, five would agree by 3% chance.
 const AGREEING_RUNS_MIN: usize = 5;
 
-/// A finding of one run.
+/// The number of incidents that must share a trait, before it counts as a property of their bug.
+const AGREEING_INCIDENTS_MIN: usize = 5;
+
+/// One occurrence of a finding in one run.
 #[derive(Clone, Debug)]
 pub(crate) struct Observed {
     /// A value that distinguishes the run from others.
@@ -27,6 +30,7 @@ pub(crate) struct Observed {
     /// Whether the run had several workloads.
     pub(crate) is_mix: bool,
     pub(crate) signature: Signature,
+    pub(crate) traits: Traits,
 }
 
 /// Returns one entry for each target and symptom of `observed`, with the signatures that it covers.
@@ -40,18 +44,16 @@ pub(crate) fn propose(
         let key = (&finding.target, finding.signature.symptom());
         by_symptom.entry(key).or_default().push(finding);
     }
-    by_symptom.retain(|_, alike| {
-        !alike
-            .iter()
-            .all(|observation| is_explained(observation, observed))
-    });
+
     let proposals = by_symptom.into_iter().map(|((target, symptom), alike)| {
+        let traits = stable_traits(&alike);
         let entry = KnownEntry {
-            side_effects: !side_effects(&symptom.kind).is_empty(),
             kind: symptom.kind,
             target: Some(target.clone()),
             message: symptom.message,
             workload: stable_workloads(&alike),
+            operation: traits.operation,
+            answered_by: traits.answered_by,
             ..template.clone()
         };
         let signatures = alike.iter().map(|finding| finding.signature.clone());
@@ -60,17 +62,16 @@ pub(crate) fn propose(
     proposals.collect()
 }
 
-/// Returns true if `finding` says only that no order explains a history, and is a side effect of
-/// another finding of its run and workload. An entry of its own would hide almost any new bug.
-fn is_explained(finding: &Observed, observed: &[Observed]) -> bool {
-    use AnomalyKind::{NotLinearizable, NotSequential, NotSerializable};
-    let Signature { kind, workload, .. } = &finding.signature;
-    let explains = |other: &Observed| {
-        (other.run, &other.signature.workload) == (finding.run, workload)
-            && side_effects(&other.signature.kind).contains(kind)
-    };
-    [NotLinearizable, NotSequential, NotSerializable].contains(kind)
-        && observed.iter().any(explains)
+/// Returns the traits that the findings `alike` share, if that is unlikely to be chance. One fault
+/// often damages many objects in the same way, so they must be from several runs.
+fn stable_traits(alike: &[&Observed]) -> Traits {
+    let runs = BTreeSet::from_iter(alike.iter().map(|observation| observation.run));
+    if runs.len() < 2 || alike.len() < AGREEING_INCIDENTS_MIN {
+        return Traits::default();
+    }
+
+    let each = alike.iter().map(|observation| observation.traits.clone());
+    (each.reduce(|shared, next| shared.shared_with(&next))).unwrap_or_default()
 }
 
 /// Returns the workloads to which the findings `alike` are confined, or none if there may be more.
@@ -94,6 +95,7 @@ fn stable_workloads(alike: &[&Observed]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::anomaly_kind::AnomalyKind;
 
     /// Returns the workloads of the entry for stale reads, of which each run has one.
     fn narrowed(is_mix: bool, workloads: &[&str]) -> Vec<String> {
@@ -106,6 +108,7 @@ mod tests {
                 cause: Some("partition".into()),
                 ..Signature::of_kind(AnomalyKind::StaleRead)
             },
+            traits: Traits::default(),
         });
         let template = KnownEntry::new(AnomalyKind::Crash, "r");
         let mut proposals = propose(&Vec::from_iter(observed), &template);
@@ -116,21 +119,32 @@ mod tests {
     }
 
     #[test]
-    fn undiagnosed_anomaly_gets_an_entry_only_if_nothing_explains_it() {
-        let entries = |run_of_undiagnosed| {
-            let finding = |run, kind| Observed {
-                run,
+    fn entry_has_a_trait_only_if_several_runs_agree_on_it() {
+        let operation = |incidents: &[(usize, &str)]| {
+            let observed = incidents.iter().map(|(run, operation)| Observed {
+                run: *run,
                 target: "kv".into(),
                 is_mix: true,
-                signature: Signature::of_kind(kind),
-            };
-            let observed = [
-                finding(0, AnomalyKind::StaleRead),
-                finding(run_of_undiagnosed, AnomalyKind::NotLinearizable),
-            ];
-            propose(&observed, &KnownEntry::new(AnomalyKind::Crash, "r")).len()
+                signature: Signature::of_kind(AnomalyKind::LostWrite),
+                traits: Traits {
+                    operation: Some((*operation).to_owned()),
+                    ..Traits::default()
+                },
+            });
+            let template = KnownEntry::new(AnomalyKind::Crash, "r");
+            propose(&Vec::from_iter(observed), &template)
+                .remove(0)
+                .0
+                .operation
         };
-        assert_eq!((entries(0), entries(1)), (1, 2));
+
+        let mut incidents = vec![(0, "cas"); AGREEING_INCIDENTS_MIN];
+        assert_eq!(operation(&incidents), None, "one run");
+        incidents.push((1, "cas"));
+        assert_eq!(operation(&incidents).as_deref(), Some("cas"));
+        assert_eq!(operation(&incidents[2..]), None, "too few");
+        incidents.push((1, "add"));
+        assert_eq!(operation(&incidents), None);
     }
 
     #[test]

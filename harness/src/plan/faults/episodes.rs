@@ -115,12 +115,21 @@ impl FaultSource for Episodes {
     }
 
     fn describe_size(&self, _: &Plan) -> String {
-        let rounds = self.list.iter().flat_map(|episode| &episode.rounds);
-        let steps: usize = rounds.clone().map(|round| round.steps.len()).sum();
-        format!(
-            "{}, {}",
-            counted(rounds.count(), "round"),
-            counted(steps, "step")
-        )
+        let is_repeated = self.list.len() > 1 && self.list.iter().all(|it| *it == self.list[0]);
+        let distinct = if is_repeated {
+            &self.list[..1]
+        } else {
+            &self.list[..]
+        };
+
+        let rounds = counted(count_rounds(distinct), "round");
+        let steps = || distinct.iter().flat_map(Episode::steps);
+        let faults = counted(steps().filter(|it| it.disturbs()).count(), "fault");
+        let size = format!("{rounds}, {faults}, {}", counted(steps().count(), "step"));
+        if is_repeated {
+            format!("{size}, played {} times", self.list.len())
+        } else {
+            size
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! A campaign as Markdown, for example for a CI job summary.
 
-use super::{CampaignView, report_of, result_of, tally};
+use super::{CampaignView, commands, report_of, result_of, tally};
 use crate::report::figure::length_ms;
 use crate::report::markdown::escaped;
 use crate::report::run_list::encode_path;
@@ -27,6 +27,12 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
         let _ = writeln!(out, "\n### {}", escaped(&view.heading(group)));
         for line in view.details(group) {
             let _ = writeln!(out, "\n{}", escaped(&line));
+        }
+        // An indented block cannot be closed by a node's message, as a fenced one can.
+        let commands = commands(group);
+        if !commands.is_empty() {
+            let lines = commands.join("\n    ");
+            let _ = writeln!(out, "\nIn the campaign's directory:\n\n    {lines}");
         }
         let _ = writeln!(out, "\n{runs}, shortest first:\n");
         for run in group.runs.iter().take(RUNS_MAX) {

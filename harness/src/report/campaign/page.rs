@@ -1,6 +1,6 @@
 //! A campaign as an HTML page, which is self-contained except for links to the runs' reports.
 
-use super::{CampaignView, report_of, result_of, tally, word};
+use super::{CampaignView, commands, report_of, result_of, tally, word};
 use crate::campaign::{CaseOutcome, Combination, Group};
 use crate::report::figure::length_ms;
 use crate::report::html::{document, status_class};
@@ -67,12 +67,17 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
 
 fn group_section(view: &CampaignView<'_>, group: &Group) -> Markup {
     let class = status_class(group.exit);
+    let commands = commands(group);
     html! {
         article.anomaly.(class) {
             h3 { (view.heading(group)) span.badge.(class) { (word(group.exit)) } }
             @for line in view.details(group) { p.message { (line) } }
             @if let Some(report) = report_of(&group.runs[0]) {
                 p { "Shortest run: " a href={ "./" (report) } { (group.runs[0].case) } }
+            }
+            @if !commands.is_empty() {
+                p.note { "In the directory of this page:" }
+                pre { (commands.join("\n")) }
             }
             details open[group.runs.len() <= 3] {
                 summary { (counted(group.runs.len(), "run")) ", shortest first" }

@@ -54,9 +54,9 @@ fn story_of_a_duplicate_starts_at_its_write() {
         run("append", &append),
     ];
     for sample in &runs {
-        let group = sample.render(|report| report.run.verdict.groups[0].clone());
+        let group = sample.render(|report| report.run.verdict.groups[0].first.clone());
         assert_eq!(group.write, Some(0));
-        assert_eq!(group.cause.unwrap().fault, sample.faults[0].id);
+        assert_eq!(group.candidates[0], sample.faults[0].id);
         assert_eq!(group.workload.as_ref(), Some(&sample.verdict.workload));
     }
     insta::assert_snapshot!(runs.each_ref().map(story).join("\n\n"));
@@ -115,4 +115,42 @@ fn failed_check_is_not_cut_to_make_room_for_passed_ones() {
         text.contains('…') && text.contains(" duplicated\n"),
         "{text}"
     );
+}
+
+#[test]
+fn story_says_only_what_is_known_of_the_cause() {
+    let script = "write 1 ok; write 2 ok; read null 1; final read null 2";
+    let stories = [
+        vec![],
+        vec![("kill n2", 100, 200)],
+        vec![("kill n2", 3_500, 3_600)],
+        vec![("isolate n3", 2_900, 3_100)],
+        Vec::from_iter((21..26).map(|tenths| ("pause n3", tenths * 100, tenths * 100 + 50))),
+    ];
+
+    let stories = stories.map(|faults| {
+        let mut sample = run("register", script);
+        sample.faults = Vec::from_iter(faults.into_iter().map(|(what, from, to)| {
+            let node = what.split_once(' ').unwrap().1;
+            FaultView::sample(what, &[node], (Time(from * MS), Time(to * MS)))
+        }));
+        story(&sample)
+    });
+    insta::assert_snapshot!(stories.join("\n\n"));
+}
+
+#[test]
+fn sentence_sequence_and_figures_have_the_same_operations() {
+    let script = "write 1 ok; cas [5,6] false; write 2 ok; cas [1,7] false; read null 2;
+        read null 1; final read null 2";
+    run("register", script).render(|report| {
+        let explained = &report.anomalies[0];
+        assert_eq!(explained.steps, explained.witnesses);
+        assert!(explained.steps.contains(&explained.observer.unwrap()));
+        assert!(explained.text.details.is_empty());
+
+        let shown = Vec::from_iter(explained.steps.iter().map(|it| it.invocation.index));
+        let mut in_cycle = explained.cycle.iter().flat_map(|cycle| &cycle.steps);
+        assert!(in_cycle.all(|step| step.event.is_none_or(|it| shown.contains(&it))));
+    });
 }

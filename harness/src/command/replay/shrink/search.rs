@@ -18,6 +18,9 @@ use std::time::Duration;
 /// made.
 type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(&Tally) -> bool + Sync)) -> Result<Tally, Failure> + 'a;
 
+/// The number of runs without the finding after which a small plan gives way to a larger one.
+const MISSES_BEFORE_WIDENING: u32 = 2;
+
 /// What is known of the best plan so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
@@ -81,7 +84,12 @@ impl Search<'_> {
                 break;
             }
             self.announce(&label, &plan, None);
-            let (reaches_rate, tally) = self.try_plan(&plan)?;
+            let patience = if is_original {
+                u32::MAX
+            } else {
+                MISSES_BEFORE_WIDENING
+            };
+            let (reaches_rate, tally) = self.try_plan(&plan, patience)?;
             // A short plan that sometimes shows the finding is worth more than the original.
             if reaches_rate || tally.rate.hits > self.shrink.tally().rate.hits {
                 self.shrink = begin(plan);
@@ -97,18 +105,30 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Tries the reductions, while the budget leaves time for one and for the verification.
+    /// Tries the reductions, while the budget leaves time for one and for the verification. The
+    /// test of whether a fault is necessary may use up the time of the latter.
     fn reduce(&mut self) -> Result<(), Failure> {
         while let Some((step, plan)) = self.shrink.next(self.targets) {
-            let needed = 2 * self.measurement_time();
+            let needed = match step.removed_fault(self.shrink.best()) {
+                Some(_) => self.shrink.tally().mean_duration(),
+                None => 2 * self.measurement_time(),
+            };
             if self.pool.is_over() || self.pool.time_left().is_some_and(|left| left < needed) {
                 print_error_line("no time is left for further reductions");
                 break;
             }
             let remaining = self.shrink.remaining(self.targets);
             self.announce(&step.to_string(), &plan, Some(remaining));
-            let (reaches_rate, tally) = self.try_plan(&plan)?;
-            self.shrink.record_result(reaches_rate.then_some(tally));
+            let (reaches_rate, tally) = self.try_plan(&plan, u32::MAX)?;
+
+            // Undecided runs prove nothing, so they are not in `tally.rate`.
+            let is_absent = tally.rate.hits == 0
+                && tally.rate.reaches(self.args.rate, self.args.times) == Some(false);
+            if is_absent {
+                self.shrink.record_absence();
+            } else {
+                self.shrink.record_result(reaches_rate.then_some(tally));
+            }
             if reaches_rate {
                 self.save_best()?;
             }
@@ -160,15 +180,16 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns whether `plan` reproduces the finding at the required rate, and its runs.
-    fn try_plan(&self, plan: &Plan) -> Result<(bool, Tally), Failure> {
+    /// Returns whether `plan` reproduces the finding at the required rate, and its runs. Gives up
+    /// if none of the first `patience` runs has it.
+    fn try_plan(&self, plan: &Plan, patience: u32) -> Result<(bool, Tally), Failure> {
         let required = self.args.rate;
         let times = self.args.times;
         let needs_coverage = self.needs_coverage;
         let reaches = |tally: &Tally| strict(tally, needs_coverage).reaches(required, times);
         let is_enough = |tally: &Tally| {
             report(tally, times);
-            reaches(tally).is_some()
+            reaches(tally).is_some() || tally.rate.hits == 0 && tally.runs() >= patience
         };
         let tally = (self.measure)(plan, &is_enough)?;
         Ok((reaches(&tally) == Some(true), tally))

@@ -1,0 +1,173 @@
+//! Finds the first illegal result of each object, and counts its later anomalies as consequences.
+//!
+//! An object is a key, an element of a collection without keys, or else a workload's whole state.
+
+use super::Course;
+use super::scene::Scene;
+use super::witnesses::{Witness, Witnesses};
+use crate::checks::diagnosis::{Diagnosis, Subject, can_explain};
+use crate::finding::anomaly_kind::AnomalyKind;
+use ordeal_checker::finding::Validity;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The time within which two missing writes are taken to be part of one rollback, in nanoseconds.
+const ROLLBACK_NS: u64 = 1_000_000_000;
+
+/// The anomalies of one object, or a single anomaly that has no object.
+pub(super) struct Damage<'a> {
+    pub(super) kind: &'a AnomalyKind,
+    /// The anomaly that shows it most clearly.
+    pub(super) example: &'a Diagnosis<'a>,
+    pub(super) scene: Option<Scene<'a>>,
+    /// The number of the other anomalies.
+    pub(super) consequences: usize,
+}
+
+/// A workload, and the name of a key or an element in it.
+type Object<'a> = (Option<&'a str>, String);
+
+/// A violation in the history.
+struct Sign<'a> {
+    diagnosis: &'a Diagnosis<'a>,
+    scene: Scene<'a>,
+    objects: BTreeSet<Object<'a>>,
+}
+
+/// Returns true if `diagnosis` is a violation that clients saw.
+pub(super) fn has_object(diagnosis: &Diagnosis<'_>) -> bool {
+    diagnosis.axis.is_about_history() && diagnosis.finding.validity == Validity::Invalid
+}
+
+/// Returns the damage that `diagnoses` show. Each of them is counted once.
+pub(super) fn by_object<'a>(
+    diagnoses: &'a [Diagnosis<'a>],
+    witnesses: &'a Witnesses,
+    course: &Course<'_>,
+) -> Vec<Damage<'a>> {
+    let mut all = Vec::new();
+    let mut signs = Vec::new();
+    for diagnosis in diagnoses {
+        match Scene::of(diagnosis, witnesses, course) {
+            Some(scene) if has_object(diagnosis) => signs.push(Sign {
+                diagnosis,
+                scene,
+                objects: objects(diagnosis, witnesses),
+            }),
+            scene => all.push(Damage {
+                kind: &diagnosis.kind,
+                example: diagnosis,
+                scene,
+                consequences: 0,
+            }),
+        }
+    }
+
+    // Of anomalies that the same result shows, a loss or a duplicate says the most.
+    signs.sort_by_key(|sign| (sign.scene.window.to, !is_root(sign), sign.scene.time));
+    let roots = Vec::from_iter(signs.iter().filter(|sign| is_root(sign)));
+
+    let mut damaged: BTreeMap<&Object<'_>, usize> = BTreeMap::new();
+    for sign in &signs {
+        match sign.objects.iter().find_map(|object| damaged.get(object)) {
+            Some(&position) => all[position].consequences += 1,
+            None => {
+                damaged.extend(sign.objects.iter().map(|object| (object, all.len())));
+                all.push(beginning_with(sign, &roots, witnesses));
+            }
+        }
+    }
+    all
+}
+
+fn is_root(sign: &Sign<'_>) -> bool {
+    let kind = &sign.diagnosis.kind;
+    kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite
+}
+
+/// Returns the damage whose first illegal result is `first`. If one of the lost or duplicated
+/// writes in `roots` explains that result, the damage has the kind of that write.
+fn beginning_with<'a>(first: &Sign<'a>, roots: &[&Sign<'a>], witnesses: &Witnesses) -> Damage<'a> {
+    let mut damage = Damage {
+        kind: &first.diagnosis.kind,
+        example: first.diagnosis,
+        scene: Some(first.scene.clone()),
+        consequences: 0,
+    };
+
+    let explaining = roots.iter().filter(|root| {
+        can_explain(&root.diagnosis.kind, &first.diagnosis.kind)
+            && root.scene.began <= first.scene.window.to
+    });
+    let same_object = (explaining.clone()).filter(|root| !root.objects.is_disjoint(&first.objects));
+    if let Some(root) = same_object.min_by_key(|root| root.scene.began) {
+        damage.kind = &root.diagnosis.kind;
+        damage.scene = Some(root.scene.first_seen_in(&first.scene));
+        // Without a proof, the first result is only part of a cycle, which is harder to read.
+        if first.diagnosis.proved_by.is_empty() {
+            damage.example = root.diagnosis;
+        }
+    } else if let Some((write, root)) = rolled_back_write(first, roots, witnesses) {
+        damage.kind = &root.diagnosis.kind;
+        damage.scene = Some(Scene {
+            culprit: Some(write),
+            ..first.scene.clone()
+        });
+    }
+    damage
+}
+
+/// Returns a write of `sign` that nothing has seen since, and one of `roots` that was lost in the
+/// same second.
+///
+/// The final reads miss a loss that a later write has covered. That such a write was lost together
+/// with others is an inference, but the only alternative is a second bug that struck in the same
+/// second and left the same traces.
+fn rolled_back_write<'a, 'r>(
+    sign: &Sign<'a>,
+    roots: &[&'r Sign<'a>],
+    witnesses: &Witnesses,
+) -> Option<(&'a Witness, &'r Sign<'a>)> {
+    let diagnosis = sign.diagnosis;
+    let lost_write = AnomalyKind::LostWrite;
+    let is_gone = |write: &&Witness| match &diagnosis.proved_by[..] {
+        _ if diagnosis.kind.is_loss() => diagnosis.writes.contains(&write.index),
+        _ if !can_explain(&lost_write, &diagnosis.kind) => false,
+        [] => witnesses.may_be_lost(write, sign.scene.window.to),
+        [.., missed] => diagnosis.fits_rollback && write.index == *missed,
+    };
+
+    let losses = roots.iter().filter(|it| it.diagnosis.kind == lost_write);
+    let mut gone = sign.scene.operations.iter().copied().filter(is_gone);
+    gone.find_map(|write| {
+        let is_close =
+            |root: &&&Sign<'_>| write.invoked.0.abs_diff(root.scene.began.0) <= ROLLBACK_NS;
+        Some((write, *losses.clone().find(is_close)?))
+    })
+}
+
+/// Returns the objects whose state `diagnosis` shows to be wrong.
+fn objects<'a>(diagnosis: &'a Diagnosis<'a>, witnesses: &Witnesses) -> BTreeSet<Object<'a>> {
+    let Subject { keys, elements } = Subject::of(diagnosis.anomaly);
+    let mut names = Vec::from_iter(keys.iter().map(ToString::to_string));
+
+    // The checks write the key 7 as `k7`.
+    let own_key = diagnosis.anomaly.key.as_deref();
+    names.extend(own_key.map(|key| key.strip_prefix('k').unwrap_or(key).to_owned()));
+
+    // A transaction is lost or duplicated on all of its keys.
+    let writes = diagnosis.writes.iter().filter_map(|it| witnesses.get(*it));
+    let written_keys = writes
+        .flat_map(|write| &write.written)
+        .filter_map(|it| it.key);
+    names.extend(written_keys.map(|key| key.to_string()));
+
+    if names.is_empty() {
+        names.extend(elements.iter().map(ToString::to_string));
+    }
+    if names.is_empty() {
+        names.push(String::new());
+    }
+
+    let workload = diagnosis.finding.workload.as_deref();
+    names.into_iter().map(|name| (workload, name)).collect()
+}

@@ -1,0 +1,37 @@
+//! Reads the traits of an incident from its scene.
+
+use super::Course;
+use super::scene::Scene;
+use super::witnesses::Witness;
+use crate::evidence::POLL_LAG_NS;
+use crate::finding::traits::{Responder, Traits};
+
+pub(super) fn of(scene: &Scene<'_>, course: &Course<'_>) -> Traits {
+    Traits {
+        operation: scene.culprit.map(|culprit| culprit.f.clone()),
+        answered_by: scene.culprit.and_then(|it| responder(it, course)),
+    }
+}
+
+/// Returns the role of the node that answered `operation`, if the target reports leaders.
+///
+/// Statuses are polled, so the node counts as a leader if it claimed that in its last status before
+/// the operation, or in one that can date from its time.
+fn responder(operation: &Witness, course: &Course<'_>) -> Option<Responder> {
+    let node = operation.node.as_ref().filter(|_| operation.is_ok)?;
+    if course.observations.iter().all(|it| it.role != "leader") {
+        return None;
+    }
+
+    let own = (course.observations.iter()).filter(|it| it.node == *node && it.role != "silent");
+    let before = own.clone().rfind(|it| it.time <= operation.invoked);
+    let until = operation.completed.0.saturating_add(POLL_LAG_NS);
+    let during = own.filter(|it| (operation.invoked.0..=until).contains(&it.time.0));
+
+    let has_led = (before.into_iter().chain(during)).any(|it| it.role == "leader");
+    Some(if has_led {
+        Responder::Leader
+    } else {
+        Responder::Follower
+    })
+}

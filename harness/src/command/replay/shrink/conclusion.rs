@@ -1,0 +1,210 @@
+//! States which faults a shrink has proved necessary, and adds them to the reports as the cause.
+
+use crate::campaign::{PlannedFault, Shrink};
+use crate::command::run_report::{store, with_report};
+use crate::evaluate::open_with_findings;
+use crate::evidence::Evidence;
+use crate::failure::Failure;
+use crate::finding::facts::{Group, Incident};
+use crate::finding::signature::Signature;
+use crate::output::console::print_error_line;
+use crate::output::printable;
+use crate::plan::{ClosingSteps, Plan};
+use ordeal_nemesis::internal::Step;
+use std::fmt;
+use std::path::Path;
+
+/// The result of the experiment.
+pub(super) struct Conclusion {
+    plan: Plan,
+    /// The faults without which the finding never occurred.
+    necessary: Vec<PlannedFault>,
+    /// The other faults of the plan. They make it more frequent, or were not tested.
+    others: Vec<PlannedFault>,
+}
+
+impl Conclusion {
+    pub(super) fn of(shrink: &Shrink) -> Self {
+        let with_result = |wanted: bool| {
+            let faults = shrink.faults().into_iter();
+            faults
+                .filter_map(|(fault, is_necessary)| (is_necessary == wanted).then_some(fault))
+                .collect()
+        };
+        Conclusion {
+            plan: shrink.best().clone(),
+            necessary: with_result(true),
+            others: with_result(false),
+        }
+    }
+
+    /// Returns true if the finding has recurred without any fault, even in the closing steps.
+    fn needs_no_fault(&self) -> bool {
+        self.plan.classes().is_empty()
+            && self.others.is_empty()
+            && self.necessary.is_empty()
+            && self.plan.phases.closing == ClosingSteps::default()
+    }
+
+    /// Makes the report of `run` show the necessary faults as the cause of `sought`. A failure is
+    /// only a warning, because the run may be read-only.
+    pub(super) fn add_to_report(&self, run: &Path, sought: &Signature) {
+        if self.necessary.is_empty() && !self.needs_no_fault() {
+            return;
+        }
+        if let Err(failure) = self.rewrite(run, sought) {
+            let run = printable::path(run);
+            print_error_line(format_args!(
+                "ordeal: warning: cannot add the cause to the report of {run}: {failure}"
+            ));
+        }
+    }
+
+    fn rewrite(&self, run: &Path, sought: &Signature) -> Result<(), Failure> {
+        let (opened, mut verdict) = open_with_findings(run)?;
+        let evidence = &opened.evidence;
+
+        // Crashes with different messages share a group, so only their times identify them.
+        let mut findings = verdict.findings.iter();
+        let time = findings
+            .find(|it| it.signature.repeats(sought))
+            .and_then(|it| it.time);
+        let is_sought = |incident: &Incident| {
+            incident.anomaly_kind() == sought.kind
+                && (sought.message.is_none() || incident.time == time)
+        };
+
+        for group in &mut verdict.groups {
+            let mut incidents = Vec::from_iter(group.incidents().cloned());
+            let mut own = incidents.iter().enumerate().filter(|(_, it)| is_sought(it));
+            let explained = own.find_map(|(at, it)| Some((at, self.ids_for(it, evidence)?)));
+
+            if let Some((position, ids)) = explained.filter(|_| !group.is_from_guesses()) {
+                incidents[position].necessary = Some(ids);
+                incidents[..=position].rotate_right(1);
+                *group = Group::of(incidents).expect("the group has the explained incident");
+            }
+        }
+
+        let directory = &opened.directory;
+        with_report(directory, evidence, &verdict, |report| {
+            store(directory, &verdict, report)
+        })??;
+        Ok(())
+    }
+
+    /// Returns the ids that the necessary faults had around `incident`, if it had all of them.
+    fn ids_for(&self, incident: &Incident, evidence: &Evidence) -> Option<Vec<u32>> {
+        let played = played_faults(incident, evidence);
+        let id = |fault: &PlannedFault| match fault {
+            PlannedFault::Scheduled(id) => Some(*id),
+            PlannedFault::Step(step) => played.iter().find(|it| it.0 == step).map(|it| it.1),
+        };
+        self.necessary.iter().map(id).collect()
+    }
+
+    fn describe(&self, faults: &[PlannedFault]) -> String {
+        let notation = |fault: &PlannedFault| match fault {
+            PlannedFault::Step(step) => Some(format!("`{step}`")),
+            PlannedFault::Scheduled(id) => {
+                let mut scheduled = self.plan.faults.scheduled().iter();
+                Some(format!("`{}`", scheduled.find(|it| it.id == *id)?.fault))
+            }
+        };
+        Vec::from_iter(faults.iter().filter_map(notation)).join(", ")
+    }
+}
+
+/// Returns the fault steps that led up to `incident`, each with the id that it got: those of the
+/// rounds that overlap its window or have one of its candidates, and those of their setup.
+fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<(&'a Step, u32)> {
+    let Some(time) = incident.time else {
+        return Vec::new();
+    };
+    let (from, to) = incident.window.map_or((time, time), |it| (it.from, it.to));
+    let reports = &evidence.record.faults;
+
+    let mut played = Vec::new();
+    for (record, episode) in evidence
+        .record
+        .episodes
+        .iter()
+        .zip(evidence.plan.faults.episodes())
+    {
+        let first_round_ns = record.rounds.first().map_or(0, |round| round.start_ns);
+        let setup_ids = Vec::from_iter(reports.iter().filter_map(|report| {
+            let (start_ns, _) = report.window_ns?;
+            (record.start_ns..first_round_ns)
+                .contains(&start_ns)
+                .then_some(report.planned.id)
+        }));
+
+        for (round_record, round) in record.rounds.iter().zip(&episode.rounds) {
+            let has_candidate =
+                (round_record.faults.iter()).any(|id| incident.candidates.contains(id));
+            let overlaps = round_record.start_ns <= to.0 && from.0 <= round_record.end_ns;
+            if has_candidate || overlaps {
+                played.extend(paired(&episode.setup, &setup_ids, evidence));
+                played.extend(paired(&round.steps, &round_record.faults, evidence));
+            }
+        }
+    }
+
+    // A fault that began after the first illegal result cannot have caused it.
+    played.retain(|(_, id)| {
+        let report = reports.iter().find(|report| report.planned.id == *id);
+        report
+            .and_then(|it| it.window_ns)
+            .is_some_and(|(start_ns, _)| start_ns <= to.0)
+    });
+    played
+}
+
+/// Pairs the faults among `steps` with the `ids` that they got. Both are in order, but a step may
+/// have been skipped, and an election injects faults of its own.
+fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<(&'a Step, u32)> {
+    let action_of = |id: u32| {
+        let report = (evidence.record.faults.iter()).find(|report| report.planned.id == id)?;
+        Some(first_word(&report.planned.fault.to_string()))
+    };
+
+    let mut pairs = Vec::new();
+    let mut remaining = ids;
+    for step in steps.iter().filter(|step| step.disturbs()) {
+        let action = match step {
+            Step::Inject { fault, .. } | Step::Admin(fault) => first_word(&fault.to_string()),
+            other => first_word(&other.to_string()),
+        };
+        if let Some(at) = (remaining.iter()).position(|id| action_of(*id).as_ref() == Some(&action))
+        {
+            pairs.push((step, remaining[at]));
+            remaining = &remaining[at + 1..];
+        }
+    }
+    pairs
+}
+
+fn first_word(notation: &str) -> String {
+    notation.split(' ').next().unwrap_or_default().to_owned()
+}
+
+/// Displays labeled lines.
+impl fmt::Display for Conclusion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.needs_no_fault() {
+            return writeln!(f, "needs   no fault");
+        }
+        if !self.necessary.is_empty() {
+            let faults = self.describe(&self.necessary);
+            writeln!(
+                f,
+                "needs   {faults}; without any one of these, it never occurred"
+            )?;
+        }
+        if !self.others.is_empty() {
+            let faults = self.describe(&self.others);
+            writeln!(f, "keeps   {faults}; not proved necessary")?;
+        }
+        Ok(())
+    }
+}

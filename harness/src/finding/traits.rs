@@ -1,0 +1,45 @@
+//! Facts about a first illegal result that can tell two bugs with the same symptom apart.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The traits of an incident, or those that several share. One that is `None` is unknown or varies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Traits {
+    /// The type of the write that was lost or duplicated, or else of the illegal result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) operation: Option<String>,
+    /// The role that the node which answered that operation reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) answered_by: Option<Responder>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Responder {
+    Leader,
+    Follower,
+}
+
+impl Traits {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Traits::default()
+    }
+
+    /// Returns the traits that these and `other` have in common.
+    pub(crate) fn shared_with(&self, other: &Traits) -> Traits {
+        Traits {
+            operation: (self.operation.clone()).filter(|_| self.operation == other.operation),
+            answered_by: (self.answered_by).filter(|_| self.answered_by == other.answered_by),
+        }
+    }
+}
+
+impl fmt::Display for Responder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Responder::Leader => "leader",
+            Responder::Follower => "follower",
+        })
+    }
+}
