@@ -21,7 +21,6 @@ use super::{N1, errno, fixture};
 use crate::support::{self, case, eventually, single::Single};
 
 const MIB: u64 = 1 << 20;
-static MEBIBYTE: [u8; 1 << 20] = [1; 1 << 20];
 
 /// Creates files with and without reservations, calls `fill` to fill the disk, and uses them.
 fn assert_full_disk(root: &Path, fill: impl FnOnce()) {
@@ -37,8 +36,11 @@ fn assert_full_disk(root: &Path, fill: impl FnOnce()) {
     sparse.set_len(MIB).unwrap();
     fill();
 
+    // The bytes must be in memory. If a page fault cuts a write short, ext4 drops the blocks that
+    // are reserved beyond the end of the file.
+    let mebibyte = vec![1; 1 << 20];
     let write = |file: &File| {
-        file.write_all_at(&MEBIBYTE, 0)
+        file.write_all_at(&mebibyte, 0)
             .and_then(|()| file.sync_all())
     };
     let reserve = |file: &File| fallocate(file, plain, 0, MIB).map_err(io::Error::from);
@@ -98,7 +100,7 @@ fn assert_rare_calls(root: &Path) {
 fn assert_holes(root: &Path) {
     const PAGE: u64 = 4096;
     let file = File::create(root.join("holes")).unwrap();
-    file.write_all_at(&MEBIBYTE[..3 * 4096], PAGE).unwrap();
+    file.write_all_at(&[1; 3 * 4096], PAGE).unwrap();
     let punch = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     fallocate(&file, punch, 2 * PAGE, PAGE).unwrap();
     fallocate(&file, FallocateFlags::empty(), 16 * PAGE, PAGE).unwrap();
