@@ -36,9 +36,17 @@ func openWAL(dir string) (*wal, error) {
 		return nil, err
 	}
 
-	// The log ends at the first bad frame, which a power loss has torn. Nothing after it was synced.
-	in := bytes.NewReader(data)
-	for payload, err := readFrame(in); err == nil; payload, err = readFrame(in) {
+	for in := bytes.NewReader(data); in.Len() > 0; {
+		offset := len(data) - in.Len()
+		payload, err := readFrame(in)
+		// The first frame was synced before the file got its name, so it cannot be torn.
+		if err != nil && offset > 0 && isTornTail(data[offset:]) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s is damaged at byte %d: %w", w.path, offset, err)
+		}
+
 		var r record
 		if err := json.Unmarshal(payload, &r); err != nil {
 			return nil, fmt.Errorf("cannot decode a record of %s: %w", w.path, err)
@@ -50,6 +58,23 @@ func openWAL(dir string) (*wal, error) {
 
 	// After a kill or a failed fsync, what was just read may not be on the disk.
 	return w, w.rewrite()
+}
+
+// isTornTail returns true if a power loss explains the bad frame at the start of `tail`: sectors
+// are missing, or no intact record follows.
+func isTornTail(tail []byte) bool {
+	if tail[0] == 0 || bytes.Contains(tail, make([]byte, lengthSize)) {
+		return true
+	}
+
+	for start := 1; start+lengthSize < len(tail); start++ {
+		if bytes.HasPrefix(tail[start+lengthSize:], []byte(`{"Hard"`)) {
+			if _, err := readFrame(bytes.NewReader(tail[start:])); err == nil {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // save stores a Ready, and syncs only if the library requires it.
