@@ -198,7 +198,9 @@ impl Agreement {
             entry,
             leader,
         };
-        Some(Breach::new(fact, at, term).proven_by([elected.at]))
+        // Any leader since the entry's term may have replaced it.
+        let terms = TermRange::between(entry.term, term);
+        Some(Breach::new(fact, at, terms).proven_by([elected.at]))
     }
 
     /// Records that a member has `stored` an entry durably. An entry that its leader never synced

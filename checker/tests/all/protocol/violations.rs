@@ -217,6 +217,18 @@ fn destroyed_data_voids_only_the_promises_of_its_member() {
         assert_eq!(causes(&in_other_term), [ElectionSafety], "{mark}");
     }
 
+    // A later leader lacks the entry too, which member 1 still has and acknowledges.
+    let later = "2 damaged; AMNESIA; 3 save term=4 vote=3; 3 got_vote term=4 peer=2
+                 3 leader term=4; 1 save term=4";
+    let lost = report(&format!("{later}; 1 ack term=4 to=3 index=1"));
+    assert_eq!(lost.violations, []);
+    assert!(lost.excused.contains(&AckLeadersLog));
+    let invented = "1 log term=4 from=2 entries=3; 1 synced entry=2@3; 1 ack term=4 to=3 index=2";
+    assert_eq!(
+        causes(&report(&format!("{later}; {invented}"))),
+        [AckLeadersLog]
+    );
+
     // A wiped member is bound by its new promises, and a damaged one by rules that need no disk.
     let forgets_again = report("2 damaged; 2 wiped; AMNESIA; 2 start term=0");
     assert_eq!(causes(&forgets_again), [TermRises]);
