@@ -1,6 +1,7 @@
 //! The view of one fault, from its plan to its heal.
 
 use crate::evidence::RunRecord;
+use crate::finding::facts::LostFiles;
 use crate::output::node_names::NodeNames;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::{ActionSpec, Confirmation, FaultEffect, FaultReport, FaultSpec};
@@ -52,6 +53,8 @@ pub(crate) struct FaultView {
     pub(crate) restarted: Vec<String>,
     /// The nodes on whose disks the fault destroyed data.
     pub(crate) lost_data: Vec<String>,
+    /// The files that had that data, relative to a node's data directory.
+    pub(crate) lost_files: BTreeSet<String>,
     /// The planned start time.
     pub(crate) planned: Time,
     /// The time of injection, if the fault was injected.
@@ -67,7 +70,7 @@ pub(crate) struct FaultView {
 impl FaultView {
     /// Returns the views of all faults of a run.
     pub(crate) fn all(run: &RunRecord) -> Vec<Self> {
-        let view = |fault| FaultView::of(fault, run.phases.main);
+        let view = |fault| FaultView::of(fault, run.phases.main, &run.lost_files);
         run.faults.iter().map(view).collect()
     }
 
@@ -92,8 +95,9 @@ impl FaultView {
         joined
     }
 
-    /// Creates the view of `record`. `main` is the start time of the run's main phase.
-    fn of(record: &FaultReport, main: Time) -> Self {
+    /// Creates the view of `record`. `main` is the start time of the run's main phase, and `losses`
+    /// has the files of all its power losses.
+    fn of(record: &FaultReport, main: Time, losses: &[LostFiles]) -> Self {
         let planned = &record.planned;
         let (status, evidence) = match &record.effect {
             FaultEffect::Installed(proof) => (FaultStatus::Confirmed, proof.to_string()),
@@ -122,6 +126,7 @@ impl FaultView {
         FaultView {
             id: planned.id,
             lost_data: lost_data.iter().map(ToString::to_string).collect(),
+            lost_files: lost_files(record, losses),
             what: record.fault_as_injected(),
             notation: record.fault_as_injected().to_string(),
             restarted: restarted.iter().map(ToString::to_string).collect(),
@@ -170,6 +175,16 @@ impl FaultView {
             format!("{what} ({})", self.nodes.join(" "))
         }
     }
+}
+
+/// Returns the files in which a fault destroyed data.
+fn lost_files(record: &FaultReport, losses: &[LostFiles]) -> BTreeSet<String> {
+    if let Some(Confirmation::Damaged { nodes }) = record.effect.proof() {
+        return (nodes.iter().flat_map(|it| it.damaged.files.clone())).collect();
+    }
+
+    let own = losses.iter().filter(|it| it.fault == record.planned.id);
+    own.flat_map(|it| it.files.clone()).collect()
 }
 
 /// Returns the nodes that a fault affected. For a partition, these are the nodes on its smaller
@@ -242,6 +257,7 @@ impl FaultView {
             notation: what.to_owned(),
             restarted: nodes_of(is_power_loss || what.starts_with("kill")),
             lost_data: nodes_of(is_power_loss),
+            lost_files: BTreeSet::from_iter(is_power_loss.then(|| "wal".to_owned())),
             nodes,
             planned: from,
             installed: Some(from),
@@ -280,7 +296,7 @@ mod tests {
         record.effect = FaultEffect::NoEffect("no packets were dropped".into());
         record.planned.at_ms = 1_500;
         record.nodes = Node::first(3).collect();
-        let mut view = FaultView::of(&record, Time(1000 * MS));
+        let mut view = FaultView::of(&record, Time(1000 * MS), &[]);
         assert_eq!(view.label(), "isolate leader");
         assert_eq!(view.what.class(), FaultKind::Partition);
         assert_eq!(view.status, FaultStatus::NoEffect);
@@ -311,7 +327,7 @@ mod tests {
             let mut record = record(text, (1, 2));
             record.nodes = Node::first(3).collect();
             record.effect = FaultEffect::Installed(proof);
-            let label = FaultView::of(&record, Time(0)).label();
+            let label = FaultView::of(&record, Time(0), &[]).label();
             assert_eq!(label, format!("{text}{named}"));
         }
     }

@@ -9,6 +9,7 @@ use crate::finding::facts::{Cause, Incident, Link, Window};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Shape;
 use ordeal_nemesis::internal::{ActionSpec, majority};
+use std::path::Path;
 
 /// Returns the ids of the faults that were in effect at any time during `window`.
 ///
@@ -70,6 +71,7 @@ fn was_answered_alone(scene: &Scene<'_>, fault: &FaultView, nodes: usize) -> boo
 ///
 /// No record says which bytes held a write. But a power loss takes the latest writes, so it has
 /// taken this one if no later write survived until it began, and nothing else disturbed the nodes.
+/// A node that fails after a restart may have met older damage, so it must name the file.
 fn destroyers<'a>(scene: &Scene<'_>, candidates: &[&'a FaultView]) -> Vec<&'a FaultView> {
     let mut faults = candidates.to_vec();
     match scene.effect {
@@ -79,13 +81,22 @@ fn destroyers<'a>(scene: &Scene<'_>, candidates: &[&'a FaultView]) -> Vec<&'a Fa
             let is_alone = faults.len() == 1;
             faults.retain(|fault| is_alone && !fault.lost_data.is_empty());
         }
-        Effect::Failure(nodes) => {
-            faults.retain(|fault| fault.lost_data.iter().any(|node| nodes.contains(node)));
+        Effect::Failure(anomaly) => {
+            let output = anomaly.details.to_string();
+            faults.retain(|fault| fault.lost_data.iter().any(|it| anomaly.nodes.contains(it)));
+            faults.retain(|fault| fault.lost_files.iter().any(|it| names_file(&output, it)));
         }
     }
 
     faults.retain(|fault| fault.installed >= Some(scene.began));
     faults
+}
+
+/// Returns true if `text` has a path that ends with `file`. A plain word, such as "log", is none.
+fn names_file(text: &str, file: &str) -> bool {
+    let words = text.split(|it: char| it.is_whitespace() || "\"'`\\()[]=,:;".contains(it));
+    let mut paths = words.map(|it| it.trim_end_matches('.'));
+    paths.any(|path| path.contains(['/', '.']) && Path::new(path).ends_with(file))
 }
 
 /// Returns true if `fault` stops its nodes or cuts them off from their peers.

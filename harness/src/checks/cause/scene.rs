@@ -18,21 +18,21 @@ use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 
 /// The way in which an anomaly shows, which determines the evidence that can explain it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Effect<'a> {
     /// The results of some operations conflict.
     Conflict,
     /// An acknowledged write is gone. The next write of its sort that survived completed then.
     Loss { next_survivor: Time },
-    /// These nodes failed by themselves, instead of giving a wrong answer.
-    Failure(&'a [String]),
+    /// The nodes of this anomaly failed by themselves, instead of giving a wrong answer.
+    Failure(&'a Anomaly),
 }
 
 /// The circumstances of one anomaly.
 #[derive(Clone)]
 pub(super) struct Scene<'a> {
     pub(super) window: Window,
-    /// The invocation of the earliest operation, or the start of the window.
+    /// The invocation of the earliest operation, or the time at which the node last served.
     pub(super) began: Time,
     /// The moment to look at first.
     pub(super) time: Time,
@@ -160,17 +160,33 @@ impl<'a> Scene<'a> {
             let silent_since = last.filter(|it| it.role == "silent").map(|it| it.time);
             (witnesses.last_served(node, to).into_iter()).chain(silent_since)
         };
-        let from = (anomaly.nodes.iter().flat_map(last_served).min()).unwrap_or(to);
+        let began = (anomaly.nodes.iter().flat_map(last_served).min()).unwrap_or(to);
+
+        let since_served = Window { from: began, to };
+        let last_load = |node: &String| last_load(node, since_served, course);
+        let from = (anomaly.nodes.iter().filter_map(last_load)).fold(began, Time::min);
 
         // A missed recovery is only noticed once its bound has passed.
         let is_moment = details::time(anomaly).is_some();
         Some(Scene {
             window: Window { from, to },
-            began: from,
-            time: if is_moment { to } else { from },
-            effect: Effect::Failure(&anomaly.nodes),
+            began,
+            time: if is_moment { to } else { began },
+            effect: Effect::Failure(anomaly),
             culprit: None,
             operations: Vec::new(),
         })
     }
+}
+
+/// Returns when `node` had last loaded its files, if it was restarted `since_served`.
+///
+/// A running node does not notice that its files are wrong, so only a start proves them right.
+fn last_load(node: &String, since_served: Window, course: &Course<'_>) -> Option<Time> {
+    let restarts = (course.faults.iter()).filter(|fault| fault.restarted.contains(node));
+    let outages = restarts.filter_map(|fault| fault.window(Time(u64::MAX)));
+    let starts = outages.filter_map(|(stop, start)| (stop <= since_served.to).then_some(start));
+
+    let (earlier, later): (Vec<Time>, Vec<Time>) = starts.partition(|it| *it < since_served.from);
+    (!later.is_empty()).then(|| earlier.into_iter().max().unwrap_or(Time(0)))
 }

@@ -197,28 +197,51 @@ fn kind_that_precedes_every_fault_gets_no_cause() {
     assert_eq!((causes("1"), causes("null")), (1, 0));
 }
 
+/// Returns the incident of a crash of n1 at 4.5 s with `message`. The node serves at 1 s and 4 s.
+fn crash(message: &str, faults: &[Fault<'_>]) -> Incident {
+    let details = json!({ "time": ms(4_500), "output": { "line": message } });
+    let mut crash = Anomaly::new("unplanned_death", &details);
+    crash.nodes = vec!["n1".to_owned()];
+    let mut finding = Finding::new("check", Validity::Invalid, &"");
+    finding.anomalies = vec![crash];
+
+    let events = events_of("write 1 ok; write 2 ok; write 3 ok; write 4 ok");
+    let mut verdict = verdict_of("register", &events);
+    verdict.progress.findings = vec![finding];
+    groups_of(&verdict, &events, faults).remove(0).first
+}
+
 #[test]
-fn crash_is_tied_to_destroyed_data_only_until_the_node_has_served() {
-    let incident = |fault: Fault<'_>| {
-        let mut crash = Anomaly::new("unplanned_death", &json!({ "time": ms(4_500) }));
-        crash.nodes = vec!["n1".to_owned()];
-        let mut finding = Finding::new("check", Validity::Invalid, &"");
-        finding.anomalies = vec![crash];
+fn crash_is_tied_to_destroyed_data_only_if_the_node_names_the_file() {
+    let (recent, earlier) = (
+        ("power-loss n1", "n1", 4_100, 4_400),
+        ("power-loss n1", "n1", 1_100, 1_400),
+    );
+    let cause = |message, fault| cause_of(crash(message, &[fault]));
 
-        // n1 serves at 1 s and at 4 s.
-        let events = events_of("write 1 ok; write 2 ok; write 3 ok; write 4 ok");
-        let mut verdict = verdict_of("register", &events);
-        verdict.progress.findings = vec![finding];
-        groups_of(&verdict, &events, &[fault]).remove(0).first
-    };
+    let named = "cannot open \"/data/wal\": bad checksum";
+    assert_eq!(cause(named, recent), Some((4_100, Link::Destroyed)));
+    assert_eq!(cause(named, earlier), None);
+    for other in ["the wal is corrupt", "/data/old-wal is corrupt"] {
+        assert_eq!(cause(other, recent), None, "{other}");
+    }
+}
 
-    let at_start = incident(("power-loss n1", "n1", 4_100, 4_400));
-    assert_eq!(at_start.window, Some(window(4_000, 4_500)));
-    assert_eq!(cause_of(at_start), Some((4_100, Link::Destroyed)));
-    assert_eq!(incident(("power-loss n1", "n1", 1_100, 1_400)).cause, None);
+#[test]
+fn window_of_a_failed_start_begins_at_the_previous_start() {
+    let (first_kill, pause, last_kill) = (
+        ("kill n1", "n1", 500, 800),
+        ("pause n2", "n2", 1_200, 1_500),
+        ("kill n1", "n1", 4_100, 4_400),
+    );
 
-    let restarted = incident(("kill n1", "n1", 4_100, 4_400));
-    assert_eq!((restarted.candidates, restarted.cause), (vec![4_100], None));
+    let at_start = crash("", &[first_kill, pause, last_kill]);
+    assert_eq!(at_start.window, Some(window(800, 4_500)));
+    assert_eq!(at_start.candidates, [500, 1_200, 4_100]);
+
+    let while_running = crash("", &[first_kill, pause]);
+    assert_eq!(while_running.window, Some(window(4_000, 4_500)));
+    assert_eq!(while_running.candidates, [0_u32; 0]);
 }
 
 #[test]

@@ -140,7 +140,7 @@ pub(crate) struct Cause {
 pub(crate) enum Link {
     /// A node answered one of the operations while the fault cut it off from the majority.
     AnsweredAlone,
-    /// It destroyed the latest writes, or data of the node that then failed before it served.
+    /// It destroyed the latest writes, or data in a file that the failing node names.
     Destroyed,
     /// The rank that an older version gave its guess.
     #[serde(untagged)]
