@@ -189,6 +189,11 @@ fn on_workload_of(suspect: &Suspect, mut plan: Plan) -> Plan {
         plan.clients.workload = workload;
         plan.clients.mix = None;
         plan.checks.guarantees.select(&[workload]);
+
+        let (any_seed, any_worker) = (0, 0);
+        if plan.load().read_generator(any_seed, any_worker).is_none() {
+            plan.clients.readers = 0;
+        }
     }
     plan
 }
@@ -223,6 +228,21 @@ mod tests {
         let played = &original.faults.episodes()[0].rounds[..1];
         assert_eq!(shorter.faults.episodes()[0].rounds, played);
         assert_eq!(without_unplayed_rounds(&shorter), None);
+    }
+
+    #[test]
+    fn every_workload_of_a_mix_can_run_alone() {
+        let mix = plan("nodes = 3").unwrap();
+        for workload in mix.components() {
+            let suspect = Suspect {
+                faults: Vec::new(),
+                time_ns: 0,
+                workload: Some(workload.to_string()),
+            };
+            let alone = on_workload_of(&suspect, mix.without_faults(REPEATED_FOR));
+            assert_eq!(alone.clients.workload, workload);
+            assert!(alone.can_be_run(&Targets::default()), "{workload}");
+        }
     }
 
     #[test]
