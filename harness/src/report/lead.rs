@@ -169,6 +169,11 @@ impl<'a> Narrator<'_, 'a> {
                     None => format!("after {}", self.response(newer)),
                 }
             }
+            Proof::StaleSwap(swap) => format!(
+                "which only {} wrote, although its expected value was gone when it began at {}",
+                write_text(swap, self.subject),
+                at(swap.invoked())
+            ),
             Proof::Unwritten => "which no client wrote".to_owned(),
             Proof::FailedWrite(write) => {
                 format!("but the write of that value failed at {}", time(write))

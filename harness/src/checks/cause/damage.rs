@@ -62,8 +62,12 @@ pub(super) fn by_object<'a>(
         }
     }
 
-    // Of anomalies that the same result shows, a loss or a duplicate says the most.
-    signs.sort_by_key(|sign| (sign.scene.window.to, !is_root(sign), sign.scene.time));
+    // Of anomalies that the same result shows, a loss or a duplicate says the most. Otherwise the
+    // check of consistency does, because it considers every operation.
+    signs.sort_by_key(|sign| {
+        let Scene { window, time, .. } = sign.scene;
+        (window.to, !is_root(sign), sign.diagnosis.axis, time)
+    });
     let roots = Vec::from_iter(signs.iter().filter(|sign| is_root(sign)));
 
     let mut damaged: BTreeMap<&Object<'_>, usize> = BTreeMap::new();

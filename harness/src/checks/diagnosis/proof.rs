@@ -13,6 +13,9 @@ pub(crate) enum Proof<'a> {
     /// The observed value had been overwritten before the operation began. The operand is an
     /// acknowledged write of a newer value, or a read that returned one.
     Stale(&'a Operation),
+    /// Only this indeterminate compare-and-set wrote the observed value, and the value that it
+    /// expected had been overwritten before it began.
+    StaleSwap(&'a Operation),
     /// No operation wrote the observed value.
     Unwritten,
     /// Every write of the observed value failed, including this one.
@@ -30,7 +33,7 @@ impl<'a> Proof<'a> {
     pub(crate) fn kind(self, observer: &Operation) -> AnomalyKind {
         match self {
             Proof::Stale(_) if function(observer) == "read" => AnomalyKind::StaleRead,
-            Proof::Stale(_) => AnomalyKind::StaleCompareAndSet,
+            Proof::Stale(_) | Proof::StaleSwap(_) => AnomalyKind::StaleCompareAndSet,
             Proof::Unwritten => AnomalyKind::ReadOfUnwrittenValue,
             Proof::FailedWrite(_) => AnomalyKind::ReadOfFailedWrite,
             Proof::FutureWrite(_) => AnomalyKind::FutureRead,
@@ -44,6 +47,7 @@ impl<'a> Proof<'a> {
         match self {
             Proof::Unwritten => None,
             Proof::Stale(other)
+            | Proof::StaleSwap(other)
             | Proof::FailedWrite(other)
             | Proof::FutureWrite(other)
             | Proof::AppliedTwice(other)

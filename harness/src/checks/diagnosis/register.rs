@@ -63,7 +63,25 @@ pub(super) fn prove<'a>(
         };
         return (function(read) == "read").then_some(proof);
     }
-    prove_stale(read, value, &sources, witnesses, on_key)
+
+    let stale = prove_stale(read, value, &sources, witnesses, on_key);
+    stale.or_else(|| match sources[..] {
+        [swap] if !value.is_null() && is_stale_swap(swap, on_key) => Some(Proof::StaleSwap(swap)),
+        _ => None,
+    })
+}
+
+/// Returns true if `swap` is an indeterminate compare-and-set that cannot have found its expected
+/// value, whenever it took effect.
+fn is_stale_swap(swap: &Operation, on_key: &[&Operation]) -> bool {
+    let is_open = function(swap) == "cas" && swap.success().is_none();
+    let Some(expected) = swap.invocation.value.get(0).filter(|_| is_open) else {
+        return false;
+    };
+
+    let mut sources = writes_of(expected, on_key);
+    sources.retain(|write| !had_no_effect(write));
+    prove_stale(swap, expected, &sources, &[], on_key).is_some()
 }
 
 /// Finds an operation that proves that `value` had been replaced when `read` observed it.

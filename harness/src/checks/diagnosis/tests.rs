@@ -25,6 +25,23 @@ fn overwritten_value_is_stale() {
 }
 
 #[test]
+fn read_can_prove_an_indeterminate_compare_and_set_stale() {
+    for script in [
+        "write 1 ok; write 2 ok; cas [1,3] info; read null 3",
+        "read null null; write 2 ok; cas [null,3] info; read null 3",
+    ] {
+        assert_proof(script, |all| Some(Proof::StaleSwap(&all[2])));
+    }
+    for script in [
+        "write 1 ok; cas [1,3] info; write 2 info; read null 3",
+        "write 2 ok; cas [1,3] info; write 1 info; read null 3",
+        "write 2 ok; delete null info; cas [null,3] info; read null 3",
+    ] {
+        assert_proof(script, |_| None);
+    }
+}
+
+#[test]
 fn value_without_a_source_is_classified() {
     assert_proof("write 1 ok; read null 7", |_| Some(Proof::Unwritten));
     for script in ["write 7 fail; read null 7", "cas [1,7] false; read null 7"] {
