@@ -149,11 +149,14 @@ impl Witnesses {
         last_answer_before(moments.iter(), observer).or_else(first_use)
     }
 
-    /// Returns true if `write` was acknowledged, and no result shows it after `time`. The final
-    /// reads of a counter or a set show every loss, so an addition is never in doubt.
+    /// Returns true if `write` was acknowledged, and no other node shows it after `time`. Its own
+    /// node may be a deposed leader that has yet to drop it.
+    ///
+    /// The final reads of a counter or a set show every loss, so an addition is never in doubt.
     pub(super) fn may_be_lost(&self, write: &Witness, time: Time) -> bool {
         let sightings = write.written.iter().filter_map(|it| self.sightings.get(it));
-        let is_seen = sightings.flatten().any(|moment| moment.invoked > time);
+        let is_elsewhere = |moment: &&Moment| moment.node.is_none() || moment.node != write.node;
+        let is_seen = (sightings.flatten().filter(is_elsewhere)).any(|it| it.invoked > time);
         write.is_ok && write.is_write && write.f != "add" && !is_seen
     }
 

@@ -7,9 +7,11 @@
 //! - The cause varies, because many faults can trigger one bug.
 //! - The workload varies, because each seed pairs the workloads with other faults. An entry names
 //!   it only if no other workload seems able to show the bug.
-//! - A trait stays the same for some bugs. An entry has it if enough incidents agree on it.
+//! - A trait of an illegal result stays the same for some bugs. An entry has it if enough incidents
+//!   agree on it. A lost or duplicated write is only a victim, and the next may be of another sort.
 
 use super::KnownEntry;
+use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::signature::Signature;
 use crate::finding::traits::Traits;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +48,13 @@ pub(crate) fn propose(
     }
 
     let proposals = by_symptom.into_iter().map(|((target, symptom), alike)| {
-        let traits = stable_traits(&alike);
+        let is_of_victim = symptom.kind.is_loss() || symptom.kind == AnomalyKind::DuplicatedWrite;
+        let traits = if is_of_victim {
+            Traits::default()
+        } else {
+            stable_traits(&alike)
+        };
+
         let entry = KnownEntry {
             kind: symptom.kind,
             target: Some(target.clone()),
@@ -95,7 +103,6 @@ fn stable_workloads(alike: &[&Observed]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::finding::anomaly_kind::AnomalyKind;
 
     /// Returns the workloads of the entry for stale reads, of which each run has one.
     fn narrowed(is_mix: bool, workloads: &[&str]) -> Vec<String> {
@@ -120,12 +127,12 @@ mod tests {
 
     #[test]
     fn entry_has_a_trait_only_if_several_runs_agree_on_it() {
-        let operation = |incidents: &[(usize, &str)]| {
+        let operation_of = |kind: AnomalyKind, incidents: &[(usize, &str)]| {
             let observed = incidents.iter().map(|(run, operation)| Observed {
                 run: *run,
                 target: "kv".into(),
                 is_mix: true,
-                signature: Signature::of_kind(AnomalyKind::LostWrite),
+                signature: Signature::of_kind(kind.clone()),
                 traits: Traits {
                     operation: Some((*operation).to_owned()),
                     ..Traits::default()
@@ -138,10 +145,13 @@ mod tests {
                 .operation
         };
 
+        let operation = |incidents: &[_]| operation_of(AnomalyKind::StaleRead, incidents);
+
         let mut incidents = vec![(0, "cas"); AGREEING_INCIDENTS_MIN];
         assert_eq!(operation(&incidents), None, "one run");
         incidents.push((1, "cas"));
         assert_eq!(operation(&incidents).as_deref(), Some("cas"));
+        assert_eq!(operation_of(AnomalyKind::LostWrite, &incidents), None);
         assert_eq!(operation(&incidents[2..]), None, "too few");
         incidents.push((1, "add"));
         assert_eq!(operation(&incidents), None);

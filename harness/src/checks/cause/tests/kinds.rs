@@ -150,6 +150,8 @@ fn result_without_a_proof_is_a_loss_only_if_a_write_vanished_next_to_another() {
     };
 
     assert_eq!(kinds_with("", ""), ["lost write"]);
+    let on_its_own_node = "write 7 fail; read null 2;";
+    assert_eq!(kinds_with("", on_its_own_node), ["lost write"]);
     for (before, after) in [("read null null;", ""), ("", "read null 2;")] {
         assert_eq!(
             kinds_with(before, after),
