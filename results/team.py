@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures known findings, `replay --confirm` and `replay --bisect`; see results/team.md.
 
-    results/team.py ORDEAL WORK_DIRECTORY {pairs|alike|confirm|bisect}
+    results/team.py ORDEAL WORK_DIRECTORY {pairs|alike|alike_with_events|confirm|bisect}
 
 Each measurement prints a Markdown table, and leaves its runs in the work directory.
 """
@@ -10,10 +10,11 @@ import argparse
 import json
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-BLACK_BOX = ["--nodes", "3", "--node-flag=--trace=/dev/null"]
+WITH_EVENTS = ("--nodes", "3")
+BLACK_BOX = (*WITH_EVENTS, "--node-flag=--trace=/dev/null")
 EPISODES = ["--workload", "mixed", "--nemesis", "mixed", "--time", "30s"]
 # The accepted defect and the added one.
 PAIRS = [
@@ -36,6 +37,7 @@ ALIKE = [
     ("ack_on_append", "commit_on_half"),
     ("cas_result_guessed", "ack_on_append"),
     ("torn_tail_refused", "fsync_never"),
+    ("second_header", "ack_on_append"),
 ]
 # Plans that are too short or too sparse to show their defects every time.
 UNFIXED = [
@@ -57,10 +59,11 @@ class Workplace:
 
     executable: Path
     directory: Path
+    node_flags: tuple[str, ...] = BLACK_BOX
 
     def below(self, name: str) -> "Workplace":
         (self.directory / name).mkdir(parents=True, exist_ok=True)
-        return Workplace(self.executable, self.directory / name)
+        return replace(self, directory=self.directory / name)
 
     def execute(self, *command: str) -> subprocess.CompletedProcess[str]:
         done = subprocess.run(command, cwd=self.directory, capture_output=True, text=True)
@@ -75,7 +78,16 @@ class Workplace:
         """Runs three seeds from `seed`, and returns the exit code."""
         enabled = [f"--defect={defect}" for defect in defects]
         seeds = ["--runs", "3", "--jobs", "2", "--seed", str(seed)]
-        return self.ordeal("run", *seeds, *enabled, *BLACK_BOX, *EPISODES, *flags).returncode
+        return self.ordeal("run", *seeds, *enabled, *self.node_flags, *EPISODES, *flags).returncode
+
+    def accept(self, defect: str) -> str:
+        """Accepts a campaign with `defect`, and returns the result of another with new seeds."""
+        self.campaign(1, [defect])
+        self.ordeal("accept", "results/campaigns/seeds-1", "--reason", defect)
+        (self.directory / "known.toml").touch()
+
+        code = self.campaign(11, [defect], "--known", "known.toml")
+        return "green" if code == 0 else f"exit {code}: {self.kinds(11, False)}"
 
     def kinds(self, seed: int, is_known: bool) -> str:
         """Lists the kinds of the findings of a campaign that are known, or that are not."""
@@ -103,11 +115,7 @@ def pairs(root: Workplace) -> None:
     def measure(pair: tuple[str, str]) -> list[str]:
         first, second = pair
         place = root.below(first)
-        place.campaign(1, [first])
-        place.ordeal("accept", "results/campaigns/seeds-1", "--reason", first)
-        (place.directory / "known.toml").touch()
-        code = place.campaign(11, [first], "--known", "known.toml")
-        alone = "green" if code == 0 else f"exit {code}: {place.kinds(11, False)}"
+        alone = place.accept(first)
         both = place.reports_new(21, [first, second])
         return [f"`{first}`", place.kinds(1, False), alone, f"`{second}`", both]
 
@@ -126,6 +134,18 @@ def alike(root: Workplace) -> None:
     with ThreadPoolExecutor(2) as pool:
         rows = list(pool.map(measure, ALIKE))
     print_table(["accepted", "added", "reported as new"], rows)
+
+
+def alike_with_events(root: Workplace) -> None:
+    def measure(pair: tuple[str, str]) -> list[str]:
+        first, second = pair
+        place = replace(root, node_flags=WITH_EVENTS).below(f"events-{first}")
+        alone = place.accept(first)
+        return [f"`{first}`", alone, f"`{second}`", place.reports_new(31, [first, second])]
+
+    with ThreadPoolExecutor(2) as pool:
+        rows = list(pool.map(measure, ALIKE))
+    print_table(["accepted", "alone", "added", "reported as new"], rows)
 
 
 def confirm(root: Workplace) -> None:
@@ -175,7 +195,7 @@ def bisect(root: Workplace) -> None:
 
 
 def main() -> None:
-    measurements = {one.__name__: one for one in (pairs, alike, confirm, bisect)}
+    measurements = {one.__name__: one for one in (pairs, alike, alike_with_events, confirm, bisect)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("ordeal", type=Path)
     parser.add_argument("directory", type=Path)
