@@ -175,8 +175,8 @@ impl KnownEntry {
             ),
             (
                 "answered_by",
-                names(&self.answered_by),
-                names(&traits.answered_by),
+                names(self.answered_by),
+                names(traits.answered_by),
             ),
             ("cause", self.cause.clone(), causes),
         ];

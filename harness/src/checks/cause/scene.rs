@@ -62,7 +62,7 @@ impl<'a> Scene<'a> {
         let operations = Vec::from_iter(events.iter().filter_map(|it| witnesses.get(*it)));
         match diagnosis.writes.first().and_then(|it| witnesses.get(*it)) {
             _ if operations.is_empty() => Scene::of_failure(diagnosis.anomaly, witnesses, course),
-            Some(write) => Some(Scene::of_write(diagnosis, write, operations, witnesses)),
+            Some(write) => Some(Scene::of_write(diagnosis, write, &operations, witnesses)),
             None => Scene::of_conflict(operations, witnesses),
         }
     }
@@ -112,7 +112,7 @@ impl<'a> Scene<'a> {
     fn of_write(
         diagnosis: &Diagnosis<'_>,
         write: &'a Witness,
-        operations: Vec<&'a Witness>,
+        operations: &[&'a Witness],
         witnesses: &Witnesses,
     ) -> Self {
         let results = operations.iter().copied().filter(|it| it.is_ok);

@@ -4,6 +4,7 @@
 mod survivors;
 
 use crate::checks::diagnosis::{Diagnosis, written_elements};
+use crate::evidence::fault_view::TimeInterval;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, Time};
 use ordeal_workloads::pairing::{Operation, Pairing};
@@ -180,7 +181,7 @@ impl Witnesses {
     }
 
     /// Splits the writes of `node` into those that had completed by `time`, and the others.
-    fn served_around(&self, node: &str, time: Time) -> (&[(Time, Time)], &[(Time, Time)]) {
+    fn served_around(&self, node: &str, time: Time) -> (&[TimeInterval], &[TimeInterval]) {
         let served = self.served.get(node).map_or(&[][..], Vec::as_slice);
         served.split_at(served.partition_point(|(_, completed)| *completed <= time))
     }

@@ -41,20 +41,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         plan.phases.stop_on_violation = true;
     }
 
-    let begin = |plan: Plan| {
-        let last_heal = evidence.record.phases.last_heal.0;
-        let at_ns = suspects
-            .first()
-            .map_or(last_heal, |suspect| suspect.time_ns);
-        let mut shrink = Shrink::of(plan, &faults_started_by(evidence, at_ns));
-        if let Some(suspect) = suspects.first() {
-            shrink.suspect(suspect.faults.clone());
-        }
-        if !can_stop {
-            shrink.without_stop();
-        }
-        shrink
-    };
+    let begin = |plan| begin_reduction(plan, evidence, suspects.first(), can_stop);
     print_error_line(format_args!("ordeal: shrinking for {}", subject.sought));
     let mut search = Search {
         args,
@@ -107,6 +94,26 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         printed,
         exit.or_interrupted(pool.signal()),
     ))
+}
+
+/// Starts to reduce `plan`, with the faults of `suspect` first.
+fn begin_reduction(
+    plan: Plan,
+    evidence: &Evidence,
+    suspect: Option<&Suspect>,
+    can_stop: bool,
+) -> Shrink {
+    let last_heal = evidence.record.phases.last_heal.0;
+    let at_ns = suspect.map_or(last_heal, |suspect| suspect.time_ns);
+
+    let mut shrink = Shrink::of(plan, &faults_started_by(evidence, at_ns));
+    if let Some(suspect) = suspect {
+        shrink.suspect(suspect.faults.clone());
+    }
+    if !can_stop {
+        shrink.without_stop();
+    }
+    shrink
 }
 
 /// Returns the incidents of the sought finding, those with the fewest faults to choose from first.
