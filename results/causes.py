@@ -90,7 +90,7 @@ class Explanation:
         cause = incident.get("cause", {}).get("fault")
         # Version 0.1.1 names only its likely cause.
         candidates = incident.get("candidates", [cause] if cause else [])
-        return Explanation(incident.get("symptom", incident["kind"]), cause, candidates)
+        return Explanation(incident.get("symptom") or incident["kind"], cause, candidates)
 
     def is_wrong(self, true_faults: set[int]) -> bool:
         return self.cause is not None and self.cause not in true_faults
