@@ -150,14 +150,16 @@ impl Invariant {
     /// Returns its requirements other than the kinds that it [`needs`](Self::needs). Each is a list
     /// of alternatives, of which the members must report at least one.
     pub const fn also_needs(self) -> &'static [&'static [Need]] {
+        const SAVE: Need = Need::Kind(Kind::Save);
+        const VOTE: Need = Need::Kind(Kind::Vote);
+        const STORED_TERM: &[Need] = &[SAVE, Need::Field(Field::StartTerm)];
         const VOTERS: &[Need] = &[Need::Field(Field::Voters)];
         const LEADERS_COMMITS: &[Need] = &[Need::Field(Field::CommitTerm)];
 
         match self {
-            Invariant::SaveBeforePromise => &[&[Need::Kind(Kind::Vote), Need::Kind(Kind::Ack)]],
-            Invariant::TermRises | Invariant::VoteStays => {
-                &[&[Need::Kind(Kind::Save), Need::Field(Field::StartTerm)]]
-            }
+            Invariant::SaveBeforePromise => &[&[VOTE, Need::Kind(Kind::Ack)]],
+            Invariant::TermRises => &[STORED_TERM, &[SAVE, VOTE, Need::Kind(Kind::Ack)]],
+            Invariant::VoteStays => &[STORED_TERM, &[SAVE, VOTE]],
             Invariant::EntriesStay => &[
                 &[Need::Field(Field::StartEntries)],
                 &[Need::Kind(Kind::Synced), Need::Kind(Kind::Ack)],

@@ -112,6 +112,10 @@ fn invariant_is_skipped_without_the_field_that_it_compares() {
     let hashed = read(&applied(r#","digest":7"#)).unwrap();
     assert!(hashed.has_checked(Invariant::StateMachineSafety));
     assert!(!hashed.has_checked(Invariant::SameState));
+
+    // A recovered term is no promise, so there is nothing to compare it with.
+    let started = read(r#"{"event":"start","member":"a","term":5}"#).unwrap();
+    assert!(!Invariant::ALL.iter().any(|it| started.has_checked(*it)));
 }
 
 #[test]
