@@ -165,12 +165,15 @@ pub fn run(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
 }
 
 /// Runs the simulation for `seed` with the per-node monitor that traced nodes use. Returns the
-/// trace name and the description of the first violation that a monitor detects.
+/// trace name and the description of the first violation of one node's rules.
 #[must_use]
 pub fn first_lapse(seed: u64, plan: &Plan) -> Option<(&'static str, String)> {
     let mut world = World::new(seed, *plan, true);
-    // Ignore cluster-wide violations, which `run` reports.
+    // `run` reports the violations that have no name in traces.
     let _ = world.simulate();
-    let lapse = *world.lapses?.first()?;
-    Some((lapse.kind.name(), lapse.to_string()))
+
+    let monitored = world.lapses.iter().flatten().next();
+    let monitored = monitored.map(|lapse| (lapse.kind, lapse.to_string()));
+    let (kind, description) = monitored.or_else(|| world.events.first_lapse())?;
+    Some((kind.name(), description))
 }

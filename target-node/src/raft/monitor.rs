@@ -6,6 +6,8 @@
 //! Time is measured in the node's own ticks, which do not advance while the process is paused or
 //! starved of CPU. Only the lease checks use the node's clock.
 //!
+//! Who may vote, lead and commit is left to the [protocol checker](ordeal_checker::protocol).
+//!
 //! | module | checks |
 //! |---|---|
 //! | [`voter`], [`candidate`] | terms, votes, campaigns |

@@ -10,6 +10,7 @@ use ordeal_checker::protocol::{self, Checker, Source};
 
 use super::{Broken, Invariant};
 use crate::raft::NodeId;
+use crate::raft::monitor::LapseKind;
 use crate::reporter::EventFile;
 
 /// The events of all nodes, and their checker.
@@ -57,6 +58,21 @@ impl Events {
                 detail: format!("{} {}", violation.member, violation.fact),
             }),
         }
+    }
+
+    /// Returns the first violation with its name in the released trace format, if it has one there.
+    pub(super) fn first_lapse(&self) -> Option<(LapseKind, String)> {
+        use protocol::Invariant as Checked;
+
+        let violation = self.checker.report().violations.into_iter().next()?;
+        let kind = match violation.invariant {
+            Checked::TermRises | Checked::VoteStays => LapseKind::VoteTakenBack,
+            Checked::OneVote | Checked::ElectionRestriction => LapseKind::VoteUndeserved,
+            Checked::ElectedByQuorum => LapseKind::WonTooSoon,
+            Checked::CommitOwnTerm | Checked::CommitOnQuorum => LapseKind::CommittedUnacknowledged,
+            _ => return None,
+        };
+        Some((kind, violation.fact.to_string()))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::LapseKind::{CampaignUncalledFor, Miscounted, NoCampaign, VoterUnasked, WonTooSoon};
+use super::LapseKind::{CampaignUncalledFor, Miscounted, NoCampaign, VoterUnasked};
 use super::transition::{Input, Transition};
 use super::voter::VoterRules;
 use crate::raft::{Body, Message, NodeId, Role};
@@ -50,11 +50,8 @@ impl CandidateRules {
         let (prior, role) = (step.prior, step.raft.role());
         let response = counted_response(step);
         self.votes.extend(response);
-        let is_elected = step.is_leader() && prior.role != Role::Leader;
-        if response.is_none()
-            && !is_elected
-            && (prior.role, role) != (Role::PreCandidate, Role::Candidate)
-        {
+        let has_won_pre_vote = (prior.role, role) == (Role::PreCandidate, Role::Candidate);
+        if step.is_leader() || response.is_none() && !has_won_pre_vote {
             return;
         }
         let own = prior.role == Role::PreCandidate || !voter.is_bound_by_lease(step);
@@ -65,7 +62,6 @@ impl CandidateRules {
             input => matches!(input, Input::Calls),
         };
         let (holds, kind) = match role {
-            _ if is_elected => (has_won, WonTooSoon),
             Role::Follower => (!may_win, Miscounted),
             _ if role == prior.role => (
                 !has_won || response.is_some_and(|(_, granted)| !granted),

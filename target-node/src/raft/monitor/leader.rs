@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::LapseKind::{
-    ChangesOverlap, CommitBehind, CommittedUnacknowledged, FollowerNeglected, LedAlone,
-    LedAsOutsider, LeftEarly, NoOwnEntry, StaysJoint, SteppedDown, TransferEndless,
-    TransferUnready,
+    ChangesOverlap, CommitBehind, FollowerNeglected, LedAlone, LedAsOutsider, LeftEarly,
+    NoOwnEntry, StaysJoint, SteppedDown, TransferEndless, TransferUnready,
 };
 use super::reads::RoundRules;
 use super::replication::ReplicationRules;
@@ -138,7 +137,7 @@ impl LeaderRules {
     }
 }
 
-/// Checks that the leader commits exactly the entries of its term that a majority has persisted.
+/// Checks that the leader commits the entries of its term that a majority has persisted.
 fn check_commit(step: &Transition<'_>) {
     let (raft, commit) = (step.raft, step.raft.commit());
     let may_advance = match step.received() {
@@ -153,11 +152,6 @@ fn check_commit(step: &Transition<'_>) {
     let matched = |id| raft.progress(id).map_or(0, |(matched, ..)| matched);
     let agreed = step.by_quorum(raft.durable(), matched);
     let is_own = |index| raft.log().term_at(index) == Some(raft.term());
-    // If the configuration changed, the commit may have used an intermediate configuration that the
-    // monitor did not observe.
-    let is_agreed = commit <= agreed || raft.members_index() != step.prior.members_index;
-    let is_valid = commit <= step.prior.commit || is_agreed && is_own(commit);
-    step.require(is_valid, CommittedUnacknowledged, 0, commit);
     step.require(commit >= agreed || !is_own(agreed), CommitBehind, 0, agreed);
 }
 

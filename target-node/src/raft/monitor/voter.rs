@@ -2,8 +2,7 @@
 //! and 9.6).
 
 use super::LapseKind::{
-    Disrupted, StaleHeeded, TermIgnored, Unanswered, VoteRefused, VoteTakenBack, VoteUndeserved,
-    WrongLeader,
+    Disrupted, StaleHeeded, TermIgnored, Unanswered, VoteRefused, VoteUndeserved, WrongLeader,
 };
 use super::transition::{Input, Transition};
 use crate::raft::{Body, LogId, Message, NodeId, Raft, Role, Term};
@@ -53,9 +52,6 @@ impl VoterRules {
                 _ => self.check_term(step, message),
             }
         }
-        let keeps_vote = prior.vote.is_none() || raft.vote() == prior.vote;
-        let is_kept = raft.term() > prior.term || raft.term() == prior.term && keeps_vote;
-        step.require(is_kept, VoteTakenBack, 0, 0);
         if let Some(leader) = raft.leader().filter(|_| !step.is_leader()) {
             step.require(
                 self.leader == Some((leader, raft.term())),
@@ -119,11 +115,7 @@ impl VoterRules {
         let (holds, kind) = match step.response(from) {
             Some(Body::VoteResponse { granted: true, .. }) => {
                 (self.quiet_at, self.waits_from) = (step.tick, step.tick);
-                step.require(raft.vote() == Some(from), VoteTakenBack, from, 0);
-                (
-                    is_eligible && (is_transfer || !self.is_bound_by_lease(step)),
-                    VoteUndeserved,
-                )
+                (is_transfer || !self.is_bound_by_lease(step), VoteUndeserved)
             }
             Some(_) => (!(is_eligible && is_free), VoteRefused),
             None => (is_ahead && !is_free, Unanswered),
