@@ -85,9 +85,16 @@ impl Originals {
         read(self.0.at(file))
     }
 
-    /// Returns the verdict that the release gave `run`.
+    /// Returns the verdict that the release gave `run`, without results that were corrected.
     fn stored_verdict(&self, run: &str) -> Value {
-        serde_json::from_str(&self.read(&format!("{run}/verdict.json"))).unwrap()
+        let text = self.read(&format!("{run}/verdict.json"));
+        let mut stored: Value = serde_json::from_str(&text).unwrap();
+        if run == LOST_WRITE_RUN {
+            // The release blamed a kill, although the first illegal result precedes every fault.
+            let finding = stored["findings"][0].as_object_mut().unwrap();
+            finding.retain(|key, _| !["cause", "time", "axis"].contains(&key.as_str()));
+        }
+        stored
     }
 
     /// Runs `ordeal check` with `args`, asserts its exit code, and returns the verdict.
@@ -244,12 +251,7 @@ fn known_files_cover_the_same_findings() {
         (LOST_WRITE_RUN, "known.toml", "trace-known.toml"),
         ("trace-run", "trace-known.toml", "known.toml"),
     ] {
-        let mut stored = originals.stored_verdict(run);
-        if run == LOST_WRITE_RUN {
-            // The release blamed a kill, although the first illegal result precedes every fault.
-            let finding = stored["findings"][0].as_object_mut().unwrap();
-            finding.retain(|key, _| !["cause", "time", "axis"].contains(&key.as_str()));
-        }
+        let stored = originals.stored_verdict(run);
         let checked = originals.check(&[run, "--known", file], 0);
         assert_eq!(checked["with_known"], "passed", "{run}");
         assert_extends(&checked["findings"], &stored["findings"], run);
