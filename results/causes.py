@@ -103,8 +103,8 @@ class Bench:
 
     def verdict(self, case: Case, seed: int, has_trigger: bool) -> Json:
         results = self.directory / case.defect / f"{'seed' if has_trigger else 'control'}-{seed}"
-        if not results.exists():
-            results.mkdir(parents=True)
+        if not (results / "runs/latest/verdict.json").exists():
+            results.mkdir(parents=True, exist_ok=True)
             (results / "plan.toml").write_text(case.plan(has_trigger))
             self._ordeal("run", results / "plan.toml", f"--seed={seed}", "--results", results)
 
@@ -161,6 +161,8 @@ def main() -> None:
     parser.add_argument("--only", choices=TABLES)
     parser.add_argument("--controls", action="store_true", help="run without the triggers")
     arguments = parser.parse_args()
+    if not arguments.ordeal.is_file():
+        parser.error(f"{arguments.ordeal} is not a file; pass the path of the ordeal binary")
 
     bench = Bench(arguments.ordeal.resolve(), arguments.directory.resolve())
     cases = load_cases([arguments.only] if arguments.only else TABLES)
