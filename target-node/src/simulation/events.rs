@@ -70,6 +70,9 @@ impl Events {
             Checked::OneVote | Checked::ElectionRestriction => LapseKind::VoteUndeserved,
             Checked::ElectedByQuorum => LapseKind::WonTooSoon,
             Checked::CommitOwnTerm | Checked::CommitOnQuorum => LapseKind::CommittedUnacknowledged,
+            Checked::OneChangeAtATime | Checked::QuorumsOverlap => LapseKind::ChangesOverlap,
+            Checked::MembersFromLog => LapseKind::ConfigurationNotInLog,
+            Checked::SyncBeforeAck | Checked::SaveBeforePromise => LapseKind::NotDurableYet,
             _ => return None,
         };
         Some((kind, violation.fact.to_string()))

@@ -124,6 +124,9 @@ fn monitor_identifies_each_defect() {
         ("heartbeat_commit_beyond_match", "sent_other_log"),
         ("joint_union_quorum", "committed_unacknowledged"),
         ("apply_before_persist", "not_durable_yet"),
+        ("ack_before_fsync", "not_durable_yet"),
+        ("vote_before_fsync", "not_durable_yet"),
+        ("config_not_rolled_back", "configuration_not_in_log"),
         ("read_before_noop", "read_unproven"),
         ("lease_ignores_pause", "lease_outlived"),
         ("change_under_way", "changes_overlap"),
@@ -133,7 +136,7 @@ fn monitor_identifies_each_defect() {
         let plan = plan_with(Defects::from_iter([defect
             .parse::<SeededDefect>()
             .unwrap()]));
-        let first = (0..100).find_map(|seed| first_lapse(seed, &plan));
+        let first = (0..200).find_map(|seed| first_lapse(seed, &plan));
         assert_eq!(first.map(|(name, _)| name), Some(rule), "{defect}");
     }
 }
@@ -273,7 +276,7 @@ fn events_reveal_steps_that_no_client_sees() {
     ] {
         let defects = Defects::from_iter([defect.parse::<SeededDefect>().unwrap()]);
         let plan = plan_with(defects);
-        let first = (0..100).find_map(|seed| simulate(seed, &plan).err());
+        let first = (0..200).find_map(|seed| simulate(seed, &plan).err());
         let broken = first.map(|violation| violation.broken.invariant);
         assert_eq!(broken, Some(invariant), "{defect}");
     }

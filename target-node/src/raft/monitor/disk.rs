@@ -1,5 +1,4 @@
-//! Checks that the submitted batches reproduce the core's log, and that the core's configuration
-//! matches that log.
+//! Checks that the submitted batches reproduce the log and the configurations in the core's memory.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,10 +6,7 @@ use super::LapseKind::{
     ConfigurationNotInLog, NotApplied, NotDurableYet, NotWritten, SnapshotDiffers,
 };
 use super::transition::{Input, Transition};
-use crate::raft::{
-    Batch, BatchId, Body, Effect, Entry, HardState, Index, LogId, Members, Output, Payload, Raft,
-    Role,
-};
+use crate::raft::{Batch, BatchId, Entry, HardState, Index, LogId, Members, Payload, Raft};
 
 /// A model of the disk's contents once all submitted batches are written.
 #[derive(Debug)]
@@ -22,8 +18,6 @@ pub(super) struct DiskRules {
     configurations: BTreeMap<Index, Members>,
     /// The batches that are not yet durable, each with the first index that it writes.
     in_flight: VecDeque<(BatchId, Index)>,
-    /// The last batch that contained a term or a vote.
-    ballot: BatchId,
 }
 
 impl DiskRules {
@@ -42,7 +36,6 @@ impl DiskRules {
             snapshot,
             configurations: logged.chain([(snapshot, members)]).collect(),
             in_flight: VecDeque::new(),
-            ballot: 0,
         }
     }
 
@@ -50,18 +43,6 @@ impl DiskRules {
         let raft = step.raft;
         if let Input::Persisted(durable) = step.input {
             self.in_flight.retain(|&(batch, _)| batch > durable);
-        }
-        if step.is_leader() && step.prior.role != Role::Leader {
-            let is_durable = self
-                .in_flight
-                .front()
-                .is_none_or(|&(batch, _)| batch > self.ballot);
-            step.require(
-                is_durable && self.hard_state == raft.hard_state,
-                NotDurableYet,
-                0,
-                0,
-            );
         }
         let Some(output) = step.output() else {
             return;
@@ -77,11 +58,10 @@ impl DiskRules {
             0,
             raft.last().index,
         );
-        self.check_durable(step, output);
-        let is_in_effect = self.in_effect(raft) == Some(raft.members());
-        step.require(is_in_effect, ConfigurationNotInLog, 0, raft.members_index());
-        // Check the inactive configurations too: a truncation or a snapshot may activate any of
-        // them.
+        self.check_durable(step);
+
+        // A truncation or a snapshot may activate any of these. The protocol checker judges the
+        // one that is in effect.
         for (&index, logged) in &self.configurations {
             step.require(
                 raft.membership.at(index) == logged,
@@ -95,7 +75,7 @@ impl DiskRules {
     fn write(&mut self, step: &Transition<'_>, batch: &Batch) {
         let log = step.raft.log();
         if let Some(hard_state) = batch.hard_state {
-            (self.hard_state, self.ballot) = (hard_state, batch.id);
+            self.hard_state = hard_state;
         }
         if let Some(from) = batch.truncate_from {
             self.configurations.split_off(&from);
@@ -137,22 +117,15 @@ impl DiskRules {
         self.in_flight.push_back((batch.id, first));
     }
 
-    /// Checks that the core neither applies nor acknowledges anything from a batch that is not
-    /// durable yet, and that it has applied all committed entries once every batch is durable.
-    fn check_durable(&self, step: &Transition<'_>, output: &Output) {
+    /// Checks that the core applies nothing from a batch that is not durable yet, and that it has
+    /// applied all committed entries once every batch is durable.
+    fn check_durable(&self, step: &Transition<'_>) {
         let (raft, applied) = (step.raft, step.raft.applied());
         let relied_on = raft.durable().max(applied);
-        let promises_now = output.send_now.iter().any(|message| {
-            matches!(
-                message.body,
-                Body::Vote { .. } | Body::VoteResponse { .. } | Body::AppendResponse(_)
-            )
-        });
-        for &(batch, first) in &self.in_flight {
-            let is_held =
-                !promises_now && (output.send_durable.is_empty() || batch <= output.barrier);
-            step.require(relied_on < first && is_held, NotDurableYet, 0, relied_on);
+        for &(_, first) in &self.in_flight {
+            step.require(relied_on < first, NotDurableYet, 0, relied_on);
         }
+
         let is_behind = applied < step.prior.commit || raft.durable() < raft.last().index;
         step.require(
             !(is_behind && self.in_flight.is_empty()),
@@ -160,13 +133,6 @@ impl DiskRules {
             0,
             applied + 1,
         );
-    }
-
-    fn in_effect(&self, raft: &Raft) -> Option<&Members> {
-        let mut newest_first = self.configurations.iter().rev();
-        let newest = newest_first.next()?;
-        let waits = raft.config.conf_effective == Effect::Apply && *newest.0 > raft.applied();
-        Some(newest_first.next().filter(|_| waits).unwrap_or(newest).1)
     }
 }
 

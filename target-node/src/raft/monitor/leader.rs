@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use super::LapseKind::{
-    ChangesOverlap, CommitBehind, FollowerNeglected, LedAlone, LedAsOutsider, LeftEarly,
-    NoOwnEntry, StaysJoint, SteppedDown, TransferEndless, TransferUnready,
+    CommitBehind, FollowerNeglected, LedAlone, LedAsOutsider, LeftEarly, NoOwnEntry, StaysJoint,
+    SteppedDown, TransferEndless, TransferUnready,
 };
 use super::reads::RoundRules;
 use super::replication::ReplicationRules;
 use super::transition::{Input, Transition};
-use crate::raft::{AppendOutcome, Body, Entry, Event, Index, Members, NodeId, Output, Payload};
+use crate::raft::{AppendOutcome, Body, Entry, Event, Index, Members, NodeId, Payload};
 
 /// The monitor's state for one term in which this node is the leader. Times are in ticks.
 #[derive(Debug)]
@@ -61,8 +61,8 @@ impl LeaderRules {
         if step.is_tick() {
             self.check_contact(step);
         }
-        if let Some(output) = step.output() {
-            check_changes(step, output);
+        if step.output().is_some() {
+            check_applied_change(step);
         }
     }
 
@@ -155,31 +155,17 @@ fn check_commit(step: &Transition<'_>) {
     step.require(commit >= agreed || !is_own(agreed), CommitBehind, 0, agreed);
 }
 
-/// Checks that the leader makes one membership change at a time, completes it, and steps down once
-/// its own removal is applied.
-fn check_changes(step: &Transition<'_>, output: &Output) {
+/// Checks that the leader completes a membership change, and steps down once its own removal is
+/// applied.
+fn check_applied_change(step: &Transition<'_>) {
     let (raft, members, index) = (step.raft, step.raft.members(), step.raft.members_index());
-    let is_change = |entry: &&Entry| matches!(entry.payload, Payload::Members(_));
-    let change_in = |first, last| raft.entries(first, last).iter().find(is_change);
-    if index <= step.prior.applied {
-        step.require(members.is_voter(raft.id()), LedAsOutsider, 0, index);
-        let is_due = members.is_joint() && raft.transferring_to().is_none();
-        step.require(
-            !is_due || change_in(index + 1, Index::MAX).is_some(),
-            StaysJoint,
-            0,
-            index,
-        );
+    if index > step.prior.applied {
+        return;
     }
-    if let Some(batch) = &output.batch
-        && let Some(change) = batch.append.iter().rfind(is_change)
-        && let Some(pending) = change_in(raft.commit() + 1, change.id.index - 1)
-    {
-        step.require(
-            change.id.term != raft.term(),
-            ChangesOverlap,
-            0,
-            pending.id.index,
-        );
-    }
+    step.require(members.is_voter(raft.id()), LedAsOutsider, 0, index);
+
+    let is_change = |entry: &Entry| matches!(entry.payload, Payload::Members(_));
+    let has_next_change = raft.entries(index + 1, Index::MAX).iter().any(is_change);
+    let is_due = members.is_joint() && raft.transferring_to().is_none();
+    step.require(!is_due || has_next_change, StaysJoint, 0, index);
 }

@@ -55,8 +55,8 @@ macro_rules! violations {
     };
 }
 
-// The monitor leaves `CommittedUnacknowledged`, `VoteTakenBack` and `WonTooSoon` to the protocol
-// checker, but stored traces have them.
+// The monitor leaves `ChangesOverlap`, `CommittedUnacknowledged`, `VoteTakenBack` and `WonTooSoon`
+// to the protocol checker, but stored traces have them.
 violations! {
     AcknowledgedUncompared "acknowledged_uncompared" AcknowledgeTheSame
         "acknowledges index INDEX in term TERM, beyond the entries known to match node PEER"
