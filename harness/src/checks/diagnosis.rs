@@ -114,7 +114,20 @@ pub(crate) fn prove<'a>(
         let fits = blamed_count == 0 || is_blamed(witness) || write.is_some_and(is_blamed);
         fits.then_some((witness, proof))
     });
-    proofs.min_by_key(|(witness, _)| (witness.completed(), witness.invocation.index))
+    let earliest =
+        proofs.min_by_key(|(witness, _)| (witness.completed(), witness.invocation.index));
+    earliest.or_else(|| proof_by_search(anomaly, history))
+}
+
+/// Returns the stale read that the checker's search has found. That search considers every order,
+/// so it also succeeds if several writes could have produced the value.
+fn proof_by_search<'a>(
+    anomaly: &Anomaly,
+    history: &'a [Operation],
+) -> Option<(&'a Operation, Proof<'a>)> {
+    let (read, write) = details::stale_read(anomaly)?;
+    let find = |index: u64| history.iter().find(|it| it.invocation.index == index);
+    Some((find(read)?, Proof::Stale(find(write)?)))
 }
 
 /// Infers the data type from the operations on the key of `operation`, and tries that type's proof.

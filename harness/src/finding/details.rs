@@ -109,6 +109,24 @@ pub(crate) fn is_from_search(anomaly: &Anomaly) -> bool {
     fields.is_some_and(|fields| fields.blocked.is_some())
 }
 
+/// Returns the invocations of a read and of the write that it missed, if the search for an order
+/// has concluded that the read is stale.
+pub(crate) fn stale_read(anomaly: &Anomaly) -> Option<(u64, u64)> {
+    #[derive(Deserialize)]
+    struct Fields {
+        stale_read: bool,
+        blocked: [Cited; 1],
+        last_write: Cited,
+    }
+    #[derive(Deserialize)]
+    struct Cited {
+        event: u64,
+    }
+    let fields = anomaly.details.get::<Fields>()?;
+    let [read] = fields.blocked;
+    (fields.stale_read).then_some((read.event, fields.last_write.event))
+}
+
 /// Returns true if the transactions of `anomaly` have no valid order, but no single cycle shows it.
 pub(crate) fn has_no_order(anomaly: &Anomaly) -> bool {
     anomaly.details.get() == Some(Variant::NoOrder)
@@ -166,6 +184,7 @@ mod tests {
         assert_eq!(blamed_count(anomaly), 1);
         assert!(is_from_search(anomaly) && lists_observer_first(anomaly));
         assert!(!has_no_order(anomaly));
+        assert_eq!(stale_read(anomaly), Some((4, 2)));
     }
 
     #[test]

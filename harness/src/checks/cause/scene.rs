@@ -90,6 +90,10 @@ impl<'a> Scene<'a> {
 
         let from = match operations[..] {
             [_] => witnesses.last_answer_on_key(observer),
+            // Another node's read does not show since when the observer's node has lacked the value.
+            [_, other] if !other.is_write => {
+                (witnesses.last_answer_on_key(observer)).map(|time| time.min(other.invoked))
+            }
             [_, missed] => witnesses.last_sighting(&missed.written, Some(observer)),
             _ => None,
         };

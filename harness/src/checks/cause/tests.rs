@@ -93,6 +93,26 @@ fn window_begins_when_the_same_node_was_last_right() {
 }
 
 #[test]
+fn read_of_another_node_does_not_shorten_the_window() {
+    // n3 last answers at 3 s. n2 shows at 5 s that the indeterminate write took effect.
+    let script = "write 1 ok; read null 1; read null 1; write 2 info; read null 2; read null 1;
+        final read null 2";
+    let incident = incident_of("register", script, &[("kill n3", "n3", 4_100, 4_200)]);
+
+    assert_eq!(incident.window, Some(window(3_000, 6_010)));
+    assert_eq!(incident.candidates, [4_100]);
+}
+
+#[test]
+fn read_is_stale_if_only_the_search_proves_it() {
+    let script = "write 1 ok; write 1 info; write 2 ok; read null 1; write 3 ok; read null 1;
+        final read null 3";
+    let incident = incident_of("register", script, &[]);
+
+    assert_eq!(incident.anomaly_kind(), AnomalyKind::StaleRead);
+}
+
+#[test]
 fn fault_is_in_effect_until_its_nodes_have_served() {
     let script = "write 1 ok; write 2 ok; write 3 ok; read null 2; final read null 3";
     let faults = [("kill n2", "n2", 100, 200), ("kill n3", "n3", 300, 400)];

@@ -40,7 +40,7 @@ pub(super) struct Witness {
     pub(super) node: Option<String>,
     pub(super) is_ok: bool,
     pub(super) is_final: bool,
-    is_write: bool,
+    pub(super) is_write: bool,
 }
 
 /// A value or an element, and its key if the workload has keys.
