@@ -19,7 +19,7 @@ use std::{ops::RangeBounds, path::Path, process};
 pub struct Machine(SnapshotMetaOf<Types>, Values);
 
 /// The state that the file holds.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 struct Durable {
     vote: Option<VoteOf<Types>>,
     purged: Option<LogIdOf<Types>>,
@@ -27,7 +27,7 @@ struct Durable {
     snapshot: Option<Machine>,
 }
 
-/// A line of the file.
+/// A line of the file, which has a checksum before it.
 #[derive(Serialize, Deserialize)]
 enum Change {
     /// The first line, which has the state at the last start.
@@ -39,7 +39,35 @@ enum Change {
     Snapshot(Machine),
 }
 
+impl Change {
+    fn to_line(&self) -> io::Result<String> {
+        let json = serde_json::to_string(self)?;
+        Ok(format!("{} {json}\n", ordeal_events::hash(&json)))
+    }
+
+    /// Returns `None` if `line` is torn or damaged.
+    fn from_line(line: &[u8]) -> Option<Self> {
+        let (checksum, json) = str::from_utf8(line).ok()?.trim_end().split_once(' ')?;
+        let is_intact = checksum.parse() == Ok(ordeal_events::hash(&json));
+        serde_json::from_str(json).ok().filter(|_| is_intact)
+    }
+}
+
 impl Durable {
+    /// Reads the file's `bytes`. Only the last line can be torn, unless it is also the first.
+    fn parse(bytes: &[u8]) -> io::Result<Self> {
+        let mut durable = Durable::default();
+        let lines = Vec::from_iter(bytes.split_inclusive(|byte| *byte == b'\n'));
+        for (number, line) in (1..).zip(&lines) {
+            match Change::from_line(line) {
+                Some(change) => durable.apply(change),
+                None if number > 1 && number == lines.len() => {}
+                None => return Err(io::Error::other(format!("log: line {number} is damaged"))),
+            }
+        }
+        Ok(durable)
+    }
+
     fn apply(&mut self, change: Change) {
         match change {
             Change::All(all) => *self = *all,
@@ -76,20 +104,15 @@ pub struct Store {
 }
 
 impl Store {
-    /// Reads the file up to its first torn line, and replaces it atomically. After a crash or a
-    /// failed fsync, the old one may have lines that exist only in the page cache.
+    /// Reads the file, and replaces it atomically. After a crash or a failed fsync, the old one may
+    /// have lines that exist only in the page cache.
     pub fn open(directory: &Path) -> io::Result<Self> {
         let (path, new) = (directory.join("log"), directory.join("log.new"));
-        let mut durable = Durable::default();
-        if fs::exists(&path)? {
-            let bytes = fs::read(&path)?;
-            let changes = serde_json::Deserializer::from_slice(&bytes).into_iter();
-            for change in changes.map_while(Result::ok) {
-                durable.apply(change);
-            }
-        }
+        let is_new = !fs::exists(&path)?;
+        let durable = Durable::parse(&if is_new { Vec::new() } else { fs::read(&path)? })?;
+
         let mut file = File::create(&new)?;
-        file.write_all(format!("{}\n", json!({"All": durable})).as_bytes())?;
+        file.write_all(Change::All(Box::new(durable.clone())).to_line()?.as_bytes())?;
         file.sync_all()?;
         fs::rename(new, path)?;
         File::open(directory)?.sync_all()?;
@@ -112,7 +135,7 @@ impl Store {
     /// Makes `change` durable, and then applies it. Exits the process if that fails, because no
     /// line may follow a torn one.
     fn record(&self, change: Change) -> io::Result<()> {
-        let line = serde_json::to_string(&change)? + "\n";
+        let line = change.to_line()?;
         tokio::task::block_in_place(|| {
             let mut file = self.file.lock().expect("a panic aborts the process");
             let written = file.write_all(line.as_bytes());
