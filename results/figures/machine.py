@@ -13,7 +13,7 @@ from pathlib import Path
 from .errors import FAILURE, Interrupted, JobError, UsageError
 from .job import Job, Violations
 from .outcome import VALID, Entry, Outcome
-from .procedures import Campaign, EventCost, Procedure, Run
+from .procedures import Campaign, EventCost, Procedure, Run, RunWithDamage
 from .shell import Shell
 from .source import Source
 
@@ -109,7 +109,7 @@ class Machine:
         uses = str(self.systems / job.uses[-1])
         if isinstance(procedure, Campaign | Run):
             return replace(procedure, arguments=procedure.arguments.replace("{uses}", uses))
-        if isinstance(procedure, EventCost):
+        if isinstance(procedure, EventCost | RunWithDamage):
             return replace(procedure, target=procedure.target.replace("{uses}", uses))
         return procedure
 

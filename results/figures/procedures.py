@@ -99,6 +99,22 @@ class RunWithEvents(Run):
 
 
 @dataclass(frozen=True)
+class RunWithDamage:
+    """A run with events, which may damage files even if the target declares that unsupported."""
+
+    # The directory of a target that has `protocol_events`.
+    target: str
+    flags: str
+
+    def perform(self, shell: Shell) -> Outcome:
+        path = copy_target(shell.root / self.target, shell.directory / "target")
+        path.write_text(re.sub(r"(?m)^(unsupported_faults\.)?damage = .*$", "", path.read_text()))
+
+        target = shlex.quote(str(path.parent))
+        return RunWithEvents(f"run --target {target} {self.flags}").perform(shell)
+
+
+@dataclass(frozen=True)
 class SabotagedRun:
     """A run in which the system is made to fail. The expected anomaly is that failure.
 
@@ -298,14 +314,19 @@ class EventCost:
         return replace(outcome, numbers={"cpu": shell.cpu, "events": events})
 
 
-def copy_without_events(target: Path, copy: Path) -> None:
-    """Copies the files of a target, such that its nodes do not get `ORDEAL_EVENTS`."""
+def copy_target(target: Path, copy: Path) -> Path:
+    """Copies the files of a target, and returns the path of the new `target.toml`."""
     copy.mkdir()
     for file in filter(Path.is_file, target.iterdir()):
         shutil.copy(file, copy)
+    return copy / "target.toml"
+
+
+def copy_without_events(target: Path, copy: Path) -> None:
+    """Copies the files of a target, such that its nodes do not get `ORDEAL_EVENTS`."""
+    path = copy_target(target, copy)
 
     # The client has a `command` too, but in a table.
-    path = copy / "target.toml"
     top, table_start, tables = f"\n{path.read_text()}".partition("\n[")
     for old, new in [
         ("\nprotocol_events = true", ""),
@@ -365,6 +386,7 @@ def number(text: str) -> float:
 
 Procedure = (
     Run
+    | RunWithDamage
     | SabotagedRun
     | DefectRun
     | MutantsTable

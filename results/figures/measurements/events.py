@@ -14,7 +14,15 @@ from ..declarations import rows
 from ..job import Cost, Job, Violations
 from ..markdown import TRACK_RECORD, enumeration, fraction, section, table
 from ..outcome import UNDECIDED, VALID, Outcome
-from ..procedures import TRACE, DefectRun, EventCost, Program, RunWithEvents
+from ..procedures import (
+    TRACE,
+    DefectRun,
+    EventCost,
+    Procedure,
+    Program,
+    RunWithDamage,
+    RunWithEvents,
+)
 from ..results import Block, Measurement, Results
 from .costs import Benchmark
 from .defaults import LABELS, other_seeds
@@ -23,7 +31,6 @@ from .libraries import FILE, Setup
 
 CONTROL_SEEDS = 30
 CONTROL_SECONDS = 240
-DISK_SEEDS = 10
 DISK_SECONDS = 90
 DISK_FLAGS = "--nemesis results/libraries/bad-disks.toml --unsurvivable"
 PAIRS = 5
@@ -55,15 +62,18 @@ class Adapter:
         return f"{self.library} {self.setup.title}"
 
     def default_run(self, seed: int) -> Job:
-        return self._control("events-control", seed, f"--seed {seed}", CONTROL_SECONDS)
+        run = RunWithEvents(f"{self.setup.command} --seed {seed}")
+        return self._control("events-control", seed, run, CONTROL_SECONDS)
 
     def run_on_bad_disks(self, seed: int) -> Job:
-        return self._control("events-disks", seed, f"{DISK_FLAGS} --seed {seed}", DISK_SECONDS)
+        flags = shlex.join([*self.setup.arguments, *DISK_FLAGS.split(), "--seed", str(seed)])
+        run = RunWithDamage(self.setup.target, flags)
+        return self._control("events-disks", seed, run, DISK_SECONDS)
 
-    def _control(self, series: str, seed: int, flags: str, seconds: int) -> Job:
+    def _control(self, series: str, seed: int, run: Procedure, seconds: int) -> Job:
         return Job(
             f"{series}/{self.setup.uses}/{seed}",
-            RunWithEvents(f"{self.setup.command} {flags}"),
+            run,
             Cost(self.setup.cores * seconds, seconds),
             (self.setup.uses,),
             Violations.ATTRIBUTED,
@@ -100,7 +110,7 @@ def measurements(
     return [
         seeded_defects(defects),
         controls("events-controls", series(Adapter.default_run, CONTROL_SEEDS), causes),
-        controls("events-disks", series(Adapter.run_on_bad_disks, DISK_SEEDS), causes),
+        controls("events-disks", series(Adapter.run_on_bad_disks, CONTROL_SEEDS), causes),
         costs(adapters),
     ]
 
