@@ -42,7 +42,7 @@ pub(crate) use rate::Rate;
 pub(crate) use regressions::regression_cases;
 pub(crate) use replay::{Replays, Tally};
 pub(crate) use shard::Shard;
-pub(crate) use shrink::{PlannedFault, Shrink, Suspect, promising_plans};
+pub(crate) use shrink::{PlannedFault, Shrink, Suspect, played_twice, promising_plans};
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
 pub(crate) use summary::{Combination, Group, Summary};

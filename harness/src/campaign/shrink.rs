@@ -13,7 +13,7 @@
 mod start;
 mod steps;
 
-pub(crate) use start::{Suspect, promising_plans};
+pub(crate) use start::{Suspect, played_twice, promising_plans};
 
 use super::replay::Tally;
 use crate::config::span::Span;

@@ -92,6 +92,14 @@ pub(crate) fn promising_plans(
     distinct
 }
 
+/// Returns `plan` with its episodes repeated once more, if it has any.
+pub(crate) fn played_twice(plan: &Plan) -> Option<Plan> {
+    match plan.faults.episodes() {
+        [] => None,
+        episodes => plan.with_episodes([episodes, episodes].concat()),
+    }
+}
+
 /// Removes the generated rounds that the run did not reach from a plan of one episode, if it has
 /// any. Unlike the later rounds of other themes, they would not repeat the situation.
 fn without_unplayed_rounds(alone: &Plan) -> Option<Plan> {

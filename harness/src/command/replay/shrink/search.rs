@@ -2,7 +2,7 @@
 //! finding.
 
 use crate::args::ShrinkArgs;
-use crate::campaign::{Rate, RunPool, Shrink, Tally};
+use crate::campaign::{Rate, RunPool, Shrink, Tally, played_twice};
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
@@ -10,6 +10,7 @@ use crate::plan::Plan;
 use crate::store::confined;
 use crate::target::Targets;
 use ordeal_checker::render::counted;
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -73,11 +74,12 @@ impl Search<'_> {
     ) -> Result<(), Failure> {
         self.save_best()?;
         let count = starts.len();
-        for (index, (label, plan)) in starts.into_iter().enumerate() {
+        let mut starts = VecDeque::from(starts);
+        while let Some((label, plan)) = starts.pop_front() {
             if self.pool.is_over() {
                 break;
             }
-            let is_original = index + 1 == count;
+            let is_original = starts.is_empty();
             let left = self.pool.time_left();
             if is_original && count > 1 && left.is_some_and(|left| left < self.original_took) {
                 print_error_line("the budget is too short for a run of the original plan");
@@ -90,6 +92,16 @@ impl Search<'_> {
                 MISSES_BEFORE_WIDENING
             };
             let (reaches_rate, tally) = self.try_plan(&plan, patience)?;
+
+            // A plan that shows the finding too rarely lacks chances, and not faults or clients.
+            let has_room = 2 * tally.mean_duration() < self.original_took;
+            if tally.rate.hits > 0 && has_room && !is_original {
+                let longer = played_twice(&plan).filter(|it| it.can_be_run(self.targets));
+                if let Some(longer) = longer {
+                    starts.push_front(("twice as many repetitions".to_owned(), longer));
+                }
+            }
+
             // A short plan that sometimes shows the finding is worth more than the original.
             if reaches_rate || tally.rate.hits > self.shrink.tally().rate.hits {
                 self.shrink = begin(plan);
@@ -276,6 +288,15 @@ mod tests {
     /// Runs a search in which measurement `n` has `sees(n)` as its hits and runs, and each run
     /// takes a minute. Asserts that the best plan is on disk.
     fn searched(sees: impl Fn(u32) -> Result<(u32, u32), Failure>, minutes: u64) -> Searched {
+        searched_from(&[], sees, minutes)
+    }
+
+    /// Like [`searched`], but tries the plans `smaller` before the original, which takes 5 minutes.
+    fn searched_from(
+        smaller: &[Plan],
+        sees: impl Fn(u32) -> Result<(u32, u32), Failure>,
+        minutes: u64,
+    ) -> Searched {
         let argv = ["ordeal", "shrink", "run", "--times", "4"];
         let Command::Shrink(args) = Cli::try_parse_from(argv).unwrap().command else {
             unreachable!("the command is `shrink`");
@@ -298,12 +319,14 @@ mod tests {
             },
             pool: &RunPool::new(Some(Instant::now() + Duration::from_secs(60 * minutes))),
             jobs: &|| 1,
-            original_took: Duration::ZERO,
+            original_took: Duration::from_secs(300),
             needs_coverage: true,
             shrink: Shrink::of(plan.clone(), &[]),
             outcome: Outcome::NotReproduced,
         };
-        let result = search.run(vec![(String::new(), plan)], &|plan| Shrink::of(plan, &[]));
+        let starts = smaller.iter().cloned().chain([plan]);
+        let starts = starts.map(|plan| (String::new(), plan)).collect();
+        let result = search.run(starts, &|plan| Shrink::of(plan, &[]));
         let best = search.shrink.best().to_toml();
         assert_eq!(fs::read_to_string(&search.path).unwrap(), best);
         Searched {
@@ -331,6 +354,28 @@ mod tests {
         let failed = searched(|number| Ok((if number == last { 1 } else { 3 }, 4)), 600);
         assert!(failed.best != smallest.best);
         assert_eq!(failed.rate, Rate { hits: 3, runs: 4 });
+    }
+
+    #[test]
+    fn small_plan_is_widened_only_if_the_finding_never_recurs() {
+        let small = ["kill n1", "pause n2"].map(|fault| {
+            let round = format!("{{ steps = ['inject {fault}', 'heal all'] }}");
+            let text = format!("nodes = 3; episode = [{{ theme = 'own', round = [{round}] }}]");
+            crate::tests::plan(&text).unwrap()
+        });
+        // The second measurement reaches the rate, and no reduction does.
+        let counts_after = |first_hits: u32| {
+            let sees = |number| match number {
+                1 => Ok((first_hits, 4)),
+                2 => Ok((4, 4)),
+                _ => Ok((0, 4)),
+            };
+            let best = searched_from(&small, sees, 600).best;
+            ["kill n1", "pause n2"].map(|fault| best.matches(fault).count())
+        };
+
+        assert_eq!(counts_after(1), [2, 0]);
+        assert_eq!(counts_after(0), [0, 1]);
     }
 
     #[test]
