@@ -96,11 +96,16 @@ pub(super) fn must_serve(
             (_, Partition) => cut.extend(edges),
             (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
             // The quorums are those of the original members, so they say nothing about a changed
-            // cluster with further faults.
+            // cluster with further faults, or with a member that has exited.
             (ActionSpec::Member(change), _)
                 if harmful.len() == 1 && change.asked == CommandTarget::Leader =>
             {
                 let named = fault.named();
+                let stays = |node: &Node| !named.contains(node) && !nodes.contains(node);
+                if Node::first(topology.count()).any(|node| stays(&node) && down.contains(&node)) {
+                    return false;
+                }
+
                 // The nodes of a change at an isolated leader are those of its partition.
                 let is_partition = !edges.is_empty();
                 served.retain(|node| {
@@ -170,6 +175,10 @@ mod tests {
     use super::*;
 
     fn demands(faults: &[&str], demand: Demand, served: u16) -> bool {
+        demands_without(&[], faults, demand, served)
+    }
+
+    fn demands_without(exited: &[Node], faults: &[&str], demand: Demand, served: u16) -> bool {
         let faults = Vec::from_iter(faults.iter().map(|text| text.parse::<FaultSpec>().unwrap()));
         let active = faults.iter().map(|fault| {
             let grudge = match &fault.action {
@@ -193,7 +202,7 @@ mod tests {
             &Topology::uniform(5),
             &limits,
             &Vec::from_iter(active),
-            BTreeSet::new(),
+            exited.iter().copied().collect(),
         )
     }
 
@@ -236,6 +245,15 @@ mod tests {
         for faults in [&["ring n1 n2 n3 n4 n5"][..], &["cut n1 | n2", "kill n4 n5"]] {
             assert!(!demands(faults, Demand::PartialPartitions, 5), "{faults:?}");
         }
+    }
+
+    #[test]
+    fn changed_cluster_must_serve_unless_a_remaining_member_has_exited() {
+        let demands =
+            |exited| demands_without(&[exited], &["shrink n1"], Demand::CleanPartitions, 5);
+        assert!(demands(Node(1)), "the leaving node");
+        assert!(demands(Node(6)), "a spare");
+        assert!(!demands(Node(2)));
     }
 
     #[test]

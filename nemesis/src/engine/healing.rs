@@ -126,6 +126,8 @@ impl Engine<'_> {
         self.cluster.heal(ids);
         while !self.have_finished(ids) {
             self.tick()?;
+            // The changed cluster may need a member that an earlier fault has made exit.
+            self.cluster.revive();
             self.await_service(|engine| engine.have_finished(ids))?;
         }
         // A heal can give up before the bound has passed.

@@ -56,6 +56,8 @@ struct Fake {
     affected: Vec<Node>,
     /// The node that never has a process.
     down: Option<Node>,
+    /// The time of the first request to restart the nodes that have exited.
+    revived: Option<Duration>,
     injected: Vec<String>,
     events: Vec<StepEvent>,
 }
@@ -122,6 +124,11 @@ impl Cluster for Fake {
             healed: end.map(|_| self.heal_fails_after.is_none()),
             ..FaultStatus::default()
         }
+    }
+
+    fn revive(&mut self) -> bool {
+        self.revived.get_or_insert(self.now);
+        true
     }
 
     fn stepped_back(&mut self, _: u64) -> Vec<Node> {
@@ -288,6 +295,20 @@ fn silence_while_members_are_restored_is_an_outage() {
             assert_eq!(record.halt, Some(Halt::Unhealed), "{change}");
         }
     }
+}
+
+#[test]
+fn exited_member_is_restarted_while_members_are_restored() {
+    let mut cluster = Fake {
+        heal_fails_after: Some(2 * BOUND),
+        stalls: true,
+        down: Some(Node(2)),
+        ..Fake::default()
+    };
+    let record = play_round(&mut cluster, &["inject shrink n3", "heal all"]);
+
+    assert!(record.outage.is_none());
+    assert!(cluster.revived.unwrap() < cluster.heal_requested.unwrap() + BOUND);
 }
 
 #[test]
