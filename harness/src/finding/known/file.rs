@@ -5,6 +5,7 @@ use crate::config::unreadable::with_fix;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::output::printable;
 use ordeal_nemesis::internal::FaultKind;
+use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -132,12 +133,18 @@ impl KnownEntry {
             doubts.extend(meant.map(hint));
         }
 
-        for name in self
-            .workload
-            .iter()
-            .filter(|it| !names.workloads.contains(*it))
-        {
-            doubts.push(format!("{name:?} is no workload; `ordeal list` names them"));
+        if self.kind.to_string().trim().is_empty() || self.operation.as_deref() == Some("") {
+            doubts.push("`kind` or `operation` is empty, so the entry covers nothing".to_owned());
+        }
+
+        for name in &self.workload {
+            if name.parse().is_ok_and(WorkloadName::is_mix) {
+                doubts.push(format!(
+                    "{name:?} covers nothing; name the components of that mix"
+                ));
+            } else if !names.workloads.contains(name) {
+                doubts.push(format!("{name:?} is no workload; `ordeal list` names them"));
+            }
         }
         if self.kind.is_about_nodes() && self.needs_operations() {
             doubts.push(format!(
@@ -213,6 +220,15 @@ mod tests {
         assert_eq!(warnings(FILE.into(), "2027-03-01"), 0);
         assert_eq!(warnings(FILE.into(), "2027-03-02"), 1);
         assert_eq!(warnings(FILE.replace("read", "reads"), "2027-03-01"), 1);
+
+        for keys in [
+            "kind = ''",
+            "kind = 'stale read'\noperation = ''",
+            "kind = 'stale read'\nworkload = 'mixed'",
+        ] {
+            let text = format!("[[finding]]\n{keys}\nreason = 'slow'");
+            assert_eq!(warnings(text, "2027-03-01"), 1, "{keys}");
+        }
     }
 
     #[test]
