@@ -83,6 +83,9 @@ pub(crate) struct CheckArgs {
     /// Print a diagram of the conflicting operations
     #[arg(long, conflicts_with = "json")]
     pub(crate) explain: bool,
+    /// For a run directory: print every check and every explained anomaly
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) verbose: bool,
     /// Write the cycle that explains the first such anomaly to this file, for Graphviz
     #[arg(long, value_name = "FILE")]
     pub(crate) dot: Option<PathBuf>,

@@ -248,11 +248,28 @@ fn check_blocks(summary: &Summary, layout: Layout, merges_undecided: bool) -> Ve
     blocks
 }
 
+/// Makes a path to a node's file relative to the run directory, so that it does not displace the
+/// rest of the node's message.
+fn without_run_directory(word: &str) -> String {
+    let Some((directory, file)) = word.split_once("/nodes/") else {
+        return word.to_owned();
+    };
+    match directory.split_once('/') {
+        Some((prefix, path))
+            if path.contains("runs/") && !prefix.ends_with(char::is_alphanumeric) =>
+        {
+            format!("{prefix}nodes/{file}")
+        }
+        _ => word.to_owned(),
+    }
+}
+
 /// Renders the first anomalies, and refers to `source` for the others.
 fn anomaly_blocks(summary: &Summary, layout: Layout, source: &str) -> Vec<String> {
     let paragraph = |label: &str, text: &str| {
-        let words = text
-            .split(' ')
+        let words = Vec::from_iter(text.split(' ').map(without_run_directory));
+        let words = words
+            .iter()
             .map(|word| printable::excerpt(word, layout.word_chars));
         let text = wrap(&margin(label), &Vec::from_iter(words).join(" "));
         clip(&text, layout.anomaly_lines)
@@ -424,6 +441,15 @@ mod tests {
     use super::*;
     use crate::report::sample::Sample;
     use ordeal_checker::finding::Details;
+
+    #[test]
+    fn paths_of_nodes_lose_the_run_directory() {
+        let short = without_run_directory("\"/ci/results/runs/7/nodes/n2/data/wal\":");
+        assert_eq!(short, "\"nodes/n2/data/wal\":");
+        for other in ["/v1/nodes/n2", "results/runs/7/nodes/n2/log.txt"] {
+            assert_eq!(without_run_directory(other), other);
+        }
+    }
 
     #[test]
     fn wrapping_indents_and_keeps_units_with_numbers() {

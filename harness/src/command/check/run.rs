@@ -65,7 +65,12 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
         _ => (checked.verdict, None),
     };
     let path = run.join("history.jsonl");
-    let text = with_report(dir, evidence, &verdict, report::text)?;
+    let render = if args.verbose {
+        report::full_text
+    } else {
+        report::text
+    };
+    let text = with_report(dir, evidence, &verdict, render)?;
     let findings = [&verdict.consistency, &verdict.durability].map(|axis| &axis.findings[..]);
     let events = usize::try_from(evidence.history.len()).unwrap_or(usize::MAX);
     let file = CheckedFile::of_run(path, &verdict.workload, events, findings.concat());
