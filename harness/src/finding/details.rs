@@ -27,6 +27,13 @@ struct Timed {
     time: Time,
 }
 
+/// An operation that a search for an order names.
+#[derive(Deserialize)]
+struct Cited {
+    /// The index of its invocation.
+    event: u64,
+}
+
 /// Returns true if `finding` is about a component of a mix that had too few requests to be checked.
 pub(crate) fn has_too_few_requests(finding: &Finding) -> bool {
     finding.details.get() == Some(Variant::TooFewRequests)
@@ -109,22 +116,26 @@ pub(crate) fn is_from_search(anomaly: &Anomaly) -> bool {
     fields.is_some_and(|fields| fields.blocked.is_some())
 }
 
+/// Returns the invocation of the operation at which the search for an order failed.
+pub(crate) fn first_blocked(anomaly: &Anomaly) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct Fields {
+        blocked: Vec<Cited>,
+    }
+    Some(anomaly.details.get::<Fields>()?.blocked.first()?.event)
+}
+
 /// Returns the invocations of a read and of the write that it missed, if the search for an order
 /// has concluded that the read is stale.
 pub(crate) fn stale_read(anomaly: &Anomaly) -> Option<(u64, u64)> {
     #[derive(Deserialize)]
     struct Fields {
         stale_read: bool,
-        blocked: [Cited; 1],
         last_write: Cited,
     }
-    #[derive(Deserialize)]
-    struct Cited {
-        event: u64,
-    }
     let fields = anomaly.details.get::<Fields>()?;
-    let [read] = fields.blocked;
-    (fields.stale_read).then_some((read.event, fields.last_write.event))
+    let read = first_blocked(anomaly).filter(|_| fields.stale_read)?;
+    Some((read, fields.last_write.event))
 }
 
 /// Returns true if the transactions of `anomaly` have no valid order, but no single cycle shows it.

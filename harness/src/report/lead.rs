@@ -146,11 +146,17 @@ impl<'a> Narrator<'_, 'a> {
         response(operation, self.subject, self.voice)
     }
 
-    fn unexplained(&self, observer: &'a Operation) -> Claim<'a> {
-        let statement = self.response(observer);
-        let object = key(observer);
-        let text = format!("{statement}, which no order of the operations on {object} explains");
-        Claim::new(&AnomalyKind::NotLinearizable, &text, observer, None)
+    /// States the result that the checker blames, and the one at which its search failed.
+    fn unexplained(&self, blamed: &'a Operation) -> Claim<'a> {
+        let blocked = details::first_blocked(self.anomaly);
+        let mut others = self.witnesses.iter().copied().filter(|it| *it != blamed);
+        let blocked = others.find(|it| Some(it.invocation.index) == blocked);
+
+        let results = std::iter::once(blamed).chain(blocked);
+        let results = Vec::from_iter(results.map(|it| self.response(it))).join(", and ");
+        let object = key(blamed);
+        let text = format!("{results}, which no order of the operations on {object} explains");
+        Claim::new(&AnomalyKind::NotLinearizable, &text, blamed, blocked)
     }
 
     /// States how `proof` shows that the result of `observer` is impossible.

@@ -179,7 +179,7 @@ fn shortened_verdict_still_names_the_undecided_checks() {
 fn dominant_errors_and_lost_files_are_named() {
     let mut sample = routed();
     let window = (Time(4_500_000_000), Time(4_600_000_000));
-    sample.faults[2] = FaultView::sample("power-loss all", &["n2"], window);
+    sample.faults[2] = FaultView::sample("power-loss all", &["n1", "n2"], window);
     let lost = |node| LostFiles {
         fault: 4_500,
         node: Node(node),

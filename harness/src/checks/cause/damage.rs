@@ -100,16 +100,12 @@ fn beginning_with<'a>(first: &Sign<'a>, roots: &[&Sign<'a>], witnesses: &Witness
 
     let explaining = roots.iter().filter(|root| {
         can_explain(&root.diagnosis.kind, &first.diagnosis.kind)
-            && root.scene.began <= first.scene.window.to
+            && root.scene.began.min(root.scene.window.from) <= first.scene.window.to
     });
     let same_object = (explaining.clone()).filter(|root| !root.objects.is_disjoint(&first.objects));
     if let Some(root) = same_object.min_by_key(|root| root.scene.began) {
         damage.kind = &root.diagnosis.kind;
         damage.scene = Some(root.scene.first_seen_in(&first.scene));
-        // Without a proof, the first result is only part of a cycle, which is harder to read.
-        if first.diagnosis.proved_by.is_empty() {
-            damage.example = root.diagnosis;
-        }
     } else if let Some((write, root)) = rolled_back_write(first, roots, witnesses) {
         damage.kind = &root.diagnosis.kind;
         damage.scene = Some(Scene {

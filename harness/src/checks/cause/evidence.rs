@@ -42,7 +42,7 @@ pub(super) fn cause(
     let cuts = (candidates.iter().copied())
         .filter(|fault| knows_responders && was_answered_alone(scene, fault, course.nodes))
         .map(|fault| (fault, Link::AnsweredAlone));
-    let destructions = destroyers(scene, &candidates).into_iter();
+    let destructions = destroyers(scene, &candidates, course.nodes).into_iter();
     let mut tied = cuts.chain(destructions.map(|fault| (fault, Link::Destroyed)));
 
     let (fault, link) = tied.next()?;
@@ -70,9 +70,14 @@ fn was_answered_alone(scene: &Scene<'_>, fault: &FaultView, nodes: usize) -> boo
 /// Returns the `candidates` that destroyed the data whose absence `scene` shows.
 ///
 /// No record says which bytes held a write. But a power loss takes the latest writes, so it has
-/// taken this one if no later write survived until it began, and nothing else disturbed the nodes.
+/// taken this one if no later write survived until it began, nothing else disturbed the nodes, and
+/// it hit most of the `nodes`. If it hit fewer, the others may well have had a copy.
 /// A node that fails after a restart may have met older damage, so it must name the file.
-fn destroyers<'a>(scene: &Scene<'_>, candidates: &[&'a FaultView]) -> Vec<&'a FaultView> {
+fn destroyers<'a>(
+    scene: &Scene<'_>,
+    candidates: &[&'a FaultView],
+    nodes: usize,
+) -> Vec<&'a FaultView> {
     let mut faults = candidates.to_vec();
     match scene.effect {
         Effect::Conflict => faults.clear(),
@@ -80,6 +85,7 @@ fn destroyers<'a>(scene: &Scene<'_>, candidates: &[&'a FaultView]) -> Vec<&'a Fa
             faults.retain(|fault| removes_nodes(fault) && fault.installed <= Some(next_survivor));
             let is_alone = faults.len() == 1;
             faults.retain(|fault| is_alone && !fault.lost_data.is_empty());
+            faults.retain(|fault| fault.nodes.len() >= majority(nodes));
         }
         Effect::Failure(anomaly) => {
             let output = anomaly.details.to_string();

@@ -11,6 +11,7 @@
 use super::Course;
 use super::witnesses::{Witness, Witnesses};
 use crate::checks::diagnosis::{Diagnosis, Subject};
+use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::details;
 use crate::finding::facts::Window;
@@ -63,7 +64,7 @@ impl<'a> Scene<'a> {
         match diagnosis.writes.first().and_then(|it| witnesses.get(*it)) {
             _ if operations.is_empty() => Scene::of_failure(diagnosis.anomaly, witnesses, course),
             Some(write) => Some(Scene::of_write(diagnosis, write, &operations, witnesses)),
-            None => Scene::of_conflict(operations, witnesses),
+            None => Scene::of_conflict(diagnosis, operations, witnesses),
         }
     }
 
@@ -80,32 +81,44 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// Returns the scene of `operations`, of which the first shows the anomaly.
-    fn of_conflict(operations: Vec<&'a Witness>, witnesses: &Witnesses) -> Option<Self> {
-        let observer = *operations.first()?;
-        let earliest = *operations.iter().min_by_key(|it| it.invoked)?;
-        let last = *operations
-            .iter()
-            .max_by_key(|it| (it.is_ok, it.completed))?;
+    /// Returns the scene of `operations` whose results conflict.
+    fn of_conflict(
+        diagnosis: &Diagnosis<'_>,
+        mut operations: Vec<&'a Witness>,
+        witnesses: &'a Witnesses,
+    ) -> Option<Self> {
+        // The operation with the illegal result must come first.
+        let is_unproved = diagnosis.proved_by.is_empty();
+        let blocked = details::first_blocked(diagnosis.anomaly).filter(|_| is_unproved);
+        if let Some(blocked) = blocked.and_then(|index| witnesses.get(index)) {
+            operations.retain(|it| it.index != blocked.index && it.completed <= blocked.completed);
+            operations.insert(0, blocked);
+        } else if diagnosis.kind == AnomalyKind::StaleRead {
+            operations.sort_by_key(|it| it.writes());
+        }
 
-        let from = match operations[..] {
-            [_] => witnesses.last_answer_on_key(observer),
-            // Another node's read does not show since when the observer's node has lacked the value.
-            [_, other] if !other.is_write => {
-                (witnesses.last_answer_on_key(observer)).map(|time| time.min(other.invoked))
+        let (&observer, others) = operations.split_first()?;
+        let earliest = *operations.iter().min_by_key(|it| it.invoked)?;
+        let last = *(operations.iter()).max_by_key(|it| (it.is_ok, it.completed))?;
+
+        let last_right = match others {
+            [missed] if missed.writes() => {
+                let last_seen = witnesses.last_sighting(&missed.written, Some(observer));
+                last_seen.or(Some(earliest.invoked))
             }
-            [_, missed] => witnesses.last_sighting(&missed.written, Some(observer)),
-            _ => None,
+            _ if others.iter().any(|it| it.writes()) => Some(earliest.invoked),
+            // Reads do not show since when the object has been wrong.
+            _ => (witnesses.last_answer_on_key(observer)).map(|it| it.min(earliest.invoked)),
         };
-        let from = from.unwrap_or(earliest.invoked).min(last.completed);
+        let last_right = last_right.map(|time| time.min(last.completed));
 
         Some(Scene {
             window: Window {
-                from,
+                from: last_right.unwrap_or(Time(0)),
                 to: last.completed,
             },
             began: earliest.invoked,
-            time: if last.is_final { from } else { last.completed },
+            time: (last_right.filter(|_| last.is_final)).unwrap_or(last.completed),
             effect: Effect::Conflict,
             culprit: Some(observer),
             operations,

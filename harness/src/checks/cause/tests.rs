@@ -104,6 +104,24 @@ fn read_of_another_node_does_not_shorten_the_window() {
 }
 
 #[test]
+fn final_reads_alone_do_not_clear_earlier_faults() {
+    let script = "add 1 ok; final read-set null [1,7]";
+    let incident = incident_of("set", script, &[("kill n2", "n2", 1_100, 1_200)]);
+
+    assert_eq!(incident.window, Some(window(0, 2_010)));
+    assert_eq!(incident.candidates, [1_100]);
+}
+
+#[test]
+fn result_without_a_proof_ends_the_window_where_the_search_failed() {
+    let script = "write 1 ok; write 2 ok; cas [2,5] false; write 3 ok; final read null 3";
+    let incident = incident_of("register", script, &[]);
+
+    assert_eq!(incident.window.map(|it| it.to), Some(ms(3_010)));
+    assert_eq!(incident.traits.operation.as_deref(), Some("cas"));
+}
+
+#[test]
 fn read_is_stale_if_only_the_search_proves_it() {
     let script = "write 1 ok; write 1 info; write 2 ok; read null 1; write 3 ok; read null 1;
         final read null 3";
@@ -150,6 +168,10 @@ fn power_loss_is_the_cause_only_if_it_took_the_latest_writes() {
         None
     );
     assert_eq!(cause("[1,3]", &[("kill all", ALL, 2_500, 2_600)]), None);
+    assert_eq!(
+        cause("[1,3]", &[("power-loss n2", "n2", 2_500, 2_600)]),
+        None
+    );
 
     let harmless = ("slow-cpu n2: 10%", "n2", 2_100, 2_200);
     assert_eq!(
@@ -269,6 +291,10 @@ fn traits_describe_the_operation_that_went_wrong() {
     let stale = incident_of("register", STALE_AT_N3, &[]).traits;
     assert_eq!(stale.operation.as_deref(), Some("read"));
     assert_eq!(stale.answered_by, Some(Responder::Follower));
+
+    let script = "add 1 ok; final read-set null []; final read-set null [1]";
+    let late = incident_of("set", script, &[]).traits;
+    assert_eq!(late.operation.as_deref(), Some("read-set"));
 
     let lost = incident_of("set", "add 1 ok; final read-set null []", &[]).traits;
     assert_eq!(lost.operation.as_deref(), Some("add"));

@@ -40,7 +40,7 @@ pub(super) struct Witness {
     pub(super) node: Option<String>,
     pub(super) is_ok: bool,
     pub(super) is_final: bool,
-    pub(super) is_write: bool,
+    is_write: bool,
 }
 
 /// A value or an element, and its key if the workload has keys.
@@ -246,6 +246,11 @@ impl Moment {
 }
 
 impl Witness {
+    /// Returns true if the operation attempted to change its object.
+    pub(super) fn writes(&self) -> bool {
+        self.is_write || !self.written.is_empty()
+    }
+
     fn of(operation: &Operation, is_write: bool) -> Self {
         let datum = |(key, element): (&Value, &Value)| {
             Some(Datum {

@@ -166,13 +166,21 @@ fn earlier_swap<'a>(swap: &Operation, on_key: &[&'a Operation]) -> Option<&'a Op
 }
 
 /// Returns true if a rollback would fully explain that `stale` missed the value of `newer`: it
-/// replaced the older value, or nothing observed the newer one again.
+/// replaced the older value, or nothing observed the newer one again, nor any value that a
+/// compare-and-set derived from it.
 pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Operation]) -> bool {
     let Some(value) = written(newer).or_else(|| observed(newer)) else {
         return false;
     };
-    let mut later = on_key
-        .iter()
-        .filter(|operation| operation.invoked() > stale.invoked());
-    function(stale) == "cas" || later.all(|operation| observed(operation) != Some(value))
+
+    let mut lineage = vec![value];
+    for swap in on_key.iter().filter(|it| function(it) == "cas") {
+        if observed(swap).is_some_and(|old| lineage.contains(&old)) {
+            lineage.extend(written(swap));
+        }
+    }
+
+    let later = on_key.iter().filter(|it| it.invoked() > stale.invoked());
+    let has_survived = later.filter_map(observed).any(|it| lineage.contains(&it));
+    function(stale) == "cas" || !has_survived
 }

@@ -115,3 +115,13 @@ fn wrong_read_of_a_counter_is_classified() {
     // Either 2 was applied twice, or 3 is missing and the indeterminate 5 was applied.
     assert_proof("add 2 ok; add 3 ok; add 5 info; read null 7", |_| None);
 }
+
+#[test]
+fn value_that_a_concurrent_swap_has_replaced_was_not_rolled_back() {
+    let fits = |last_read: &str| {
+        let script = format!("write 1 ok; cas [1,2] true; read null null; read null {last_read}");
+        let history = operations(&script);
+        register::fits_rollback(&history[2], &history[0], &history)
+    };
+    assert_eq!((fits("null"), fits("2")), (true, false));
+}
