@@ -5,7 +5,6 @@ only processes that write to a node's log in the run's own directory.
 """
 
 import json
-import math
 import os
 import random
 import re
@@ -13,6 +12,7 @@ import signal
 import subprocess
 import threading
 import time
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -68,6 +68,8 @@ class Server:
     parent: int
     node: str
     is_stopped: bool
+    # The pid namespace, which all processes of its run share.
+    namespace: str | None
 
     def send(self, number: signal.Signals) -> None:
         with suppress(ProcessLookupError):
@@ -76,6 +78,33 @@ class Server:
 
 def process_ids() -> list[int]:
     return [int(name) for name in os.listdir("/proc") if name.isdigit()]
+
+
+def newest_id() -> int:
+    """Returns the id of the process or thread that was created last."""
+    return int(Path("/proc/loadavg").read_text().split()[-1])
+
+
+def pid_namespace(pid: int) -> str | None:
+    with suppress(OSError):
+        return os.readlink(f"/proc/{pid}/ns/pid")
+    return None
+
+
+def is_process(pid: int) -> bool:
+    """Returns false for the id of a further thread, and for an unused one."""
+    with suppress(OSError):
+        return f"\nTgid:\t{pid}\n" in Path(f"/proc/{pid}/status").read_text()
+    return False
+
+
+def processes_between(older: int, newer: int, namespace: str | None) -> list[int]:
+    """Returns the processes in `namespace` that were created after the id `older`, up to `newer`.
+
+    Listing /proc visits every thread of the machine, which is too slow for each poll.
+    """
+    ids = range(older + 1, newer + 1) if older <= newer else process_ids()
+    return [pid for pid in ids if pid_namespace(pid) == namespace and is_process(pid)]
 
 
 def servers(
@@ -90,7 +119,9 @@ def servers(
                 name, _, rest = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")
                 state, parent = rest.split()[:2]
                 if name.partition("(")[2] == program:
-                    found.append(Server(pid, int(parent), node[1], state == "T"))
+                    found.append(
+                        Server(pid, int(parent), node[1], state == "T", pid_namespace(pid))
+                    )
     return found
 
 
@@ -128,11 +159,10 @@ class Saboteur:
             server = self._choose(preferred)
             if server and self._attempt(server):
                 self.strike = Strike(server.node, fault["fault"])
-                break
+                if self._sabotage.kind == HANG:
+                    self._keep_stopped(server)
+                return
             preferred = []
-
-        if self.strike and self._sabotage.kind == HANG:
-            self._keep_stopped(self.strike.node)
 
     def _await_moment(self) -> dict[str, Any] | None:
         """Returns the record of the chosen fault soon after its start, or `None` at the end."""
@@ -181,16 +211,21 @@ class Saboteur:
         command = [*enter, *limit, "sh", "-c", self._sabotage.victim.erase, "erase", address]
         return subprocess.run(command, env=self._environment, capture_output=True).returncode == 0
 
-    def _keep_stopped(self, node: str) -> None:
-        """Stops the node again whenever ordeal has resumed or restarted it."""
+    def _keep_stopped(self, first: Server) -> None:
+        """Stops the node of `first` again whenever ordeal has resumed or restarted it."""
         # Examining every process this often would take a tenth of a core from the run.
-        watched_until: dict[int, float] = {}
+        # An id is assigned shortly before its process appears, so each is examined in two polls.
+        marks = deque([newest_id()], maxlen=3)
+        watched_until = dict.fromkeys(process_ids(), time.monotonic() + START_SECONDS)
         for _ in self._polls(REPRIEVE_SECONDS):
             now = time.monotonic()
-            watched_until = {it: watched_until.get(it, now + START_SECONDS) for it in process_ids()}
-            watched = [pid for pid, until in watched_until.items() if now < until]
+            marks.append(newest_id())
+            for pid in processes_between(marks[0], marks[-1], first.namespace):
+                watched_until.setdefault(pid, now + START_SECONDS)
 
-            for server in servers(self._results, self._sabotage.victim.program, node, watched):
-                watched_until[server.pid] = math.inf
+            program = self._sabotage.victim.program
+            for server in servers(self._results, program, first.node, watched_until):
+                watched_until[server.pid] = now + START_SECONDS
                 if not server.is_stopped:
                     server.send(signal.SIGSTOP)
+            watched_until = {pid: until for pid, until in watched_until.items() if now < until}
