@@ -8,7 +8,7 @@ use super::policy::Limits;
 use crate::{
     fault::{ActionSpec, AdminFault, CommandTarget, FaultKind, FaultSpec, PacketEffect},
     node::{Edge, Endpoint, Node},
-    topology::Topology,
+    topology::{Topology, majority},
 };
 
 /// The partitions under which a target promises service from the nodes that its roles need.
@@ -95,14 +95,15 @@ pub(super) fn must_serve(
             (ActionSpec::Chase(_) | ActionSpec::Stall(_), _) => return false,
             (_, Partition) => cut.extend(edges),
             (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
-            // The quorums are those of the original members, so they say nothing about a changed
-            // cluster with further faults, or with a member that has exited.
+            // The quorums are those of the original members, so they do not describe a changed
+            // cluster with further faults.
             (ActionSpec::Member(change), _)
                 if harmful.len() == 1 && change.asked == CommandTarget::Leader =>
             {
                 let named = fault.named();
-                let stays = |node: &Node| !named.contains(node) && !nodes.contains(node);
-                if Node::first(topology.count()).any(|node| stays(&node) && down.contains(&node)) {
+                let mut changing = change.joining();
+                changing.extend(named.iter().chain(nodes));
+                if !keeps_quorum(topology, &changing, &down) {
                     return false;
                 }
 
@@ -131,6 +132,18 @@ pub(super) fn must_serve(
         return topology.is_available(&down, &cut);
     }
     has_connected_quorum(topology, &up, &down, &cut)
+}
+
+/// Returns true if the exits of the nodes `down` leave a majority of the voters at each stage of a
+/// change in which the nodes `changing` join or leave. A node that joins may not vote yet.
+fn keeps_quorum(topology: &Topology, changing: &BTreeSet<Node>, down: &BTreeSet<Node>) -> bool {
+    let members = topology.members(Some(topology.admin_group()));
+    let staying = Vec::from_iter(members.iter().copied().filter(|it| !changing.contains(it)));
+    let joining = changing.iter().filter(|it| !members.contains(it)).count();
+
+    let running = |voters: &[Node]| voters.iter().filter(|it| !down.contains(it)).count();
+    let has_majority = |voters: &[Node]| running(voters) >= majority(voters.len() + joining);
+    running(&staying) == staying.len() || has_majority(&members) && has_majority(&staying)
 }
 
 /// Returns true if enough of the nodes `up` all reach each other. A node that alone reaches a
@@ -248,12 +261,22 @@ mod tests {
     }
 
     #[test]
-    fn changed_cluster_must_serve_unless_a_remaining_member_has_exited() {
-        let demands =
-            |exited| demands_without(&[exited], &["shrink n1"], Demand::CleanPartitions, 5);
-        assert!(demands(Node(1)), "the leaving node");
-        assert!(demands(Node(6)), "a spare");
-        assert!(!demands(Node(2)));
+    fn changed_cluster_must_serve_while_its_voters_have_a_quorum() {
+        for (change, exited, expected) in [
+            ("shrink n1", &[1, 6][..], true),
+            ("shrink n1", &[2], true),
+            ("shrink n1", &[2, 3], false),
+            ("shrink n1 n2", &[3], true),
+            ("shrink n1 n2 n3", &[4], false),
+            ("grow n6", &[1], true),
+            ("grow n6", &[1, 2], false),
+            ("replace n1 -> n6", &[2], true),
+            ("replace n1 -> n6", &[1, 2], false),
+        ] {
+            let exited = Vec::from_iter(exited.iter().copied().map(Node));
+            let is_demanded = demands_without(&exited, &[change], Demand::CleanPartitions, 5);
+            assert_eq!(is_demanded, expected, "{change} without {exited:?}");
+        }
     }
 
     #[test]
