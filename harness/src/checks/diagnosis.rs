@@ -242,7 +242,7 @@ impl<'a> Diagnosis<'a> {
                     !is_counter && register::fits_rollback(observer, missed, on_key);
             }
             // The write that it missed is only among the anomaly's own operations.
-            Proof::StaleSwap(_) => self.proved_by.clear(),
+            Proof::StaleSwap { .. } => self.proved_by.clear(),
             Proof::Unwritten | Proof::FailedWrite(_) | Proof::FutureWrite(_) => {}
         }
     }

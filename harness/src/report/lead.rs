@@ -163,22 +163,12 @@ impl<'a> Narrator<'_, 'a> {
     fn proved(&self, observer: &'a Operation, proof: Proof<'a>) -> Claim<'a> {
         let clause = match proof {
             Proof::AppliedTwice(write) => return self.duplicate(write, observer),
-            Proof::Stale(newer) => {
-                let write = match newer.invocation.f.as_str() {
-                    "cas" => "a compare-and-set to",
-                    _ => "write",
-                };
-                match written(newer).filter(|value| !value.is_null()).map(brief) {
-                    Some(value) => {
-                        format!("after {write} {value} was acknowledged at {}", time(newer))
-                    }
-                    None => format!("after {}", self.response(newer)),
-                }
-            }
-            Proof::StaleSwap(swap) => format!(
-                "which only {} wrote, although its expected value was gone when it began at {}",
+            Proof::Stale(newer) => self.after(newer),
+            Proof::StaleSwap { swap, newer } => format!(
+                "which only {} wrote, although that began at {}, {}",
                 write_text(swap, self.subject),
-                at(swap.invoked())
+                at(swap.invoked()),
+                self.after(newer)
             ),
             Proof::Unwritten => "which no client wrote".to_owned(),
             Proof::FailedWrite(write) => {
@@ -196,6 +186,18 @@ impl<'a> Narrator<'_, 'a> {
         };
         let text = format!("{}, {clause}", self.response(observer));
         Claim::new(&proof.kind(observer), &text, observer, proof.other())
+    }
+
+    /// States when `newer` showed that a value had been replaced.
+    fn after(&self, newer: &Operation) -> String {
+        let write = match newer.invocation.f.as_str() {
+            "cas" => "a compare-and-set to",
+            _ => "write",
+        };
+        match written(newer).filter(|value| !value.is_null()).map(brief) {
+            Some(value) => format!("after {write} {value} was acknowledged at {}", time(newer)),
+            None => format!("after {}", self.response(newer)),
+        }
     }
 
     /// States that `read` shows the effect of `write` more than once.
@@ -334,6 +336,10 @@ mod tests {
     fn each_kind_of_anomaly_has_a_sentence() {
         let cases = [
             ("nonlinearizable", "write 1 ok; write 2 ok; read null 1"),
+            (
+                "nonlinearizable",
+                "write 1 ok; write 2 ok; cas [1,3] info; read null 3",
+            ),
             (
                 "nonlinearizable",
                 "write 1 ok; write 2 info; read null 2; read null 1",

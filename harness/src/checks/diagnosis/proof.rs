@@ -15,7 +15,11 @@ pub(crate) enum Proof<'a> {
     Stale(&'a Operation),
     /// Only this indeterminate compare-and-set wrote the observed value, and the value that it
     /// expected had been overwritten before it began.
-    StaleSwap(&'a Operation),
+    StaleSwap {
+        swap: &'a Operation,
+        /// The operation that shows the overwriting.
+        newer: &'a Operation,
+    },
     /// No operation wrote the observed value.
     Unwritten,
     /// Every write of the observed value failed, including this one.
@@ -33,7 +37,7 @@ impl<'a> Proof<'a> {
     pub(crate) fn kind(self, observer: &Operation) -> AnomalyKind {
         match self {
             Proof::Stale(_) if function(observer) == "read" => AnomalyKind::StaleRead,
-            Proof::Stale(_) | Proof::StaleSwap(_) => AnomalyKind::StaleCompareAndSet,
+            Proof::Stale(_) | Proof::StaleSwap { .. } => AnomalyKind::StaleCompareAndSet,
             Proof::Unwritten => AnomalyKind::ReadOfUnwrittenValue,
             Proof::FailedWrite(_) => AnomalyKind::ReadOfFailedWrite,
             Proof::FutureWrite(_) => AnomalyKind::FutureRead,
@@ -47,7 +51,7 @@ impl<'a> Proof<'a> {
         match self {
             Proof::Unwritten => None,
             Proof::Stale(other)
-            | Proof::StaleSwap(other)
+            | Proof::StaleSwap { swap: other, .. }
             | Proof::FailedWrite(other)
             | Proof::FutureWrite(other)
             | Proof::AppliedTwice(other)

@@ -66,22 +66,21 @@ pub(super) fn prove<'a>(
 
     let stale = prove_stale(read, value, &sources, witnesses, on_key);
     stale.or_else(|| match sources[..] {
-        [swap] if !value.is_null() && is_stale_swap(swap, on_key) => Some(Proof::StaleSwap(swap)),
+        [swap] if !value.is_null() => prove_stale_swap(swap, on_key),
         _ => None,
     })
 }
 
-/// Returns true if `swap` is an indeterminate compare-and-set that cannot have found its expected
+/// Proves that `swap` is an indeterminate compare-and-set that cannot have found its expected
 /// value, whenever it took effect.
-fn is_stale_swap(swap: &Operation, on_key: &[&Operation]) -> bool {
+fn prove_stale_swap<'a>(swap: &'a Operation, on_key: &[&'a Operation]) -> Option<Proof<'a>> {
     let is_open = function(swap) == "cas" && swap.success().is_none();
-    let Some(expected) = swap.invocation.value.get(0).filter(|_| is_open) else {
-        return false;
-    };
+    let expected = swap.invocation.value.get(0).filter(|_| is_open)?;
 
     let mut sources = writes_of(expected, on_key);
     sources.retain(|write| !had_no_effect(write));
-    prove_stale(swap, expected, &sources, &[], on_key).is_some()
+    let newer = prove_stale(swap, expected, &sources, &[], on_key)?.other()?;
+    Some(Proof::StaleSwap { swap, newer })
 }
 
 /// Finds an operation that proves that `value` had been replaced when `read` observed it.

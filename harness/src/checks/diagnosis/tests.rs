@@ -30,7 +30,12 @@ fn read_can_prove_an_indeterminate_compare_and_set_stale() {
         "write 1 ok; write 2 ok; cas [1,3] info; read null 3",
         "read null null; write 2 ok; cas [null,3] info; read null 3",
     ] {
-        assert_proof(script, |all| Some(Proof::StaleSwap(&all[2])));
+        assert_proof(script, |all| {
+            Some(Proof::StaleSwap {
+                swap: &all[2],
+                newer: &all[1],
+            })
+        });
     }
     for script in [
         "write 1 ok; cas [1,3] info; write 2 info; read null 3",
