@@ -83,7 +83,7 @@ pub(crate) struct CheckArgs {
     /// Print a diagram of the conflicting operations
     #[arg(long, conflicts_with = "json")]
     pub(crate) explain: bool,
-    /// For a run directory: print every check and every explained anomaly
+    /// For a run directory or protocol events: print every check and every explained anomaly
     #[arg(long, conflicts_with = "json")]
     pub(crate) verbose: bool,
     /// Write the cycle that explains the first such anomaly to this file, for Graphviz

@@ -184,6 +184,10 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         let message = "--loss-window needs the faults of a finished run; pass its directory";
         return Err(Failure::in_file(path, message));
     }
+    if args.verbose {
+        let message = "--verbose lists the checks of a finished run; for a history, use --explain";
+        return Err(Failure::in_file(path, message));
+    }
     let argument = path;
     let path = history_in(path)?;
     if let Some(workload) = custom::workload_of(&path, args)? {

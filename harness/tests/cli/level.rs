@@ -140,6 +140,17 @@ fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
         assert_eq!(checked["consistency"]["validity"], validity, "{level}");
         assert_eq!(checked["progress"], verdict["progress"]);
     }
+
+    // `--verbose` adds the checks that passed, which only a run has.
+    let check = |flags: &[&str], file| ordeal(flags).arg(results.latest(file)).finish();
+    let brief = check(&["check"], "");
+    let verbose = check(&["check", "--verbose"], "");
+    assert!(
+        brief.stdout.len() < verbose.stdout.len(),
+        "{}",
+        transcript(&verbose)
+    );
+    assert_exit(&check(&["check", "--verbose"], "history.jsonl"), 64);
 }
 
 fn run_stops_at_a_violation_of_a_session_level() {

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 /// The number of bytes at the start of a file in which its first event is recognized.
 const PREFIX_BYTES: u64 = 4096;
 
-/// The number of violations that are printed. `--json` has all of them.
+/// The number of violations that are printed without `--verbose`.
 const VIOLATIONS_MAX: usize = 10;
 
 /// Returns true if the files of `args` are protocol events, rather than histories.
@@ -67,7 +67,12 @@ pub(super) fn check(args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let (summary, violations) = summarize(report, paths.len(), None, |_| None);
     let finding = finding(&summary, &violations);
     let axis = AxisVerdict::of(vec![finding.clone()]);
-    let text = summary_text(&Summary::of_events(&axis), (VIOLATIONS_MAX, "--json"), &[]);
+    let shown = if args.verbose {
+        usize::MAX
+    } else {
+        VIOLATIONS_MAX
+    };
+    let text = summary_text(&Summary::of_events(&axis), (shown, "--verbose"), &[]);
 
     let events = usize::try_from(events).unwrap_or(usize::MAX);
     Ok(CheckedFile {
