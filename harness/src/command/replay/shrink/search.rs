@@ -65,26 +65,28 @@ pub(super) fn rounded(time: Duration) -> Span {
 }
 
 impl Search<'_> {
-    /// Reduces the first of `starts` that reproduces the finding. `begin` starts the reduction of a
-    /// plan. The best plan so far is kept if an error occurs.
+    /// Reduces the first of `starts` that reproduces the finding. The last is the original plan.
+    /// `begin` starts the reduction of a plan. The best plan so far is kept if an error occurs.
     pub(super) fn run(
         &mut self,
         starts: Vec<(String, Plan)>,
         begin: &dyn Fn(Plan) -> Shrink,
     ) -> Result<(), Failure> {
         self.save_best()?;
-        let count = starts.len();
+        let original = self.shrink.best().clone();
+        let has_alternatives = starts.len() > 1;
+
         let mut starts = VecDeque::from(starts);
         while let Some((label, plan)) = starts.pop_front() {
             if self.pool.is_over() {
                 break;
             }
-            let is_original = starts.is_empty();
-            let left = self.pool.time_left();
-            if is_original && count > 1 && left.is_some_and(|left| left < self.original_took) {
-                print_error_line("the budget is too short for a run of the original plan");
-                break;
+            let is_original = plan == original;
+            if is_original && has_alternatives && !self.can_afford_original() {
+                print_error_line("the budget is too short to measure the original plan");
+                continue;
             }
+
             self.announce(&label, &plan, None);
             let patience = if is_original {
                 u32::MAX
@@ -93,13 +95,14 @@ impl Search<'_> {
             };
             let (reaches_rate, tally) = self.try_plan(&plan, patience)?;
 
-            // A plan that shows the finding too rarely lacks chances, and not faults or clients.
-            let has_room = 2 * tally.mean_duration() < self.original_took;
-            if tally.rate.hits > 0 && has_room && !is_original {
-                let longer = played_twice(&plan).filter(|it| it.can_be_run(self.targets));
-                if let Some(longer) = longer {
-                    starts.push_front(("twice as many repetitions".to_owned(), longer));
-                }
+            // A small plan may only lack chances. One that has shown the finding gets more of them
+            // right after the next plan, which is wider. The others wait for their next turn.
+            if let Some(longer) = self.longer(&plan, &tally).filter(|_| !is_original) {
+                let position = match tally.rate.hits {
+                    0 => starts.len(),
+                    _ => starts.len().min(1),
+                };
+                starts.insert(position, (label, longer));
             }
 
             // A short plan that sometimes shows the finding is worth more than the original.
@@ -115,6 +118,19 @@ impl Search<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if the budget allows as many runs of the original plan as its rate needs.
+    fn can_afford_original(&self) -> bool {
+        let hits_needed = (self.args.times * u32::from(self.args.rate)).div_ceil(100);
+        let turns = hits_needed.div_ceil((self.jobs)().into());
+        (self.pool.time_left()).is_none_or(|left| left >= self.original_took * turns)
+    }
+
+    /// Returns `plan` with twice its repetitions, if its runs then stay shorter than the original.
+    fn longer(&self, plan: &Plan, tally: &Tally) -> Option<Plan> {
+        let has_room = tally.runs() > 0 && 2 * tally.mean_duration() < self.original_took;
+        played_twice(plan).filter(|longer| has_room && longer.can_be_run(self.targets))
     }
 
     /// Tries the reductions, while the budget leaves time for one and for the verification. The
@@ -357,25 +373,32 @@ mod tests {
     }
 
     #[test]
-    fn small_plan_is_widened_only_if_the_finding_never_recurs() {
-        let small = ["kill n1", "pause n2"].map(|fault| {
+    fn small_plans_take_turns_with_ever_more_repetitions() {
+        let small = ["kill n1", "pause n2", "kill n3"].map(|fault| {
             let round = format!("{{ steps = ['inject {fault}', 'heal all'] }}");
             let text = format!("nodes = 3; episode = [{{ theme = 'own', round = [{round}] }}]");
             crate::tests::plan(&text).unwrap()
         });
-        // The second measurement reaches the rate, and no reduction does.
-        let counts_after = |first_hits: u32| {
+        // Only the measurement `lucky` reaches the rate.
+        let counts = |first_hits: u32, lucky: u32, minutes| {
             let sees = |number| match number {
                 1 => Ok((first_hits, 4)),
-                2 => Ok((4, 4)),
+                _ if number == lucky => Ok((4, 4)),
                 _ => Ok((0, 4)),
             };
-            let best = searched_from(&small, sees, 600).best;
-            ["kill n1", "pause n2"].map(|fault| best.matches(fault).count())
+            let best = searched_from(&small, sees, minutes).best;
+            ["kill n1", "pause n2", "kill n3"].map(|fault| best.matches(fault).count())
         };
 
-        assert_eq!(counts_after(1), [2, 0]);
-        assert_eq!(counts_after(0), [0, 1]);
+        assert_eq!(counts(1, 2, 600), [0, 1, 0]);
+        assert_eq!(counts(1, 3, 600), [2, 0, 0], "a hit earns an early turn");
+        assert_eq!(counts(0, 3, 600), [0, 0, 1]);
+        assert_eq!(counts(0, 5, 600), [2, 0, 0], "the original is the fourth");
+        assert_eq!(
+            counts(0, 4, 9),
+            [2, 0, 0],
+            "its two hits would take 10 minutes"
+        );
     }
 
     #[test]
