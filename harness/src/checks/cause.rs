@@ -67,11 +67,12 @@ pub(crate) fn groups(
     let damage = damage::by_object(diagnoses, witnesses, course);
     let first_noticed = first_noticed_by_a_client(&damage);
     let unprovoked = kinds_before_every_fault(&damage, course);
+    let knows_responders = verdict.knows_responders();
 
     let mut ranked = Vec::from_iter(damage.iter().map(|damage| {
-        let mut incident = incident(damage, witnesses, course);
+        let mut incident = incident(damage, witnesses, course, knows_responders);
         if !unprovoked.contains(damage.kind) {
-            incident.cause = evidence::cause(damage, &incident, course, verdict.knows_responders());
+            incident.cause = evidence::cause(damage, &incident, course, knows_responders);
         }
         (rank(damage, verdict, first_noticed), incident)
     }));
@@ -88,7 +89,12 @@ pub(crate) fn groups(
 }
 
 /// Returns the facts about `damage`, without a cause.
-fn incident(damage: &Damage<'_>, witnesses: &Witnesses, course: &Course<'_>) -> Incident {
+fn incident(
+    damage: &Damage<'_>,
+    witnesses: &Witnesses,
+    course: &Course<'_>,
+    knows_responders: bool,
+) -> Incident {
     let example = damage.example;
     let scene = damage.scene.as_ref();
     let window = scene.map(|scene| scene.window);
@@ -101,6 +107,7 @@ fn incident(damage: &Damage<'_>, witnesses: &Witnesses, course: &Course<'_>) -> 
         workload: example.finding.workload.clone(),
         example: example.position,
         is_consequence: example.kind != *damage.kind,
+        fits_loss: damage.fits_loss,
         consequences: damage.consequences,
         write: example.writes.first().copied(),
         time: scene.map(|scene| scene.time).or(step_time(example)),
@@ -108,7 +115,7 @@ fn incident(damage: &Damage<'_>, witnesses: &Witnesses, course: &Course<'_>) -> 
         candidates: candidates.unwrap_or_default(),
         cause: None,
         necessary: None,
-        traits: (scene.map(|it| traits::of(it, course))).unwrap_or_default(),
+        traits: (scene.map(|it| traits::of(it, course, knows_responders))).unwrap_or_default(),
         statement: None,
     }
 }

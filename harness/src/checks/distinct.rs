@@ -122,13 +122,13 @@ fn covering_entries<'a>(
     let covering = |occurrence| known.iter().find(|entry| entry.covers(occurrence, search));
     let direct = Vec::from_iter(occurrences.clone().map(covering));
 
-    // An entry covers side effects only in a run that also has the entry's own finding.
+    // An entry covers other kinds only in a run that also has the entry's own finding.
     let matched = BTreeSet::from_iter(direct.iter().flatten().copied());
-    let with_side_effects = occurrences.zip(direct).map(|(occurrence, entry)| {
+    let with_effects = occurrences.zip(direct).map(|(occurrence, entry)| {
         let mut candidates = matched.iter().copied();
-        entry.or_else(|| candidates.find(|it| it.covers_as_side_effect(occurrence, search)))
+        entry.or_else(|| candidates.find(|it| it.covers_as_effect(occurrence, search)))
     });
-    with_side_effects.collect()
+    with_effects.collect()
 }
 
 /// Returns the status of a run whose findings are all known.
@@ -272,6 +272,7 @@ fn of_incident(incident: &Incident, evidence: &Evidence) -> Occurrence {
         },
         time: incident.time,
         traits: incident.traits.clone(),
+        fits_loss: incident.fits_loss,
         fault_classes: fault_classes.into_iter().collect(),
     }
 }

@@ -220,7 +220,7 @@ fn closing_advice(destination: &Destination) -> String {
     };
     format!(
         "\nAdded to {}. {use_it}\nReview and commit it. The keys `workload`, `operation`, \
-         `answered_by`, `cause` and `log` narrow an entry.\n",
+         `answered_by`, `cut_off`, `cause` and `log` narrow an entry.\n",
         printable::path(&destination.path)
     )
 }

@@ -51,6 +51,9 @@ pub(crate) struct KnownEntry {
     /// The role of the node that answered that operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) answered_by: Option<Responder>,
+    /// Whether a node must have answered one of the operations while cut off from a majority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cut_off: Option<bool>,
     /// A regular expression for a line that a node must have printed around the finding's time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log: Option<String>,
@@ -99,6 +102,7 @@ impl KnownEntry {
             cause: Vec::new(),
             operation: None,
             answered_by: None,
+            cut_off: None,
             log: None,
             side_effects: false,
             reason: reason.to_owned(),
@@ -125,14 +129,14 @@ impl KnownEntry {
     }
 
     /// Like [`KnownEntry::covers`], for a run in which the entry covers another finding.
-    pub(crate) fn covers_as_side_effect(
-        &self,
-        occurrence: &Occurrence,
-        search: LogSearch<'_>,
-    ) -> bool {
-        self.side_effects
-            && side_effects(&self.kind).contains(&occurrence.signature.kind)
-            && self.difference(occurrence, search).is_none()
+    ///
+    /// A write that is lost and then overwritten leaves the final reads nothing to miss. It shows
+    /// only as the anomaly that its absence caused meanwhile.
+    pub(crate) fn covers_as_effect(&self, occurrence: &Occurrence, search: LogSearch<'_>) -> bool {
+        let is_loss = self.kind == AnomalyKind::LostWrite && occurrence.fits_loss;
+        let is_side_effect =
+            self.side_effects && side_effects(&self.kind).contains(&occurrence.signature.kind);
+        (is_loss || is_side_effect) && self.difference(occurrence, search).is_none()
     }
 
     /// Names the key that keeps the entry from covering `occurrence`, if it nearly does.
@@ -178,6 +182,7 @@ impl KnownEntry {
                 names(self.answered_by),
                 names(traits.answered_by),
             ),
+            ("cut_off", names(self.cut_off), names(traits.cut_off)),
             ("cause", self.cause.clone(), causes),
         ];
         for (key, allowed, actual) in keys {
@@ -201,7 +206,9 @@ impl KnownEntry {
 
     /// Returns true if the entry has a key that only a finding in the history can match.
     pub(crate) fn needs_operations(&self) -> bool {
-        !self.workload.is_empty() || self.operation.is_some() || self.answered_by.is_some()
+        let has_trait =
+            self.operation.is_some() || self.answered_by.is_some() || self.cut_off.is_some();
+        has_trait || !self.workload.is_empty()
     }
 
     /// Returns true if the kind and the message of `signature` are the entry's. During a run,
@@ -256,6 +263,11 @@ impl KnownEntry {
         }
         if let Some(role) = &self.answered_by {
             text += &format!(" that a {role} answered");
+        }
+        match self.cut_off {
+            Some(true) => text += " with an answer of a cut-off node",
+            Some(false) => text += " without an answer of a cut-off node",
+            None => {}
         }
         if !self.workload.is_empty() {
             text += &format!(" in {}", self.workload.join(" or "));
@@ -326,7 +338,9 @@ mod tests {
     #[test]
     fn every_key_narrows_an_entry_and_is_named_if_it_differs() {
         let stale = Occurrence {
-            traits: parse(json!({ "operation": "read", "answered_by": "leader" })),
+            traits: parse(
+                json!({ "operation": "read", "answered_by": "leader", "cut_off": false }),
+            ),
             fault_classes: vec!["clock".into(), "pause".into()],
             ..Occurrence::at(
                 parse(json!({ "kind": "stale read", "workload": "set" })),
@@ -343,7 +357,7 @@ mod tests {
         };
 
         let all = "workload = 'set'; cause = ['kill', 'pause']; log = 'printed'; \
-                   operation = 'read'; answered_by = 'leader'";
+                   operation = 'read'; answered_by = 'leader'; cut_off = false";
         for keys in ["", all] {
             assert_eq!(judge(&format!("kind = 'stale read'; {keys}")), (true, None));
         }
@@ -356,13 +370,33 @@ mod tests {
             ("cause", "none"),
             ("log", "absent"),
             ("message", "x"),
+            ("cut_off", "true"),
         ] {
-            let (is_covered, near_miss) = judge(&format!("kind = 'stale read'; {key} = '{value}'"));
+            let quote = if key == "cut_off" { "" } else { "'" };
+            let (is_covered, near_miss) = judge(&format!(
+                "kind = 'stale read'; {key} = {quote}{value}{quote}"
+            ));
             assert!(
                 !is_covered && near_miss.unwrap().contains(&format!("`{key}`")),
                 "{key}"
             );
         }
+    }
+
+    #[test]
+    fn lost_write_covers_only_anomalies_whose_write_has_vanished() {
+        let covers = |keys: &str, fits_loss| {
+            let skew = Occurrence {
+                fits_loss,
+                ..Occurrence::at(Signature::of_kind(AnomalyKind::WriteSkew), None)
+            };
+            entry(keys).covers_as_effect(&skew, &|_, _| true)
+        };
+
+        assert!(covers("kind = 'lost write'", true));
+        assert!(!covers("kind = 'lost write'", false));
+        assert!(!covers("kind = 'lost write'; workload = 'set'", true));
+        assert!(!covers("kind = 'stale read'", true));
     }
 
     #[test]

@@ -12,6 +12,9 @@ pub(crate) struct Traits {
     /// The role that the node which answered that operation reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) answered_by: Option<Responder>,
+    /// Whether a node answered one of its operations while it was cut off from a majority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cut_off: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,6 +34,7 @@ impl Traits {
         Traits {
             operation: (self.operation.clone()).filter(|_| self.operation == other.operation),
             answered_by: (self.answered_by).filter(|_| self.answered_by == other.answered_by),
+            cut_off: (self.cut_off).filter(|_| self.cut_off == other.cut_off),
         }
     }
 }

@@ -19,6 +19,8 @@ pub(super) struct Damage<'a> {
     /// The anomaly that shows it most clearly.
     pub(super) example: &'a Diagnosis<'a>,
     pub(super) scene: Option<Scene<'a>>,
+    /// Whether the loss of a write would explain it, although `kind` is no loss.
+    pub(super) fits_loss: bool,
     /// The number of the other anomalies.
     pub(super) consequences: usize,
 }
@@ -57,6 +59,7 @@ pub(super) fn by_object<'a>(
                 kind: &diagnosis.kind,
                 example: diagnosis,
                 scene,
+                fits_loss: false,
                 consequences: 0,
             }),
         }
@@ -95,6 +98,7 @@ fn beginning_with<'a>(first: &Sign<'a>, roots: &[&Sign<'a>], witnesses: &Witness
         kind: &first.diagnosis.kind,
         example: first.diagnosis,
         scene: Some(first.scene.clone()),
+        fits_loss: false,
         consequences: 0,
     };
 
@@ -112,6 +116,8 @@ fn beginning_with<'a>(first: &Sign<'a>, roots: &[&Sign<'a>], witnesses: &Witness
             culprit: Some(write),
             ..first.scene.clone()
         });
+    } else if !is_root(first) {
+        damage.fits_loss = !vanished_writes(first, witnesses).is_empty();
     }
     damage
 }
@@ -127,22 +133,26 @@ fn rolled_back_write<'a, 'r>(
     roots: &[&'r Sign<'a>],
     witnesses: &Witnesses,
 ) -> Option<(&'a Witness, &'r Sign<'a>)> {
+    let losses = (roots.iter()).filter(|it| it.diagnosis.kind == AnomalyKind::LostWrite);
+    vanished_writes(sign, witnesses)
+        .into_iter()
+        .find_map(|write| {
+            let is_close =
+                |root: &&&Sign<'_>| write.invoked.0.abs_diff(root.scene.began.0) <= ROLLBACK_NS;
+            Some((write, *losses.clone().find(is_close)?))
+        })
+}
+
+/// Returns the writes whose loss would explain `sign`, and that nothing has seen since.
+fn vanished_writes<'a>(sign: &Sign<'a>, witnesses: &Witnesses) -> Vec<&'a Witness> {
     let diagnosis = sign.diagnosis;
-    let lost_write = AnomalyKind::LostWrite;
     let is_gone = |write: &&Witness| match &diagnosis.proved_by[..] {
         _ if diagnosis.kind.is_loss() => diagnosis.writes.contains(&write.index),
-        _ if !can_explain(&lost_write, &diagnosis.kind) => false,
+        _ if !can_explain(&AnomalyKind::LostWrite, &diagnosis.kind) => false,
         [] => witnesses.may_be_lost(write, sign.scene.window.to),
         [.., missed] => diagnosis.fits_rollback && write.index == *missed,
     };
-
-    let losses = roots.iter().filter(|it| it.diagnosis.kind == lost_write);
-    let mut gone = sign.scene.operations.iter().copied().filter(is_gone);
-    gone.find_map(|write| {
-        let is_close =
-            |root: &&&Sign<'_>| write.invoked.0.abs_diff(root.scene.began.0) <= ROLLBACK_NS;
-        Some((write, *losses.clone().find(is_close)?))
-    })
+    Vec::from_iter(sign.scene.operations.iter().copied().filter(is_gone))
 }
 
 /// Returns the objects whose state `diagnosis` shows to be wrong.

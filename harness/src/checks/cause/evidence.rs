@@ -56,7 +56,7 @@ fn interval(fault: &FaultView) -> Option<TimeInterval> {
 
 /// Returns true if a node received and answered one of the operations of `scene` while `fault`
 /// separated it from a majority of all `nodes`.
-fn was_answered_alone(scene: &Scene<'_>, fault: &FaultView, nodes: usize) -> bool {
+pub(super) fn was_answered_alone(scene: &Scene<'_>, fault: &FaultView, nodes: usize) -> bool {
     let Some((start, end)) = interval(fault) else {
         return false;
     };

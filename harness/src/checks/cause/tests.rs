@@ -154,6 +154,29 @@ fn cut_is_the_cause_only_if_a_node_answered_during_it() {
 }
 
 #[test]
+fn incident_is_cut_off_even_if_no_single_cut_is_its_cause() {
+    let cut_off =
+        |faults: &[Fault<'_>]| incident_of("register", STALE_AT_N3, faults).traits.cut_off;
+    let both = [
+        ("isolate n2", "n2", 1_900, 3_100),
+        ("isolate n3", "n3", 5_900, 6_100),
+    ];
+
+    assert_eq!(cut_off(&both), Some(true));
+    assert_eq!(cut_off(&[("isolate n1", "n1", 5_900, 6_100)]), Some(false));
+}
+
+#[test]
+fn stale_read_fits_a_loss_only_if_the_missed_write_is_never_seen_again() {
+    let overwritten = "write 1 ok; write 2 ok; read null 1; write 3 ok; final read null 3";
+    let incident = incident_of("register", overwritten, &[]);
+
+    assert_eq!(incident.anomaly_kind(), AnomalyKind::StaleRead);
+    assert!(incident.fits_loss);
+    assert!(!incident_of("register", STALE_AT_N3, &[]).fits_loss);
+}
+
+#[test]
 fn power_loss_is_the_cause_only_if_it_took_the_latest_writes() {
     let cause = |survivors: &str, faults: &[Fault<'_>]| {
         let script = format!("add 1 ok; add 2 ok; add 3 ok; final read-set null {survivors}");

@@ -1,15 +1,20 @@
 //! Reads the traits of an incident from its scene.
 
 use super::Course;
+use super::evidence::was_answered_alone;
 use super::scene::Scene;
 use super::witnesses::Witness;
 use crate::evidence::POLL_LAG_NS;
 use crate::finding::traits::{Responder, Traits};
 
-pub(super) fn of(scene: &Scene<'_>, course: &Course<'_>) -> Traits {
+pub(super) fn of(scene: &Scene<'_>, course: &Course<'_>, knows_responders: bool) -> Traits {
+    let is_cut_off =
+        || (course.faults.iter()).any(|fault| was_answered_alone(scene, fault, course.nodes));
+
     Traits {
         operation: scene.culprit.map(|culprit| culprit.f.clone()),
         answered_by: scene.culprit.and_then(|it| responder(it, course)),
+        cut_off: (knows_responders && scene.culprit.is_some()).then(is_cut_off),
     }
 }
 

@@ -148,8 +148,8 @@ impl KnownEntry {
         }
         if self.kind.is_about_nodes() && self.needs_operations() {
             doubts.push(format!(
-                "a finding of the kind \"{}\" has no `workload`, `operation` or `answered_by`, so \
-                 the entry covers nothing; remove those keys",
+                "a finding of the kind \"{}\" has no `workload`, `operation`, `answered_by` or \
+                 `cut_off`, so the entry covers nothing; remove those keys",
                 self.kind
             ));
         }

@@ -10,6 +10,8 @@ pub(crate) struct Occurrence {
     pub(crate) signature: Signature,
     pub(crate) time: Option<Time>,
     pub(crate) traits: Traits,
+    /// Whether it depends on a write that nothing has seen since.
+    pub(crate) fits_loss: bool,
     /// The class of its cause, or else those of its candidates.
     pub(crate) fault_classes: Vec<String>,
 }
@@ -21,6 +23,7 @@ impl Occurrence {
             signature,
             time,
             traits: Traits::default(),
+            fits_loss: false,
             fault_classes: Vec::new(),
         }
     }

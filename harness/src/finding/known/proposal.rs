@@ -9,6 +9,8 @@
 //!   it only if no other workload seems able to show the bug.
 //! - A trait of an illegal result stays the same for some bugs. An entry has it if enough incidents
 //!   agree on it. A lost or duplicated write is only a victim, and the next may be of another sort.
+//! - A bug that lets a cut-off node answer also shows under delays and pauses. Any other bug never
+//!   lets one answer, so an entry can exclude that, but not require it.
 
 use super::KnownEntry;
 use crate::finding::anomaly_kind::AnomalyKind;
@@ -49,19 +51,16 @@ pub(crate) fn propose(
 
     let proposals = by_symptom.into_iter().map(|((target, symptom), alike)| {
         let is_of_victim = symptom.kind.is_loss() || symptom.kind == AnomalyKind::DuplicatedWrite;
-        let traits = if is_of_victim {
-            Traits::default()
-        } else {
-            stable_traits(&alike)
-        };
+        let traits = stable_traits(&alike);
 
         let entry = KnownEntry {
             kind: symptom.kind,
             target: Some(target.clone()),
             message: symptom.message,
             workload: stable_workloads(&alike),
-            operation: traits.operation,
-            answered_by: traits.answered_by,
+            operation: traits.operation.filter(|_| !is_of_victim),
+            answered_by: traits.answered_by.filter(|_| !is_of_victim),
+            cut_off: traits.cut_off.filter(|is_cut_off| !is_cut_off),
             ..template.clone()
         };
         let signatures = alike.iter().map(|finding| finding.signature.clone());
@@ -155,6 +154,28 @@ mod tests {
         assert_eq!(operation(&incidents[2..]), None, "too few");
         incidents.push((1, "add"));
         assert_eq!(operation(&incidents), None);
+    }
+
+    #[test]
+    fn entry_can_exclude_answers_of_cut_off_nodes_but_never_requires_them() {
+        let proposed = |incidents: [bool; AGREEING_INCIDENTS_MIN]| {
+            let observed = incidents.iter().enumerate().map(|(run, it)| Observed {
+                run,
+                target: "kv".into(),
+                is_mix: true,
+                signature: Signature::of_kind(AnomalyKind::LostWrite),
+                traits: Traits {
+                    cut_off: Some(*it),
+                    ..Traits::default()
+                },
+            });
+            let template = KnownEntry::new(AnomalyKind::Crash, "r");
+            propose(&Vec::from_iter(observed), &template)[0].0.cut_off
+        };
+
+        assert_eq!(proposed([false; 5]), Some(false));
+        assert_eq!(proposed([false, false, true, false, false]), None);
+        assert_eq!(proposed([true; 5]), None);
     }
 
     #[test]
