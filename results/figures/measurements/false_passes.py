@@ -13,7 +13,7 @@ from ..results import Block, Measurement, Results
 from ..saboteur import ABORT, ANY_FAULT, HANG, LOSS, Sabotage, Victim
 from .defaults import THIRD_PARTY
 
-RUNS, SAMPLE_RUNS = 100, 21
+RUNS, SAMPLE_RUNS = 100, 13
 KINDS = {ABORT: "one node aborts", HANG: "one node hangs", LOSS: "all data is lost"}
 
 REPORTED, EXCUSED, SILENT = "reported", "valid, with an excuse", "valid, without one"
@@ -62,6 +62,9 @@ SETTINGS = (
     Setting("valkey", VALKEY, ANY_FAULT, 22),
     Setting("etcd", ETCD, "membership", 3),
 )
+# A run of etcd costs more than two of the others, so later seeds leave it out.
+SEEDS_WITH_ETCD = len(KINDS) * len(SETTINGS)
+CHEAP_SETTINGS = tuple(it for it in SETTINGS if it.victim != ETCD)
 
 
 @dataclass(frozen=True)
@@ -70,7 +73,8 @@ class Trial:
 
     @property
     def setting(self) -> Setting:
-        return SETTINGS[(self.seed - 1) % len(SETTINGS)]
+        settings = SETTINGS if self.seed <= SEEDS_WITH_ETCD else CHEAP_SETTINGS
+        return settings[(self.seed - 1) % len(settings)]
 
     @property
     def kind(self) -> str:
