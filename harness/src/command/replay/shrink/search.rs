@@ -22,6 +22,9 @@ type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(&Tally) -> bool + Sync)) -> Result<Tal
 /// The number of runs without the finding after which a small plan gives way to a larger one.
 const MISSES_BEFORE_WIDENING: u32 = 2;
 
+/// The most turns of a small plan. Each doubles its repetitions.
+const TURNS_MAX: u32 = 4;
+
 /// What is known of the best plan so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
@@ -76,8 +79,9 @@ impl Search<'_> {
         let original = self.shrink.best().clone();
         let has_alternatives = starts.len() > 1;
 
-        let mut starts = VecDeque::from(starts);
-        while let Some((label, plan)) = starts.pop_front() {
+        let first_turns = starts.into_iter().map(|(label, plan)| (label, plan, 1));
+        let mut starts = VecDeque::from_iter(first_turns);
+        while let Some((label, plan, turn)) = starts.pop_front() {
             if self.pool.is_over() {
                 break;
             }
@@ -97,12 +101,13 @@ impl Search<'_> {
 
             // A small plan may only lack chances. One that has shown the finding gets more of them
             // right after the next plan, which is wider. The others wait for their next turn.
-            if let Some(longer) = self.longer(&plan, &tally).filter(|_| !is_original) {
+            let has_turn_left = !is_original && turn < TURNS_MAX;
+            if let Some(longer) = self.longer(&plan, &tally).filter(|_| has_turn_left) {
                 let position = match tally.rate.hits {
                     0 => starts.len(),
                     _ => starts.len().min(1),
                 };
-                starts.insert(position, (label, longer));
+                starts.insert(position, (label, longer, turn + 1));
             }
 
             // A short plan that sometimes shows the finding is worth more than the original.
@@ -127,7 +132,7 @@ impl Search<'_> {
         (self.pool.time_left()).is_none_or(|left| left >= self.original_took * turns)
     }
 
-    /// Returns `plan` with twice its repetitions, if its runs then stay shorter than the original.
+    /// Returns `plan` with twice its repetitions, if its runs took under half of the original's.
     fn longer(&self, plan: &Plan, tally: &Tally) -> Option<Plan> {
         let has_room = tally.runs() > 0 && 2 * tally.mean_duration() < self.original_took;
         played_twice(plan).filter(|longer| has_room && longer.can_be_run(self.targets))
@@ -399,6 +404,9 @@ mod tests {
             [2, 0, 0],
             "its two hits would take 10 minutes"
         );
+
+        let never = searched_from(&small, |_| Ok((0, 1)), 600);
+        assert_eq!(never.count, 3 * TURNS_MAX + 1);
     }
 
     #[test]
