@@ -195,6 +195,10 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
     if entry.message.is_none() && !entry.kind.is_about_nodes() {
         text += "          and the later anomalies of the keys or elements that it has damaged\n";
     }
+    if entry.kind == AnomalyKind::LostWrite {
+        text += "          and, in a run with such a loss, other anomalies under faults whose \
+                 write has vanished\n";
+    }
     if entry.log.is_none() && signatures.iter().any(|it| it.remarks.is_vague) {
         text += "  warning the entry may hide other crashes, because the log names no function;\n\
                  \x20         enable stack traces, or narrow it with --log and a line that only \

@@ -131,9 +131,12 @@ impl KnownEntry {
     /// Like [`KnownEntry::covers`], for a run in which the entry covers another finding.
     ///
     /// A write that is lost and then overwritten leaves the final reads nothing to miss. It shows
-    /// only as the anomaly that its absence caused meanwhile.
+    /// only as the anomaly that its absence caused meanwhile. Losses need a fault, so an anomaly
+    /// without any candidate is taken to be another bug.
     pub(crate) fn covers_as_effect(&self, occurrence: &Occurrence, search: LogSearch<'_>) -> bool {
-        let is_loss = self.kind == AnomalyKind::LostWrite && occurrence.fits_loss;
+        let is_loss = self.kind == AnomalyKind::LostWrite
+            && occurrence.fits_loss
+            && !occurrence.fault_classes.is_empty();
         let is_side_effect =
             self.side_effects && side_effects(&self.kind).contains(&occurrence.signature.kind);
         (is_loss || is_side_effect) && self.difference(occurrence, search).is_none()
@@ -165,6 +168,8 @@ impl KnownEntry {
         if causes.is_empty() {
             causes.push(NO_CAUSE.to_owned());
         }
+        // Only a proof counts, and older verdicts have none.
+        let is_cut_off = traits.cut_off == Some(true);
 
         let keys = [
             (
@@ -182,7 +187,7 @@ impl KnownEntry {
                 names(self.answered_by),
                 names(traits.answered_by),
             ),
-            ("cut_off", names(self.cut_off), names(traits.cut_off)),
+            ("cut_off", names(self.cut_off), names([is_cut_off])),
             ("cause", self.cause.clone(), causes),
         ];
         for (key, allowed, actual) in keys {
@@ -385,18 +390,22 @@ mod tests {
 
     #[test]
     fn lost_write_covers_only_anomalies_whose_write_has_vanished() {
-        let covers = |keys: &str, fits_loss| {
+        let covers = |keys: &str, fits_loss, faults: &[&str]| {
             let skew = Occurrence {
                 fits_loss,
+                fault_classes: names(faults),
                 ..Occurrence::at(Signature::of_kind(AnomalyKind::WriteSkew), None)
             };
             entry(keys).covers_as_effect(&skew, &|_, _| true)
         };
+        let (loss, kill) = ("kind = 'lost write'", &["kill"][..]);
 
-        assert!(covers("kind = 'lost write'", true));
-        assert!(!covers("kind = 'lost write'", false));
-        assert!(!covers("kind = 'lost write'; workload = 'set'", true));
-        assert!(!covers("kind = 'stale read'", true));
+        assert!(covers(loss, true, kill));
+        assert!(covers(&format!("{loss}; cut_off = false"), true, kill));
+        assert!(!covers(&format!("{loss}; cut_off = true"), true, kill));
+        assert!(!covers(loss, false, kill));
+        assert!(!covers(loss, true, &[]));
+        assert!(!covers("kind = 'stale read'", true, kill));
     }
 
     #[test]

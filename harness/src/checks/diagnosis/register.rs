@@ -164,9 +164,8 @@ fn earlier_swap<'a>(swap: &Operation, on_key: &[&'a Operation]) -> Option<&'a Op
     earlier.find(|other| replaced(other).as_ref() == Some(&value))
 }
 
-/// Returns true if a rollback would fully explain that `stale` missed the value of `newer`: it
-/// replaced the older value, or nothing observed the newer one again, nor any value that a
-/// compare-and-set derived from it.
+/// Returns true if a rollback would fully explain that `stale` missed the value of `newer`: nothing
+/// observed that value again, nor any value that a compare-and-set derived from it.
 pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Operation]) -> bool {
     let Some(value) = written(newer).or_else(|| observed(newer)) else {
         return false;
@@ -180,6 +179,5 @@ pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Oper
     }
 
     let later = on_key.iter().filter(|it| it.invoked() > stale.invoked());
-    let has_survived = later.filter_map(observed).any(|it| lineage.contains(&it));
-    function(stale) == "cas" || !has_survived
+    !later.filter_map(observed).any(|it| lineage.contains(&it))
 }

@@ -130,3 +130,13 @@ fn value_that_a_concurrent_swap_has_replaced_was_not_rolled_back() {
     };
     assert_eq!((fits("null"), fits("2")), (true, false));
 }
+
+#[test]
+fn value_that_outlives_a_stale_swap_was_not_rolled_back() {
+    let fits = |last_read: &str| {
+        let script = format!("write 1 ok; write 2 ok; cas [1,3] true; read null {last_read}");
+        let history = operations(&script);
+        register::fits_rollback(&history[2], &history[1], &history)
+    };
+    assert_eq!((fits("3"), fits("2")), (true, false));
+}

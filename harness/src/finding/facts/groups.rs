@@ -66,7 +66,7 @@ pub(crate) struct Incident {
     /// Whether `example` only follows from a lost or duplicated write, which gives the symptom.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_consequence: bool,
-    /// Whether the symptom is no loss, but depends on a write that nothing has seen since.
+    /// Whether the symptom is no loss, but depends on a write that no other node has shown since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fits_loss: bool,
     /// The number of the object's other anomalies.

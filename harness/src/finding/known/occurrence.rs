@@ -10,7 +10,7 @@ pub(crate) struct Occurrence {
     pub(crate) signature: Signature,
     pub(crate) time: Option<Time>,
     pub(crate) traits: Traits,
-    /// Whether it depends on a write that nothing has seen since.
+    /// Whether it depends on a write that no other node has shown since.
     pub(crate) fits_loss: bool,
     /// The class of its cause, or else those of its candidates.
     pub(crate) fault_classes: Vec<String>,
