@@ -168,8 +168,8 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         name: "other_members",
         effect: Undecided,
         manual: [
-            "A missed recovery, if a membership fault has left other voters, or ones that cannot \
-             be read",
+            "A missed recovery, if a membership fault has left other voters and all of those \
+             served, or voters that cannot be read",
             "After the last heal",
             "A node that is no member need not serve",
         ],
@@ -335,7 +335,7 @@ fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Groun
     let Symptom::Exit(exit) = symptom else {
         return None;
     };
-    (exit.has_requested_restart && exit.death.is_self_terminated()).then_some(Ground::Plain)
+    (exit.has_requested_restart && has_given_up(&exit.death)).then_some(Ground::Plain)
 }
 
 // Faults that make a correct node give up.
@@ -401,8 +401,13 @@ pub(crate) fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
             exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
         }
         ActionSpec::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
-        _ => exit.is_self_terminated(),
+        _ => has_given_up(exit),
     }
+}
+
+/// Returns true if the process chose to end: it exited or aborted, and not for a memory error.
+fn has_given_up(exit: &UnexpectedExit) -> bool {
+    exit.is_self_terminated() && !exit.reports_memory_error()
 }
 
 /// Returns the node of a report that a correct node makes when it gives up. A sanitizer's report,
@@ -443,8 +448,17 @@ fn recovery_cut_short(symptom: Symptom<'_>, circumstances: Circumstances<'_>) ->
 }
 
 fn other_members(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
-    let members = circumstances.evidence?.record.member_doubt.as_ref()?;
-    matches!(symptom, Symptom::NoRecovery { .. }).then(|| Ground::Members(members.clone()))
+    let record = &circumstances.evidence?.record;
+    let members = record.member_doubt.as_ref()?;
+    let has_failed_voter = match members {
+        MemberDoubt::Changed { voters } => {
+            let mut probed = (1..).map(Node).zip(&record.served);
+            probed.any(|(node, served)| served.is_none() && voters.contains(&node))
+        }
+        MemberDoubt::Unreadable => false,
+    };
+    (matches!(symptom, Symptom::NoRecovery { .. }) && !has_failed_voter)
+        .then(|| Ground::Members(members.clone()))
 }
 
 fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
@@ -579,7 +593,7 @@ fn abort_after_backward_step(
     };
     let concerns = |node, pid| match symptom {
         Symptom::Exit(NodeDeath { death, .. }) => {
-            (death.node, death.pid) == (node, pid) && death.is_self_terminated()
+            (death.node, death.pid) == (node, pid) && has_given_up(death)
         }
         // It explains the message of an abort, but no error of a node that runs on.
         _ => giving_up(symptom) == Some(node) && has_crashed(node),

@@ -14,6 +14,7 @@ tests! {
     wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(6),
     node_that_stalls_after_a_backward_step_is_restarted: Cluster(6),
     sidecar_stops_after_the_main_process,
+    panic_during_a_stop_is_a_crash_whatever_the_exit_code: Cluster(4),
 }
 
 fn process_faults_are_confirmed_and_survived() {
@@ -168,4 +169,19 @@ fn sidecar_stops_after_the_main_process() {
         .unwrap();
     assert_exit(&output, 0);
     assert_eq!(stdout(&output), "main\nsidecar\n");
+}
+
+fn panic_during_a_stop_is_a_crash_whatever_the_exit_code() {
+    let results = Results::new();
+    let ordeal = env!("CARGO_BIN_EXE_ordeal");
+    let wrapper = format!(
+        "#!/bin/sh\nstop() {{ echo \"{PANIC}\"; kill $!; wait; exit 0; }}\n\
+         trap stop TERM\n{ordeal} \"$@\" &\nwait\n"
+    );
+    let wrapper = results.program("node.sh", &wrapper);
+
+    let plan = results.plan("nodes = 1\nnemesis = 'none'\ntime = '1s'\nrate = 40");
+    assert_exit(&results.run(&[&plan, "--node-binary", &wrapper]), 3);
+    let crash = &results.finding("unplanned_deaths")["anomalies"][0];
+    assert_eq!(crash["details"]["output"]["type"], "panic", "{crash}");
 }

@@ -57,6 +57,27 @@ pub fn last_panic(log: &str) -> Option<String> {
     find_crash(&Log::new(log, &plain, true)).map(|crash| message(&crash))
 }
 
+/// Returns true if `log` has a panic, a failed assertion or a memory error.
+pub(super) fn reports_defect(log: &str) -> bool {
+    let plain = without_colors(log);
+    let log = Log::new(log, &plain, true);
+    (0..log.lines.len()).any(|at| read(&log, at).is_some_and(|report| report.is_defect()))
+}
+
+/// Returns true if the crash `message` reports an invalid access or a corrupted heap. A runtime
+/// that detects one exits or aborts, where another program would die of SIGSEGV.
+pub(super) fn is_memory_error(message: &str) -> bool {
+    const PHRASES: [&str; 4] = [
+        "SIGSEGV",
+        "Segmentation fault",
+        "invalid memory address",
+        "AddressSanitizer",
+    ];
+    let mut phrases = PHRASES.iter().chain(&native::CORRUPTIONS);
+    phrases.any(|phrase| message.contains(phrase.trim_start_matches("*** ")))
+        && !is_out_of_memory(message)
+}
+
 /// Returns true if `message` comes from a format that version 0.1.1 did not recognize.
 pub fn is_recent_format(message: &str) -> bool {
     const LABELS: [&str; 7] = [
@@ -129,7 +150,9 @@ fn find_crash(log: &Log<'_>) -> Option<Report> {
     let mut reports = newest_first.filter_map(|at| read(log, at));
     let last = reports.find(|report| match report.fatality {
         Fatality::Certain | Fatality::Abort => true,
-        Fatality::IfLast { from, messages_max } => !has_more(&log.lines[from..], messages_max),
+        Fatality::IfLast { from, messages_max } => {
+            report.is_defect() || !has_more(&log.lines[from..], messages_max)
+        }
         Fatality::Never => false,
     })?;
     if last.fatality != Fatality::Abort {
@@ -265,6 +288,19 @@ mod tests {
                 prop_assert!(split_function(&message).0.chars().count() <= MESSAGE_MAX + 1);
                 prop_assert!(!message.contains('\n'));
             }
+        }
+    }
+
+    #[test]
+    fn failed_assertion_is_a_defect_whatever_follows_it() {
+        let log = |exception: &str| {
+            let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 1, in stop";
+            format!("{traceback}\n{exception}\n{}", "closing\n".repeat(5))
+        };
+        for (exception, is_defect) in [("AssertionError: corrupt", true), ("OSError: gone", false)]
+        {
+            assert_eq!(reports_defect(&log(exception)), is_defect);
+            assert_eq!(last_panic(&log(exception)).is_some(), is_defect);
         }
     }
 

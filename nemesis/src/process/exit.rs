@@ -68,6 +68,14 @@ impl UnexpectedExit {
         Ending::of(self).is_self_terminated()
     }
 
+    /// Returns true if the crash message reports an invalid access or a corrupted heap.
+    #[doc(hidden)]
+    pub fn reports_memory_error(&self) -> bool {
+        self.panic
+            .as_deref()
+            .is_some_and(crash_message::is_memory_error)
+    }
+
     /// Returns true if the crash message or the log tail reports a failed memory allocation.
     pub fn mentions_out_of_memory(&self) -> bool {
         let lines = self.log_tail.iter().map(String::as_str);

@@ -37,6 +37,12 @@ pub(super) fn panic(path: &Path, from: u64) -> Option<String> {
     crash_message::last_panic(&read_past_traces(path, from))
 }
 
+/// Returns true if the output from byte offset `from` on has a panic, a failed assertion or a
+/// memory error.
+pub(super) fn reports_defect(path: &Path, from: u64) -> bool {
+    crash_message::reports_defect(&read_past_traces(path, from))
+}
+
 /// Returns the last allocation failure written at or after byte offset `from`, if any. Allocators
 /// may print many lines of statistics after it.
 pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {

@@ -93,6 +93,8 @@ pub(super) struct LiveProcess {
     pub(super) exit_request: Option<ExitRequest>,
     /// The byte offset in the log at which the output of this incarnation starts.
     pub(super) log_from: u64,
+    /// The byte offset in the log at which it was asked to stop, if it was.
+    pub(super) log_at_stop: Option<u64>,
     /// Whether a request found other processes after the root's exit, or killed some. If the root
     /// exited successfully, they were a daemon, which the watcher thread may not have seen.
     pub(super) had_others: bool,
@@ -176,6 +178,7 @@ impl Supervisor {
             limits: None,
             earlier_refusal: None,
             exit_request: None,
+            log_at_stop: None,
             log_from,
             had_others: false,
         });

@@ -68,6 +68,7 @@ impl Supervisor {
         let ProcessState::Live(LiveProcess {
             exit_request,
             log_from,
+            log_at_stop,
             limits,
             earlier_refusal,
             had_others,
@@ -89,7 +90,10 @@ impl Supervisor {
         let refusal = limits
             .as_ref()
             .and_then(|limits| self.allocation_failure(limits));
-        let exit = (!was_requested).then(|| UnexpectedExit {
+        // A handler or a wrapper may turn a crash during the shutdown into an orderly exit code.
+        let has_failed =
+            log_at_stop.is_some_and(|from| log::reports_defect(&self.command.log, from));
+        let exit = (!was_requested || has_failed).then(|| UnexpectedExit {
             node: self.node,
             pid,
             status,

@@ -38,6 +38,15 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         let line = json!({ "type": "log_failure", "line": "", "is_sanitizer": !is_covered });
         run.emit(3000, line);
     }),
+    ("disk_fault", 3, |run, is_covered| {
+        meet(run, "disk n2: fsync-error");
+        let panic = pick(
+            is_covered,
+            "panic: cannot sync",
+            "libc: free(): double free detected",
+        );
+        exit(run, 3000, ABORT, json!({ "panic": panic }));
+    }),
     ("memory_limit", 3, |run, is_covered| {
         meet(run, pick(is_covered, "memory n2: 1mb", "memory n2: 64mb"));
         exit(run, 3000, SEGFAULT, json!({}));
@@ -90,6 +99,11 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         run.record().limit = Some("2m".parse().unwrap());
         run.record().is_probe_cut_short = is_covered;
         run.record().served = vec![None; 3];
+    }),
+    ("other_members", 3, |run, is_covered| {
+        let voters = vec![Node(1), Node(2)];
+        run.record().member_doubt = Some(MemberDoubt::Changed { voters });
+        run.record().served[pick(is_covered, 2, 1)] = None;
     }),
     ("other_members", 3, |run, is_covered| {
         run.record().member_doubt = Some(MemberDoubt::Unreadable);

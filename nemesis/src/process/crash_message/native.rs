@@ -6,9 +6,9 @@ use super::{
 };
 
 /// The starts of the messages with which the C library aborts a program.
-const LIBC_ERRORS: [&str; 12] = [
-    "Assertion failed: ",
-    "Fatal glibc error: ",
+const LIBC_ERRORS: [&str; 2] = ["Assertion failed: ", "Fatal glibc error: "];
+/// The same for corrupted memory.
+pub(super) const CORRUPTIONS: [&str; 10] = [
     "free(): ",
     "malloc(): ",
     "malloc_consolidate(): ",
@@ -36,7 +36,11 @@ pub(super) fn read_library_error(log: &Log<'_>, at: usize) -> Option<Report> {
     let is_assertion = line.contains("Assertion `") && line.ends_with("failed.");
     let (statement, end) = if is_assertion || line.starts_with("terminate called ") {
         log.statement(at, 0)
-    } else if LIBC_ERRORS.iter().any(|start| line.starts_with(start)) {
+    } else if LIBC_ERRORS
+        .iter()
+        .chain(&CORRUPTIONS)
+        .any(|start| line.starts_with(start))
+    {
         let error = line.replace("***", "");
         (format!("{}: {}", label::LIBC, error.trim()), at + 1)
     } else {

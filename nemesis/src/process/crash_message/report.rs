@@ -22,6 +22,12 @@ pub(super) struct Report {
 }
 
 impl Report {
+    /// Returns true if it shows a bug, unlike an exception that a server may expect and handle.
+    pub(super) fn is_defect(&self) -> bool {
+        matches!(self.fatality, Fatality::Certain | Fatality::Abort)
+            || self.statement.contains("AssertionError")
+    }
+
     /// Returns the complete report of a failure that always ends the process.
     pub(super) fn fatal(statement: String, functions: Vec<String>, lines: Range<usize>) -> Self {
         Report {
