@@ -9,12 +9,14 @@
 //! none of another's. Only `checks/excuses.rs` says which failures do not count.
 
 mod assertions;
+mod baseline;
 pub(crate) mod cause;
 mod conditions;
 mod corrupt_reads;
 mod coverage;
 pub(crate) mod diagnosis;
 mod distinct;
+mod disturbances;
 mod episodes;
 mod excuses;
 mod exercised;

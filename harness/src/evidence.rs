@@ -42,6 +42,8 @@ pub(crate) struct Evidence {
     pub(crate) fault_times: Vec<(u32, Time)>,
     /// The changes in each node's role and term.
     pub(crate) cluster: Vec<Observation>,
+    /// The same within each shard.
+    pub(crate) shards: Vec<Observation>,
     /// The evidence from inside the nodes.
     pub(crate) events: Vec<NodeEvent>,
     /// The offsets of the nodes' wall clocks, if the plan has clock faults.
@@ -149,6 +151,7 @@ impl Evidence {
             steps,
             fault_times: FaultLine::times(&faults),
             cluster: lines::all(&path.join("cluster.jsonl"))?,
+            shards: lines::all(&path.join("groups.jsonl"))?,
             events: lines::all(&path.join("events.jsonl"))?,
             clocks: lines::all(&path.join("clocks.jsonl"))?,
             plan,

@@ -29,6 +29,7 @@ mod layer;
 mod layout;
 mod library;
 mod nemeses;
+mod pace;
 mod protocol_events;
 mod recipe;
 mod resolved;
@@ -57,6 +58,7 @@ pub(crate) use layer::over;
 #[cfg(test)]
 use library::SCENARIOS;
 pub(crate) use library::{is_built_in, scenario, summaries};
+pub(crate) use pace::{Measurable, Measurement};
 pub(crate) use resolved::{BackendChoices, ResolvedPlan};
 pub(crate) use sandbox::SandboxSetting;
 pub(crate) use session::{Journal, session};
@@ -71,7 +73,7 @@ use self::settings::{
 use crate::custom::{self, OperationKinds};
 use crate::maelstrom;
 use crate::target::parts::Parts;
-use crate::target::{System, Targets};
+use crate::target::{System, Targets, uses_quorums};
 use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
 use ordeal_workloads::mix::RequestSettings;
 use ordeal_workloads::workload::Workload;
@@ -184,6 +186,9 @@ impl Plan {
     pub(crate) fn topology(&self) -> Topology {
         match &self.cluster.system {
             Some(system) => system.topology(self.cluster.nodes),
+            None if self.is_bundled() && uses_quorums(&self.cluster.node_flags) => {
+                Topology::leaderless(self.cluster.nodes)
+            }
             None => Topology::uniform(self.cluster.nodes),
         }
     }

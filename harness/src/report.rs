@@ -40,6 +40,7 @@ mod run_list;
 #[cfg(test)]
 mod sample;
 mod sentence;
+mod shard_rows;
 mod story;
 mod summary;
 mod suspects;
@@ -140,6 +141,8 @@ pub(crate) struct RunView<'a> {
     pub(crate) faults: &'a [FaultView],
     /// The roles and terms that the nodes reported, timed on the same clock as the history.
     pub(crate) observations: &'a [Observation],
+    /// The same within each shard.
+    pub(crate) shards: &'a [Observation],
     /// The offsets of the nodes' wall clocks, if the run had clock faults.
     pub(crate) clocks: &'a [ClockReading],
     /// The nodes, in order.

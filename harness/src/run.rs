@@ -43,6 +43,7 @@ mod namespace;
 mod observer;
 mod restart_requests;
 mod revival;
+mod shards;
 mod site;
 mod tasks;
 
@@ -106,12 +107,14 @@ pub(crate) async fn run(
     setting: &RunSetting,
 ) -> Result<Evidence, RunError> {
     let ResolvedPlan { plan, backends } = resolved;
+    let is_measured = !plan.clients.measure.is_empty();
     let mut evidence = guard::while_writable(setting, phases(plan, setting)).await?;
-    // Replaying and shrinking then treat generated rounds like any others.
-    if let Some(plan) = evidence
+
+    // Replaying and shrinking then use the same pace, and treat generated rounds like any others.
+    let with_steps = evidence
         .plan
-        .with_generated_steps(&evidence.record.episodes)
-    {
+        .with_generated_steps(&evidence.record.episodes);
+    if let Some(plan) = with_steps.or_else(|| is_measured.then(|| evidence.plan.clone())) {
         let resolved = ResolvedPlan { plan, backends };
         setting
             .directory

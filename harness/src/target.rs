@@ -23,7 +23,7 @@ pub use connection::{
     AdminClient, AdminFailure, Client, ClientError, ClockOffset, NodeReport, Probe, RequestContext,
 };
 pub use raft::Raft;
-pub(crate) use raft::replaces_raft;
+pub(crate) use raft::{replaces_raft, uses_quorums};
 pub use reply::Reply;
 pub use system::{System, SystemError};
 

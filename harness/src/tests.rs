@@ -95,6 +95,7 @@ pub(crate) fn error(code: &str, message: &str) -> EventError {
 
 pub(crate) fn observation(ms: u64, node: &str, role: &str, term: Option<u64>) -> Observation {
     Observation {
+        group: None,
         time: Time(ms * MS),
         node: node.into(),
         role: role.into(),

@@ -89,6 +89,12 @@ pub trait Observer: Sync {
         Some(0)
     }
 
+    /// Returns the members of the shard to which the leader refers, if the nodes report shards.
+    #[doc(hidden)]
+    fn shard_members(&self) -> Option<Vec<Node>> {
+        None
+    }
+
     /// Returns true if so many nodes have crashed that the cluster will never serve again.
     #[doc(hidden)]
     fn is_dead(&self) -> bool {

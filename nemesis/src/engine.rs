@@ -40,7 +40,7 @@ mod source;
 mod steering;
 mod waiting;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, time::Duration};
 
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
@@ -57,6 +57,7 @@ use crate::{
     fault::{ClusterModel, FaultSpec},
     node::Node,
     step::{Control, Step, WaitLimit, Workload},
+    topology::Topology,
 };
 
 /// Everything that stays the same while an engine runs.
@@ -107,6 +108,10 @@ pub struct Engine<'a> {
     answered_at_mark: u64,
     /// Whether the cluster has recovered only after a restart for a clock's backward step.
     needed_clock_restart: bool,
+    /// The shards that missed the bound of the last recovery.
+    unserved_shards: Vec<String>,
+    /// The time at which the current round is cut short, if it is generated and optional.
+    round_end: Option<Duration>,
     /// The substitute leader of each group that reports no leader.
     substitute_leaders: BTreeMap<&'a str, Node>,
     /// The times for which elections have paused the service, in ascending order.
@@ -135,6 +140,8 @@ impl<'a> Engine<'a> {
             has_given_up: false,
             answered_at_mark: 0,
             needed_clock_restart: false,
+            unserved_shards: Vec::new(),
+            round_end: None,
             substitute_leaders: BTreeMap::new(),
             elections: Vec::new(),
             gate: None,
@@ -159,13 +166,29 @@ impl<'a> Engine<'a> {
         last
     }
 
+    /// Returns the topology, with the current state of the shard on which the steps act.
+    fn topology(&self) -> Cow<'a, Topology> {
+        match self.cluster.shard() {
+            None => Cow::Borrowed(&self.model.topology),
+            shard => Cow::Owned(self.model.topology.focused_on(shard)),
+        }
+    }
+
     fn begin(&mut self, numbered: &NumberedStep) -> Flow {
         // The effect of an action is visible only in the next observation.
         if std::mem::take(&mut self.has_acted) && self.tempo == Tempo::Verified {
             self.tick()?;
         }
         self.report(numbered, StepStatus::Begun, "");
-        Ok(())
+
+        let now = Duration::from_nanos(self.now_ns());
+        let reason = match self.round_end {
+            Some(end) if end <= now => "the theme has used its share of the run",
+            Some(_) if self.is_steering_futile() => "the elections cannot be steered",
+            _ => return Ok(()),
+        };
+        self.round_end = None;
+        Err(Break::Missed(reason.to_owned()))
     }
 
     fn execute(&mut self, step: &Step) -> Outcome {

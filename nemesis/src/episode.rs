@@ -11,6 +11,7 @@
 mod check;
 mod choice;
 mod deck;
+mod forecast;
 mod opening;
 mod pace;
 mod packer;
@@ -24,6 +25,7 @@ mod writer;
 
 pub use self::{
     check::{PossibleFaults, possible_faults},
+    forecast::Forecast,
     packer::{Budget, Packed, estimate, extension_factor, pack},
     player::{EpisodeListener, Passes, play},
     record::EpisodeRecord,

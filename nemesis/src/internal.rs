@@ -20,8 +20,8 @@ pub use crate::{
         Policy, RoundRecord, StepSource, Successes, Tempo,
     },
     episode::{
-        Budget, Episode, EpisodeListener, EpisodeRecord, Packed, Passes, PossibleFaults, Round,
-        Subject, Theme, Traffic, estimate, extension_factor, pack, play, possible_faults,
+        Budget, Episode, EpisodeListener, EpisodeRecord, Forecast, Packed, Passes, PossibleFaults,
+        Round, Subject, Theme, Traffic, estimate, extension_factor, pack, play, possible_faults,
         seeds_of_cycle,
     },
     event_kind::EventKind,
@@ -34,7 +34,7 @@ pub use crate::{
         gate::Gate,
         hold::Hold,
         injection::{FaultDriver, FaultReport, FaultUpdate, election::takes_out_leader},
-        model::{ClusterModel, CustomDeclaration, is_reserved},
+        model::{ClusterModel, CustomDeclaration, DataOperation, is_reserved},
         spec::{FaultSpec, ScheduledFault, Selector},
     },
     injector::{
@@ -60,6 +60,7 @@ pub use crate::{
     },
     scenario::script::StepList,
     schedule::fault_plan::FaultPlan,
+    shard::{Electorate, Shard, Sharding},
     step::{Control, Goal, Heal, Operations, Step, StepTime, Vocabulary, WaitLimit, WrittenStep},
     sys::{Machine, control_terminal_before_exec, copy_window_size, show_boot_id},
     terms::{TermSettings, TermSource},

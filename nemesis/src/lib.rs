@@ -17,7 +17,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`node`], [`grudge`] | nodes, network edges and sets of blocked edges |
-//! | `topology` | roles, replication groups and quorums |
+//! | `topology`, `shard` | roles, replication groups and quorums |
 //! | `deadline` | the clock on which the waits for a cluster end |
 //! | [`shaping`] | packet effects such as delay and loss |
 //! | [`proof`] | fault outcomes and their evidence |
@@ -72,6 +72,7 @@ pub mod sandbox;
 pub mod scenario;
 pub mod schedule;
 pub mod shaping;
+mod shard;
 mod step;
 mod sync;
 mod sys;

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::node::{Edge, Endpoint, Node};
+use crate::shard::{Electorate, Shard, Sharding};
 
 /// Returns the size of the smallest majority of `count` nodes.
 pub fn majority(count: usize) -> usize {
@@ -45,6 +46,29 @@ pub struct Role {
     pub availability: Availability,
 }
 
+impl Role {
+    /// Returns the name of the role or group whose nodes count toward this role's availability.
+    fn quorum_scope(&self) -> &str {
+        match self.availability {
+            Availability::Majority => &self.group,
+            Availability::All | Availability::AtLeast(_) => &self.name,
+        }
+    }
+
+    /// Returns how many of those nodes it needs, if there are `count`.
+    fn needed_of(&self, count: usize) -> usize {
+        match self.availability {
+            Availability::Majority => majority(count),
+            Availability::All => count,
+            Availability::AtLeast(needed) => needed.into(),
+        }
+    }
+
+    fn is_needed(&self) -> bool {
+        self.needed_of(self.count.into()) > 0
+    }
+}
+
 /// The roles of a cluster. Nodes are numbered role by role, and spares follow the last role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topology {
@@ -54,6 +78,10 @@ pub struct Topology {
     pub admin_role: usize,
     /// The node without which the cluster cannot serve, if it has no failover.
     pub primary: Option<Node>,
+    /// False if the system has no leader at all, as opposed to one that it does not report.
+    pub has_leader: bool,
+    /// The shards, if the nodes report any.
+    pub sharding: Option<Sharding>,
 }
 
 impl Topology {
@@ -74,7 +102,17 @@ impl Topology {
             roles: vec![role],
             admin_role: 0,
             primary: None,
+            has_leader: true,
+            sharding: None,
         }
+    }
+
+    /// Returns such a cluster that has no leader.
+    pub fn leaderless(count: u16) -> Self {
+        let mut topology = Self::uniform(count);
+        topology.has_leader = false;
+        topology.roles[0].reports_leader = false;
+        topology
     }
 
     /// Returns the initial number of nodes.
@@ -108,6 +146,41 @@ impl Topology {
     pub fn members(&self, name: Option<&str>) -> Vec<Node> {
         let is_member = |node: &Node| name.is_none_or(|name| self.contains(name, *node));
         Node::first(self.count()).filter(is_member).collect()
+    }
+
+    /// Returns the topology in which steps act on `shard`.
+    pub(crate) fn focused_on(&self, shard: Option<Shard>) -> Self {
+        let mut topology = self.clone();
+        if let Some(sharding) = &mut topology.sharding {
+            sharding.focus = shard;
+        }
+        topology
+    }
+
+    /// Returns the sharding of the role `name`. `None` stands for the cluster's only role.
+    pub(crate) fn sharding_of(&self, name: Option<&str>) -> Option<&Sharding> {
+        self.sharding.as_ref().filter(|sharding| match name {
+            Some(name) => sharding.role == name,
+            None => self.roles.len() == 1,
+        })
+    }
+
+    /// Returns true if the role of `node` holds shards.
+    pub fn has_shards(&self, node: Node) -> bool {
+        self.sharding_of(Some(&self.role_of(node).name)).is_some()
+    }
+
+    /// Returns the nodes among which a step chooses: the [members](Self::members) of `name`, or
+    /// those of its shard in focus. Before a run, its first nodes stand for that shard.
+    pub(crate) fn replicas(&self, name: Option<&str>) -> Vec<Node> {
+        let mut nodes = self.members(name);
+        if let Some(sharding) = self.sharding_of(name) {
+            match &sharding.focus {
+                Some(shard) => nodes.clone_from(&shard.members),
+                None => nodes.truncate(sharding.replicas.into()),
+            }
+        }
+        nodes
     }
 
     /// Returns the initial number of nodes in the role or group `name`.
@@ -198,22 +271,38 @@ impl Topology {
     }
 
     fn can_lose_a_node(&self, role: &Role) -> bool {
-        let (nodes, needed) = self.quorum(role);
-        nodes.len() > needed.max(1)
+        let nodes = self.replicas(Some(role.quorum_scope())).len();
+        nodes > role.needed_of(nodes).max(1)
     }
 
-    /// Returns the nodes that count toward the availability of `role`, and how many it needs.
-    fn quorum(&self, role: &Role) -> (Vec<Node>, usize) {
-        let own = || self.members(Some(&role.name));
-        match role.availability {
-            Availability::Majority => {
-                let group = self.members(Some(&role.group));
-                let needed = majority(group.len());
-                (group, needed)
-            }
-            Availability::All => (own(), role.count.into()),
-            Availability::AtLeast(count) => (own(), count.into()),
+    /// Returns the quorums that a node must reach in order to serve for `role`. That node is one of
+    /// the first quorum's.
+    fn quorums(&self, role: &Role) -> Vec<Quorum> {
+        let own = |nodes: Vec<Node>| Quorum {
+            needed: role.needed_of(nodes.len()),
+            nodes,
+        };
+        let nodes = self.members(Some(role.quorum_scope()));
+        let Some(sharding) = self.sharding_of(Some(&role.name)) else {
+            return vec![own(nodes)];
+        };
+
+        // Without a focus, any node may be a member or a leader.
+        let (members, leaders) = match &sharding.focus {
+            Some(shard) => (shard.members.clone(), shard.all_leaders.clone()),
+            None => (nodes.clone(), nodes),
+        };
+        match sharding.electorate {
+            Electorate::Members => vec![own(members)],
+            Electorate::Leaders => vec![own(members), Quorum::majority_of(leaders)],
         }
+    }
+
+    /// Returns false if `node` belongs to the shard in focus, but could not take it over.
+    fn is_eligible(&self, node: Node) -> bool {
+        let sharding = self.sharding_of(Some(&self.role_of(node).name));
+        let focus = sharding.and_then(|sharding| sharding.focus.as_ref());
+        focus.is_none_or(|shard| shard.candidates.contains(&node))
     }
 
     /// Returns true if the cluster should serve clients while the nodes `down` are not running and
@@ -230,24 +319,35 @@ impl Topology {
             }
             _ => true,
         };
-        let quorums = self.roles.iter().map(|role| self.quorum(role));
-        let hubs = quorums
-            .filter(|(_, needed)| *needed > 0)
-            .map(|(nodes, needed)| {
-                let peer_count = |hub| {
-                    nodes
-                        .iter()
-                        .filter(|peer| links.are_connected(hub, **peer))
-                        .count()
-                };
-                let hubs = nodes.iter().copied().filter(can_lead);
-                hubs.filter(|hub| peer_count(*hub) >= needed).collect()
-            });
-        let hubs: Vec<Vec<Node>> = hubs.collect();
+
+        let mut hubs = Vec::new();
+        for role in self.roles.iter().filter(|role| role.is_needed()) {
+            let quorums = self.quorums(role);
+            let mut nodes = quorums[0].nodes.clone();
+            nodes.retain(|node| can_lead(node) && self.is_eligible(*node));
+            nodes.retain(|node| quorums.iter().all(|quorum| links.reaches(*node, quorum)));
+            hubs.push(nodes);
+        }
+
         let mut entries = Node::first(self.serving_count()).filter(can_lead);
         entries.any(|entry| {
             links.are_connected(Endpoint::Clients, entry) && links.extend(&mut vec![entry], &hubs)
         })
+    }
+}
+
+/// Some nodes, of which a number must be reachable.
+struct Quorum {
+    nodes: Vec<Node>,
+    needed: usize,
+}
+
+impl Quorum {
+    fn majority_of(nodes: Vec<Node>) -> Self {
+        Self {
+            needed: majority(nodes.len()),
+            nodes,
+        }
     }
 }
 
@@ -264,6 +364,14 @@ impl Links<'_> {
         let is_down = |end: Endpoint| end.node().is_some_and(|node| self.down.contains(&node));
         let is_cut = self.cut.contains(&edge) || self.cut.contains(&edge.reversed());
         !(is_down(edge.from) || is_down(edge.to) || is_cut)
+    }
+
+    fn reaches(&self, node: Node, quorum: &Quorum) -> bool {
+        let peers = quorum.nodes.iter();
+        peers
+            .filter(|peer| self.are_connected(node, **peer))
+            .count()
+            >= quorum.needed
     }
 
     /// Returns true if one node of each list in `candidates` can be added to `chosen`, so that all
@@ -313,6 +421,8 @@ pub(crate) mod tests {
             ],
             admin_role: 1,
             primary: None,
+            has_leader: true,
+            sharding: None,
         }
     }
 
@@ -356,6 +466,33 @@ pub(crate) mod tests {
 
         topology.roles[1].count = 2;
         assert!(topology.data_groups_with_failover().is_empty());
+    }
+
+    /// Returns six nodes in pairs, led by n1 to n3, with the focus on the pair of n1 and n4.
+    fn pairs(candidates: &[u16]) -> Topology {
+        let mut topology = Topology::uniform(6);
+        topology.roles[0].availability = Availability::AtLeast(1);
+        topology.sharding = Some(Sharding {
+            role: Topology::DEFAULT_ROLE.to_owned(),
+            replicas: 2,
+            electorate: Electorate::Leaders,
+            focus: None,
+        });
+        topology.focused_on(Some(Shard {
+            members: vec![Node(1), Node(4)],
+            candidates: Vec::from_iter(nodes(candidates)),
+            all_leaders: Node::first(3).collect(),
+        }))
+    }
+
+    #[test]
+    fn shard_needs_a_candidate_and_its_electorate() {
+        let is_available =
+            |candidates, down| pairs(candidates).is_available(&nodes(down), &BTreeSet::new());
+        assert!(is_available(&[1, 4], &[1, 5, 6]));
+        assert!(!is_available(&[1], &[1]), "n4 is not synchronized");
+        assert!(!is_available(&[1, 4], &[1, 4]), "only other shards are up");
+        assert!(!is_available(&[1, 4], &[1, 2]), "one leader of three is up");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{KeyWindow, Keys, RESERVED_KEYS};
+use crate::window::{KeyWindow, Keys, RESERVED_KEYS, spread_probe_key};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::history::{Event, EventKind, Outcome};
@@ -114,6 +114,11 @@ impl Workload for Counter {
 
     fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         used.iter().map(|key| read(*key)).collect()
+    }
+
+    fn spread_probes(&self, _: u64, variant: u32) -> [Request; 2] {
+        let key = spread_probe_key(variant);
+        [Request::of("add", key, 1), read(key)]
     }
 
     fn probes(&self, _: u64) -> [Request; 2] {

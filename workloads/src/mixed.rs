@@ -137,7 +137,7 @@ pub fn is_on_lists(workload: &dyn Workload, is_mix: bool, request: &Request) -> 
     else {
         return false;
     };
-    if is_mix && key != PROBE_KEY {
+    if is_mix && key < PROBE_KEY {
         let owner = WorkloadName::all().find(|name| name.index() == key.0 / KEYS_PER_PART);
         return owner.is_some_and(|name| name.as_str() == "append");
     }
@@ -284,6 +284,10 @@ impl Workload for MixedWorkload {
                 workload.final_requests(&own.copied().collect())
             });
         last.collect()
+    }
+
+    fn spread_probes(&self, count: u64, variant: u32) -> [Request; 2] {
+        self.workloads[0].spread_probes(count, variant)
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {

@@ -24,7 +24,9 @@ use crate::samples::{SampleOperation, acknowledged, final_read};
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
-use crate::window::{KeyWindow, Keys, PADDING_DEFAULT, PROBE_KEY, RESERVED_KEYS, Windows};
+use crate::window::{
+    KeyWindow, Keys, PADDING_DEFAULT, PROBE_KEY, RESERVED_KEYS, Windows, spread_probe_key,
+};
 use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::history::Outcome;
@@ -137,6 +139,14 @@ impl Workload for RegisterWorkload {
 
     fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         used.iter().map(|key| read(*key)).collect()
+    }
+
+    fn spread_probes(&self, count: u64, variant: u32) -> [Request; 2] {
+        let key = spread_probe_key(variant);
+        [
+            Request::of("write", key, unique(PROBE_WORKER, count)),
+            read(key),
+        ]
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {

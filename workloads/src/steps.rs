@@ -8,7 +8,7 @@ use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::samples::SampleOperation;
 use crate::spec::WorkloadSpec;
-use crate::window::{KeyWindow, Keys};
+use crate::window::{KeyWindow, Keys, spread_probe_key};
 use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
 use rand::RngExt;
@@ -86,6 +86,10 @@ impl Workload for TransactionWorkload {
 
     fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         final_reads(used)
+    }
+
+    fn spread_probes(&self, count: u64, variant: u32) -> [Request; 2] {
+        self.write_and_read(spread_probe_key(variant), unique(PROBE_WORKER, count))
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {

@@ -47,6 +47,11 @@ pub const PROBE_KEY: Key = Key(1_000_000_000_000);
 /// The first of the keys that are reserved for probes and examples. No worker uses them.
 pub(crate) const RESERVED_KEYS: u64 = 2_000_000_000_000;
 
+/// Returns the key of a probe's `variant`. It is beyond all other reserved keys.
+pub(crate) fn spread_probe_key(variant: u32) -> Key {
+    Key(3 * RESERVED_KEYS + u64::from(variant))
+}
+
 /// The number of levels of key bias ([`Windows::skew`]) that successive windows cycle through by
 /// default.
 const SKEWS: u64 = 3;

@@ -87,6 +87,12 @@ pub trait Workload: Send + Sync {
     /// Returns the checks to run on the complete history.
     fn checks(&self) -> Vec<HistoryCheck>;
 
+    /// Like [`Workload::probes`], but on the key of this `variant`, so that they reach any shard.
+    #[doc(hidden)]
+    fn spread_probes(&self, count: u64, _variant: u32) -> [Request; 2] {
+        self.probes(count)
+    }
+
     /// Moves all workers to keys that have not been used, if they share their keys.
     #[doc(hidden)]
     fn renew_keys(&self) {}

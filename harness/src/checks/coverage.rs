@@ -10,6 +10,7 @@ mod request;
 mod rounds;
 mod rule;
 mod service;
+mod shards;
 mod tally;
 mod timing;
 
@@ -32,6 +33,7 @@ use service::ServiceCoverage;
 
 pub(super) use crash_points::finding as crash_points;
 pub(super) use data_failover::finding as data_failover;
+pub(super) use shards::finding as shards;
 pub(super) use timing::check_failover as failover;
 
 /// The state of all coverage checks during one pass over a run's history.

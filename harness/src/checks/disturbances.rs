@@ -55,7 +55,7 @@ fn window(fault: &FaultReport) -> Option<(Time, Time)> {
 
 /// Returns the time until the node responded again. A node that leaves need not return, and the
 /// fault that removes it covers that.
-fn downtime(exit: &NodeDeath, evidence: &Evidence) -> (Time, Time) {
+pub(super) fn downtime(exit: &NodeDeath, evidence: &Evidence) -> (Time, Time) {
     if exit.transition.is_some() {
         return (exit.time, exit.time);
     }

@@ -172,7 +172,8 @@ fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
         }
     }
     if classes.is_empty() {
-        let leaders = evidence.cluster.iter().filter(|seen| seen.role == "leader");
+        let statuses = evidence.cluster.iter().chain(&evidence.shards);
+        let leaders = statuses.filter(|seen| seen.role == "leader");
         let changes = leaders.map(|seen| seen.time);
         let changes = changes.filter(|time| *time >= evidence.record.phases.main);
         let exits = evidence.record.deaths.iter();

@@ -2,16 +2,18 @@
 //! their rules.
 
 use super::coverage;
-use super::ruling::Ruling;
+use super::ruling::{Ruling, worst};
 use super::survey::{Survey, final_reads};
 use super::symptom::Symptom;
 use super::{assertions, conditions, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
+use crate::finding::facts::Baseline;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
 use Rule::{Fsyncs, Maybe, One, Workload};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Axis as WorkloadAxis;
+use serde_json::json;
 
 /// A function that returns the findings of one check.
 #[derive(Clone, Copy)]
@@ -60,6 +62,7 @@ pub(super) const CHECKS: &[Row] = &[
     (Coverage,    "operations",       has_history,       One(operations)),
     (Coverage,    "failover",         must_fail_over,    Maybe(failover)),
     (Coverage,    "failover",         is_default_run,    Maybe(data_failover)),
+    (Coverage,    "reported_groups",  always,            Maybe(shards)),
     (Coverage,    "scenario",         needs_every_step,  Maybe(steps::completion)),
     (Coverage,    "triggers",         needs_every_step,  Maybe(triggers)),
     (Coverage,    "episodes",         records_rounds,    One(episodes)),
@@ -199,7 +202,13 @@ fn stability(survey: &Survey<'_>) -> Option<Finding> {
 
 /// Returns the result of checking the nodes' protocol events during the run.
 fn trace(survey: &Survey<'_>) -> Option<Finding> {
-    survey.evidence.record.trace.clone()
+    let mut finding = survey.evidence.record.trace.clone()?;
+    // The checker only sets these violations apart. The table of excuses judges them.
+    let after_damage = survey.rulings_on(|symptom| {
+        matches!(symptom, Symptom::ViolationAfterDamage { .. }).then_some(())
+    });
+    finding.validity = finding.validity.max(worst(&after_damage));
+    Some(finding)
 }
 
 fn crash_points(survey: &Survey<'_>) -> Option<Finding> {
@@ -215,7 +224,11 @@ fn faults(survey: &Survey<'_>) -> Finding {
 }
 
 fn operations(survey: &Survey<'_>) -> Finding {
-    survey.coverage.service.finding()
+    let mut finding = survey.coverage.service.finding();
+    finding
+        .statistics
+        .insert(Baseline::STATISTIC.to_owned(), json!(survey.baseline));
+    finding
 }
 
 fn failover(survey: &Survey<'_>) -> Option<Finding> {
@@ -224,6 +237,10 @@ fn failover(survey: &Survey<'_>) -> Option<Finding> {
 
 fn data_failover(survey: &Survey<'_>) -> Option<Finding> {
     coverage::data_failover(survey.evidence)
+}
+
+fn shards(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::shards(survey.evidence)
 }
 
 fn cut_short(survey: &Survey<'_>) -> Option<Finding> {

@@ -3,12 +3,10 @@
 //! The `recovery` check sees only the time from the last heal to the probe. A node can hang at any
 //! other time too, and a later kill can end that.
 
-mod disturbances;
-
+use super::disturbances::Disturbances;
 use super::symptom::{Silence, Symptom};
 use crate::evidence::Evidence;
 use crate::time::clock::nanos;
-use disturbances::Disturbances;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_workloads::internal::is_declined;

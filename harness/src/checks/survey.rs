@@ -1,6 +1,7 @@
 //! Collects the facts about a history that the checks need, in one pass.
 
 use super::Input;
+use super::baseline::BaselineObserver;
 use super::coverage::Coverage;
 use super::exercised::Exercised;
 use super::recovery::{Recovery, RecoveryObserver};
@@ -11,7 +12,7 @@ use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::check::Check;
-use crate::finding::facts::{FinalReads, Outcomes};
+use crate::finding::facts::{Baseline, FinalReads, Outcomes};
 use crate::maelstrom::Measurements;
 use crate::plan::Capabilities;
 use crate::verdict::{NotExercised, OperationCounts};
@@ -28,6 +29,7 @@ pub(super) struct Survey<'a> {
     pub(super) by_operation: Outcomes,
     pub(super) coverage: Coverage<'a>,
     pub(super) recovery: Recovery,
+    pub(super) baseline: Baseline,
     /// Every failure except the violations that checks find, with its excuse.
     pub(super) rulings: Vec<Ruling<'a>>,
     /// The measurements, if the plan asks for any.
@@ -42,6 +44,7 @@ impl<'a> Survey<'a> {
         let mut tally = Tally::default();
         let mut coverage = Coverage::new(evidence, input.workload);
         let mut recovery = RecoveryObserver::new(evidence, &input.probe);
+        let mut baseline = BaselineObserver::new(evidence);
         let mut stalls = StallObserver::new(evidence);
         let mut exercised = Exercised::new(evidence, input.workload);
         let mut measurements = evidence.plan.measurements();
@@ -49,6 +52,7 @@ impl<'a> Survey<'a> {
             coverage.record(operation);
             recovery.record(operation);
             stalls.record(operation);
+            baseline.record(operation);
             exercised.record(operation);
         };
         let mut pairing = Pairing::default();
@@ -82,6 +86,7 @@ impl<'a> Survey<'a> {
             by_operation: tally.finish(),
             coverage,
             recovery,
+            baseline: baseline.finish(),
             rulings: symptoms.into_iter().map(rule).collect(),
             measurements,
             not_exercised: exercised.finish(),

@@ -110,6 +110,7 @@ pub(super) fn with_report<T>(
         clients: &clients,
         faults: &faults,
         observations: &observations,
+        shards: &evidence.shards,
         clocks: &clocks,
         nodes: &nodes,
         names: &names,

@@ -250,14 +250,17 @@ fn select_backends<T>(
 /// A disk backend, and the reason for choosing it.
 type DiskChoice = (DiskKind, String);
 
-/// Selects the simulated disk for the plan's clock faults, if it is available. They also work
-/// without it, so a failed probe is not an error.
-fn disk_for_clocks(plan: &Plan, sandbox: &Sandbox) -> Option<DiskChoice> {
-    if !plan.wants_skewed_file_times() {
+/// Selects the simulated disk if it is available, for a plan that also works without it.
+fn optional_disk(plan: &Plan, sandbox: &Sandbox) -> Option<DiskChoice> {
+    let reason = if plan.wants_skewed_file_times() {
+        "fuse: file times follow clock faults"
+    } else if plan.backends.prefers_fuse {
+        "fuse: as in a default run"
+    } else {
         return None;
-    }
+    };
+
     let rows = examine(sandbox, &[FaultClass::PowerLoss].into());
-    let reason = "fuse: file times follow clock faults";
     let is_available = rows.iter().all(Row::is_available);
     is_available.then(|| (DiskKind::Fuse, reason.to_owned()))
 }
@@ -268,7 +271,7 @@ fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, V
         DiskSetting::Backend(preference) => {
             let (choice, rows) = choose_disks(sandbox, preference, &plan.possible_faults().needs());
             let choice = choice.map(|choice| (DiskKind::from(choice.backend), choice.to_string()));
-            Ok((choice.or_else(|| disk_for_clocks(plan, sandbox)), rows))
+            Ok((choice.or_else(|| optional_disk(plan, sandbox)), rows))
         }
         DiskSetting::Real(real) => {
             let unavailable = |error| Failure::usage(format!("cannot use --disk {real}: {error}"));

@@ -11,7 +11,7 @@ use crate::config::names;
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::output::shell::shell_quote;
-use crate::plan::Draft;
+use crate::plan::{Draft, Plan};
 use crate::run::{InspectionResult, RunError, inspect, schedule_declared};
 use crate::store::TemporaryDirectory;
 use crate::target::Targets;
@@ -27,7 +27,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// The number of lines that are quoted from a log before it is deleted.
+/// The number of lines that are quoted from a log.
 const LOG_LINES: usize = 10;
 const NOT_EMPTY: &str = "the directory is not empty; choose a new one";
 
@@ -42,19 +42,7 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
             Ok(source) => exit_after_printing(print(&source), Exit::Valid),
             Err(failure) => failure.report(),
         },
-        TargetCommand::Check(args) => match check(args, targets) {
-            Ok(exit) => exit,
-            Err(failure) => {
-                let exit = failure.report();
-                if exit == Exit::Harness && args.results.is_none() {
-                    print_error_line(
-                        "ordeal: the check's files were deleted; pass --results DIR to keep its \
-                         logs",
-                    );
-                }
-                exit
-            }
-        },
+        TargetCommand::Check(args) => check(args, targets).unwrap_or_else(Failure::report),
     }
 }
 
@@ -192,9 +180,8 @@ fn next_steps(args: &NewArgs, files: &[(&str, String)], import: &Import) -> Stri
     )
 }
 
-/// Starts a cluster, tests the target's client, and prints each result. The run directory is
-/// temporary unless `--results` is set.
-fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
+/// Returns the plan of a check: a small cluster, with the target's own faults and a run's disk.
+fn plan_of_check(args: &TargetCheckArgs, targets: &Targets) -> Result<Plan, Failure> {
     let mut draft = Draft {
         target: Some(args.target.clone()),
         nemesis: Some("none".to_owned()),
@@ -216,10 +203,23 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
     let fixed_seed = || 1;
+    let default_run = Draft {
+        nemesis: None,
+        ..draft.clone()
+    }
+    .validate(targets, fixed_seed);
     let mut plan = draft.validate(targets, fixed_seed)?;
+    plan.backends.prefers_fuse = default_run.is_ok_and(|run| run.uses_fuse());
     if plan.capabilities().declares_admin_commands {
         schedule_declared(&mut plan);
     }
+    Ok(plan)
+}
+
+/// Starts a cluster, tests the target's client, and prints each result. Without `--results`, the
+/// run directory is kept only after a failure.
+fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
+    let plan = plan_of_check(args, targets)?;
     let temporary = match args.results {
         None => Some(TemporaryDirectory::create()?),
         Some(_) => None,
@@ -240,8 +240,9 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         remove,
     )?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
-    let mut failures = 0;
+    let (mut tests, mut failures) = (0_usize, 0_usize);
     let mut print_result = |inspection: InspectionResult| {
+        tests += 1;
         if inspection.result.is_err() {
             failures += 1;
         }
@@ -256,7 +257,19 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
             .filter_map(|log| log_tail(setting.directory.path(), log));
         tails.for_each(print_error_line);
     }
+
+    let has_failed = match &inspected {
+        Ok(()) => failures > 0,
+        Err(error) => !matches!(error, RunError::InterruptedEarly),
+    };
+    if has_failed && temporary.as_ref().is_some_and(TemporaryDirectory::keep) {
+        let path = setting.directory.path().display();
+        print_error_line(format_args!("the logs stay in {path} until `ordeal clean`"));
+    }
     inspected?;
+
+    let passed = tests - failures;
+    print_error_line(format_args!("{passed} of {tests} tests passed"));
     Ok(match failures {
         0 => Exit::Valid,
         _ => Exit::Violated,
@@ -289,8 +302,7 @@ fn relevant_logs(error: &RunError, nodes: u16) -> Vec<String> {
     }
 }
 
-/// Formats the last lines of `log`, if it exists, because the temporary directory is about to be
-/// deleted.
+/// Formats the last lines of `log`, if it exists.
 fn log_tail(directory: &Path, log: &str) -> Option<String> {
     let path = Some(directory.join(log)).filter(|path| path.is_file())?;
     Some(match log_excerpt(&path, LOG_LINES).as_str() {

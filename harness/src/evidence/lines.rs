@@ -19,7 +19,7 @@ pub(crate) enum FaultLine {
 /// The time by which a status poll may trail a new leader's first response, in nanoseconds.
 pub(crate) const POLL_LAG_NS: u64 = 300_000_000;
 
-/// One line of `cluster.jsonl`: a change in a node's reported role or term.
+/// One line of `cluster.jsonl` or `groups.jsonl`: a change in a node's reported role or term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Observation {
     /// The time at which the change was observed.
@@ -29,6 +29,9 @@ pub(crate) struct Observation {
     pub(crate) role: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) term: Option<u64>,
+    /// The shard in which it has that role. Only `groups.jsonl` has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) group: Option<String>,
 }
 
 /// One line of `clocks.jsonl`: up to two measurements of the offset of a node's wall clock. A node

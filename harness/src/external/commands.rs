@@ -1,7 +1,7 @@
 //! Runs the fault commands of an external cluster.
 
 use super::undo::Undo;
-use crate::target::parts::{Driver, ExternalAction, ExternalStep, Task, TaskError};
+use crate::target::parts::{Driver, ExternalAction, ExternalStep, Recipient, Task, TaskError};
 use ordeal_nemesis::{FaultClass, Node};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -58,8 +58,13 @@ impl Commands {
 
     fn perform(&self, node: Node, task: &Task) -> Result<String, TaskError> {
         let ip = self.addresses[usize::from(node.0) - 1];
+        let recipient = Recipient {
+            node,
+            ip,
+            shard: None,
+        };
         // A thread of the runtime must not call `block_on`.
-        let perform = || self.runtime.block_on(self.driver.perform((node, ip), task));
+        let perform = || self.runtime.block_on(self.driver.perform(&recipient, task));
         thread::scope(|scope| scope.spawn(perform).join()).expect("a task does not panic")
     }
 }

@@ -20,9 +20,10 @@ pub(crate) use assertions::{
 };
 pub(crate) use clock::{ClockCause, ClockDoubt, ClockDoubts};
 pub(crate) use coverage::{
-    ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage,
-    FaultOutcome, NoDataFailover, NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service,
-    ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
+    Baseline, ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy,
+    FaultCoverage, FaultOutcome, NoDataFailover, NoFailover, Period, ScenarioOutcome,
+    ScenarioProgress, Service, ServiceOutcome, ShardCoverage, ShortTime, Shortfall, TestedPoint,
+    UnconfirmedFault,
 };
 pub(crate) use cut_short::{CutShort, Cutoff, Share, ShareUnit, Tested};
 pub(crate) use episodes::{

@@ -86,7 +86,9 @@ impl Plan {
             reports_leader: system.is_none_or(Description::reports_leader),
             needs_polls_for_admin: is_described,
             declares_admin_commands: is_described,
-            needs_promotion: self.is_bundled() && replaces_raft(&self.cluster.node_flags),
+            needs_promotion: self.is_bundled()
+                && replaces_raft(&self.cluster.node_flags)
+                && self.topology().has_leader,
         }
     }
 

@@ -3,7 +3,7 @@
 use super::{Draft, Plan, PlanError};
 use crate::config::span::Span;
 use ordeal_nemesis::disk::{DEFAULT_CAPACITY, DiskBackendPreference, FileSystem, LoopDisks};
-use ordeal_nemesis::internal::{ActionSpec, FaultSpec};
+use ordeal_nemesis::internal::{ActionSpec, FaultKind, FaultSpec};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -79,6 +79,12 @@ impl Plan {
             DiskSetting::Backend(DiskBackendPreference::Auto | DiskBackendPreference::Fuse)
         );
         permits_fuse && self.sets_clocks()
+    }
+
+    /// Returns true if the nodes get the simulated disk on a machine that has it.
+    pub(crate) fn uses_fuse(&self) -> bool {
+        let is_of_disks = |class| matches!(class, FaultKind::PowerLoss | FaultKind::Disk);
+        self.wants_skewed_file_times() || self.classes().into_keys().any(is_of_disks)
     }
 
     /// Returns the capacity of each node's disk in bytes.

@@ -2,6 +2,7 @@
 
 use super::PlanError;
 use super::count::count;
+use super::pace::Measurable;
 use super::sandbox::SandboxSetting;
 use super::scenario::ScenarioDraft;
 use super::schedule::ExcludedFaults;
@@ -26,7 +27,7 @@ use ordeal_workloads::Mix;
 use ordeal_workloads::mix::KeyLifetimes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -112,7 +113,7 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) warm_up: Option<Span>,
     /// Limit on the total request rate, in operations per second [default: 20 per standard client,
-    /// 4 per long-timeout client, 10 per reader, and more in bursts]
+    /// 4 per long-timeout client, 10 per reader, and more in bursts; less for a slow system]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     pub(crate) rate: Option<u32>,
     /// Number of standard clients. If set, long-timeout clients and readers default to 0 [default:
@@ -127,7 +128,7 @@ pub(crate) struct Draft {
     /// 1 per node, or 3 for episodes, if the workload has reads]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     pub(crate) readers: Option<u32>,
-    /// Request timeout [default: 1s]
+    /// Request timeout [default: 1s, or longer if the warm-up shows a slow system]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) op_timeout: Option<Span>,
     /// Time after the last heal within which every node must serve requests [default: 15s, or the
@@ -201,6 +202,10 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(rename(serialize = "whole_read_timeout"))]
     pub(crate) full_read_timeout: Option<Span>,
+    #[arg(skip)]
+    pub(crate) measure: Option<BTreeSet<Measurable>>,
+    #[arg(skip)]
+    pub(crate) measured_rate: Option<u32>,
     #[arg(skip)]
     pub(crate) key_lifetimes: Option<KeyLifetimes>,
     #[arg(skip)]

@@ -12,19 +12,24 @@ use ordeal_checker::render::counted;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{
-    Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Packed, Round, Subject, Theme,
-    estimate, extension_factor, pack, seeds_of_cycle,
+    Budget, ClusterModel, Demand, Episode, FaultPlan, FaultSpec, Forecast, Packed, Round, Subject,
+    Theme, estimate, extension_factor, pack, seeds_of_cycle,
 };
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::internal::declared_names;
 use ordeal_workloads::internal::mix_of_all;
 use ordeal_workloads::{Mix, WorkloadName};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The limit on the main phase of a run that finishes its episodes.
 pub(super) const TIME_MAX: Span = Span::from_secs(20 * 60);
+/// The number of request timeouts after which the clients of a system without a leader have moved
+/// past a fault.
+const REQUESTS_PER_DISRUPTION: u32 = 3;
+/// The fewest themes of which each can take less than a quarter of a run.
+const SHARING_THEMES_MIN: usize = 5;
 
 impl Draft {
     /// Takes the keys of episodes as they are written.
@@ -126,6 +131,7 @@ impl Plan {
         if is_default && self.reporting_nodes().is_empty() {
             all.retain(|theme| !theme.is_for_events());
         }
+        all.retain(|theme| !is_default || theme.concerns(&model));
         Ok(all)
     }
 
@@ -179,7 +185,7 @@ impl Plan {
             time: written.fills_time().then_some(self.phases.time.0),
             is_limited: written.is_limited,
             is_named: self.injection.nemesis != Nemesis::Mixed,
-            election: target.times().elect,
+            election: self.longest_disruption(target.times().elect),
             restart: target.times().serve,
         };
         let mut packed = self.pack_within(budget, themes, target);
@@ -375,14 +381,38 @@ impl Plan {
 
     /// Returns the time that the episodes take on a typical system with the target's timeouts.
     pub(super) fn estimate(&self) -> Duration {
+        let episodes = self.faults.episodes();
+        self.estimate_of(episodes) * extension_factor(episodes)
+    }
+
+    fn estimate_of(&self, episodes: &[Episode]) -> Duration {
         let times = self
             .cluster
             .system
             .as_ref()
             .map(Description::times)
             .unwrap_or_default();
+        estimate(episodes, self.longest_disruption(times.elect), times.serve)
+    }
+
+    /// Returns the `election` timeout, or what takes its place if the target has no leader.
+    fn longest_disruption(&self, election: Duration) -> Duration {
+        if self.topology().has_leader {
+            election
+        } else {
+            REQUESTS_PER_DISRUPTION * self.clients.op_timeout.0
+        }
+    }
+
+    /// Returns the first forecast of the episodes. Only those of a default run share its time.
+    pub(crate) fn forecast(&self) -> Forecast {
         let episodes = self.faults.episodes();
-        estimate(episodes, times.elect, times.serve) * extension_factor(episodes)
+        let themes = BTreeSet::from_iter(episodes.iter().map(|episode| &episode.theme));
+        let has_shares =
+            self.injection.nemesis == Nemesis::Mixed && themes.len() >= SHARING_THEMES_MIN;
+
+        let estimates = episodes.chunks(1).map(|episode| self.estimate_of(episode));
+        Forecast::new(estimates.collect(), has_shares)
     }
 }
 
@@ -408,6 +438,14 @@ mod tests {
     use crate::tests::plan;
     use std::collections::BTreeSet;
 
+    fn themes_of_raft() -> impl Iterator<Item = &'static str> {
+        let others = ["partial-writes", "stale-replicas", "interrupted-moves"];
+        THEMES
+            .iter()
+            .map(|(name, _)| *name)
+            .filter(move |name| !others.contains(name))
+    }
+
     #[test]
     fn every_theme_applies_to_the_bundled_node() {
         for text in ["nodes = 3", "nodes = 5"] {
@@ -417,10 +455,7 @@ mod tests {
                 .keys()
                 .episodes;
             assert_eq!(episodes.omitted_themes, BTreeMap::new(), "{text}");
-            assert!(
-                THEMES.iter().map(|(name, _)| *name).eq(episodes.names()),
-                "{text}"
-            );
+            assert!(themes_of_raft().eq(episodes.names()), "{text}");
         }
     }
 
@@ -510,10 +545,10 @@ mod tests {
 
     #[test]
     fn theme_that_must_come_last_has_no_turn_to_begin() {
-        let seed = THEMES.len();
+        let seed = themes_of_raft().count();
         let plan = limited(&format!("nodes = 3; node_flags = []; seed = {seed}"));
         let names = plan.faults.keys().episodes;
-        assert!(THEMES.iter().map(|(name, _)| *name).eq(names.names()));
+        assert!(themes_of_raft().eq(names.names()));
     }
 
     #[test]

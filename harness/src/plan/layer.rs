@@ -210,6 +210,9 @@ impl Draft {
             other.long_timeout_clients = None;
             other.readers = None;
         }
+        if let Some(measure) = &mut other.measure {
+            *measure = &*measure & &self.unset_pace();
+        }
         // The merge below goes through JSON, which would lose the line numbers of steps and the
         // spellings of keys, so those are carried over separately.
         let scenario = self.scenario.take().or(other.scenario.take());

@@ -5,6 +5,7 @@ use super::closing::ClosingSteps;
 use super::disk::DiskSetting;
 use super::faults::{Episodes, FaultKeys};
 use super::nemeses::Nemeses;
+use super::pace::Measurable;
 use super::sandbox::SandboxSetting;
 use super::scenario::Scenario;
 use super::schedule::ExcludedFaults;
@@ -27,7 +28,7 @@ use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_workloads::mix::KeyLifetimes;
 use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The contents of a `plan.toml`. The names and the order of its keys must not change, because a
@@ -69,6 +70,9 @@ pub(super) struct PlanFile {
     #[serde(rename = "whole_read_timeout", alias = "full_read_timeout")]
     #[serde(default = "unset")]
     full_read_timeout: Span,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    measure: BTreeSet<Measurable>,
+    measured_rate: Option<u32>,
     recovery_bound: Span,
     min_rounds: Option<u32>,
     min_operations: Option<u32>,
@@ -133,6 +137,8 @@ impl From<Plan> for PlanFile {
             key_lifetimes: plan.clients.key_lifetimes,
             op_timeout: plan.clients.op_timeout,
             full_read_timeout: plan.clients.full_read_timeout,
+            measure: plan.clients.measure,
+            measured_rate: plan.clients.measured_rate,
             recovery_bound: plan.phases.recovery_bound,
             min_rounds: plan.checks.min_rounds,
             min_operations: plan.checks.min_operations,
@@ -185,6 +191,7 @@ impl From<PlanFile> for Plan {
                 network: file.network,
                 tcp_backoff: file.tcp_backoff,
                 disk: file.disk,
+                prefers_fuse: false,
                 disk_capacity: file.disk_capacity,
                 directories: file.directories,
             },
@@ -201,6 +208,8 @@ impl From<PlanFile> for Plan {
                 readers: file.readers,
                 op_timeout: file.op_timeout,
                 full_read_timeout: file.full_read_timeout,
+                measure: file.measure,
+                measured_rate: file.measured_rate,
             },
             phases: PhaseSettings {
                 crash_first_start: file.crash_first_start,

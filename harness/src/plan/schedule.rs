@@ -12,7 +12,7 @@ use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
 use ordeal_nemesis::doctor::Row;
-use ordeal_nemesis::internal::{FaultKind, FaultPlan, ScheduledFault};
+use ordeal_nemesis::internal::{FaultKind, FaultPlan, FaultSpec, ScheduledFault};
 use ordeal_nemesis::planner::internal::CRASH_POINTS;
 use ordeal_nemesis::planner::{Nemesis, atlas};
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,6 +131,11 @@ fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
             faults.push(planned);
         }
     }
+    if !plan.topology().has_leader {
+        for planned in &mut faults {
+            planned.fault = without_leader(planned, plan);
+        }
+    }
     let is_combined = plan.injection.nemesis.is_combined();
     if is_combined {
         faults.retain(|planned| !plan.backends.disk.lacks(&planned.fault));
@@ -149,6 +154,13 @@ fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
         is_possible(planned) || must_be_reported
     });
     validate(plan, FaultPlan { faults })
+}
+
+/// Returns the fault of `planned` with ordinary nodes in place of the leader and its followers.
+fn without_leader(planned: &ScheduledFault, plan: &Plan) -> FaultSpec {
+    let members = plan.topology().members(planned.fault.scope.as_deref());
+    let node = members[planned.id as usize % members.len()];
+    planned.fault.aimed_at(node)
 }
 
 fn class_of(planned: &ScheduledFault) -> FaultKind {

@@ -3,6 +3,7 @@
 use super::closing::ClosingSteps;
 use super::disk::DiskSetting;
 use super::nemeses::Nemeses;
+use super::pace::Measurable;
 use super::sandbox::SandboxSetting;
 use super::schedule::ExcludedFaults;
 use super::timing::FaultTiming;
@@ -17,7 +18,7 @@ use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_workloads::mix::KeyLifetimes;
 use ordeal_workloads::{Mix, WorkloadName};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The system under test, and how its nodes are started.
@@ -53,6 +54,8 @@ pub(crate) struct BackendSettings {
     pub(crate) tcp_backoff: TcpBackoff,
     /// The requested disk fault backend.
     pub(crate) disk: DiskSetting,
+    /// Whether the nodes get the simulated disk even if no fault needs it. It is not stored.
+    pub(crate) prefers_fuse: bool,
     /// The capacity of each disk, if it differs from the target's or the default.
     pub(crate) disk_capacity: Option<Capacity>,
     /// The rule for when directory entries become durable on simulated disks.
@@ -87,6 +90,10 @@ pub(crate) struct ClientSettings {
     /// The timeout of requests that read all data and so take longer as it grows: the set
     /// workload's recovery probe and the final reads.
     pub(crate) full_read_timeout: Span,
+    /// The settings that the run has yet to derive from its warm-up.
+    pub(crate) measure: BTreeSet<Measurable>,
+    /// The rate that a run has derived. If `rate` differs, it is the choice of the user.
+    pub(crate) measured_rate: Option<u32>,
 }
 
 /// The phases of the run, and their durations.

@@ -12,7 +12,10 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "themes":
     "leader-churn",
     "deposed-leader",
+    "partial-writes",
+    "stale-replicas",
     "blackout",
+    "interrupted-moves",
     "random-faults",
     "bare-majority",
     "lagging-node",

@@ -86,13 +86,14 @@ impl Plan {
     }
 
     /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for
-    /// waiting, which the campaigns of earlier releases do not have, and the target's files. Those
-    /// belong to the build, which each shard may have made in a directory of its own.
+    /// waiting and measuring, which the campaigns of earlier releases do not have, and the target's
+    /// files. Those belong to the build, which each shard may have made in a directory of its own.
     pub(crate) fn identity(&self) -> String {
         let mut plan = self.clone();
         plan.injection.timing.await_elections = false;
         plan.injection.timing.await_recovery = false;
         plan.cluster.node_binary = None;
+        plan.clients.measure.clear();
         if let Some(system) = &mut plan.cluster.system {
             system.embedded_files.clear();
             system.programs.clear();
@@ -189,7 +190,8 @@ mod tests {
     #[test]
     fn waiting_does_not_change_a_plans_identity() {
         let waiting = plan("nemesis = 'kill'").unwrap();
-        let fixed = plan("nemesis = 'kill'; await_elections = false; await_recovery = false");
+        let fixed =
+            plan("nemesis = 'kill'; await_elections = false; await_recovery = false; measure = []");
         assert_eq!(waiting.identity(), fixed.unwrap().to_toml());
     }
 

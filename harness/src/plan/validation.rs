@@ -11,6 +11,7 @@ use super::error::{PlanError, within};
 use super::external::limited_nemesis;
 use super::faults::{Episodes, FaultPolicy, Faults};
 use super::nemeses::Nemeses;
+use super::pace::DEFAULT_TIMEOUT;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
 use super::settings::{
@@ -18,7 +19,6 @@ use super::settings::{
     PhaseSettings,
 };
 use super::timing::WaitKeys;
-use super::worker::WorkerCounts;
 use super::{ClosingSteps, FORMAT, Plan, recipe, variation};
 use crate::config::names;
 use crate::config::span::Span;
@@ -142,8 +142,12 @@ impl Draft {
     ) -> Result<ClientSettings, PlanError> {
         let key_lifetimes = self.key_lifetimes(policy);
         let (workload, load) = self.select_workload(target, policy)?;
+        let (any_seed, any_worker) = (0, 0);
+        let has_reads = load.read_generator(any_seed, any_worker).is_some();
+
+        self.inherit_pace(has_reads);
         let (op_timeout, full_read_timeout) = self.timeouts()?;
-        let workers = self.workers(workload, &*load, topology, policy)?;
+        let workers = self.workers(workload, has_reads, topology, policy)?;
         Ok(ClientSettings {
             workload,
             has_workload: self.has_workload(),
@@ -151,10 +155,12 @@ impl Draft {
             custom: self.custom.clone(),
             maelstrom: self.maelstrom.clone(),
             key_lifetimes,
-            rate: within("rate", self.rate(workers), RATE)?,
+            rate: within("rate", self.rate.unwrap_or(workers.default_rate()), RATE)?,
             concurrency: workers.standard,
             long_timeout_clients: workers.long_timeout,
             readers: workers.readers,
+            measure: self.measurable(),
+            measured_rate: self.measured_rate,
             op_timeout,
             full_read_timeout,
         })
@@ -171,6 +177,7 @@ impl Draft {
             network: self.network()?,
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
             disk: self.disk_setting()?,
+            prefers_fuse: false,
             disk_capacity: self.disk_capacity,
             directories: self.directories.unwrap_or(directories),
         })
@@ -199,7 +206,11 @@ impl Draft {
 
     /// Returns the timeouts of a standard request and of a full read.
     fn timeouts(&self) -> Result<(Span, Span), PlanError> {
-        let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
+        let op_timeout = within(
+            "op_timeout",
+            self.op_timeout.unwrap_or(DEFAULT_TIMEOUT),
+            OP_TIMEOUT,
+        )?;
         let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
         let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
         Ok((op_timeout, full_read))
@@ -250,12 +261,6 @@ impl Draft {
     fn model(&self, nodes: u16) -> ClusterModel {
         let model = self.system.as_ref().map(|system| system.model(nodes));
         model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(nodes)))
-    }
-
-    fn rate(&self, workers: WorkerCounts) -> u32 {
-        let declared = self.system.as_ref().and_then(|system| system.rate);
-        let rate = self.rate.or(declared.map(|rate| rate.get().into()));
-        rate.unwrap_or(workers.default_rate())
     }
 
     fn binary(&self) -> Result<Option<PathBuf>, PlanError> {

@@ -208,7 +208,7 @@ impl Plan {
     }
 
     /// Returns true unless the user or the target set a rate, which bursts must then respect.
-    fn has_default_rate(&self) -> bool {
+    pub(super) fn has_default_rate(&self) -> bool {
         self.clients.rate == self.worker_counts().default_rate()
     }
 
@@ -216,7 +216,8 @@ impl Plan {
     pub(crate) fn is_paced_by_faults(&self) -> bool {
         let declared = self.cluster.system.as_ref().and_then(|system| system.rate);
         let is_declared = declared.is_some_and(|rate| self.clients.rate == u32::from(rate.get()));
-        self.faults.policy().sets_pace && (is_declared || self.has_default_rate())
+        let is_measured = self.clients.measured_rate == Some(self.clients.rate);
+        self.faults.policy().sets_pace && (is_declared || is_measured || self.has_default_rate())
     }
 
     fn worker_counts(&self) -> WorkerCounts {
@@ -318,7 +319,7 @@ impl Draft {
     pub(super) fn workers(
         &self,
         workload: WorkloadName,
-        load: &dyn Workload,
+        has_reads: bool,
         topology: &Topology,
         policy: FaultPolicy,
     ) -> Result<WorkerCounts, PlanError> {
@@ -337,8 +338,7 @@ impl Draft {
         let omits_extras = self.concurrency.is_some() || !policy.has_varied_load;
         let nodes = u32::from(topology.serving_count());
         let nodes_with_extras = if omits_extras { 0 } else { nodes };
-        let (any_seed, any_worker) = (0, 0);
-        let has_reads = load.read_generator(any_seed, any_worker).is_some();
+
         let allowed = 0..=WORKERS_MAX - concurrency;
         let long_timeout = within(
             self.spellings.name(LONG_TIMEOUT_CLIENTS),

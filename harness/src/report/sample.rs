@@ -83,6 +83,7 @@ impl Sample {
             clients: &self.clients(),
             faults: &self.faults,
             observations: &self.observations,
+            shards: &[],
             clocks: &self.clocks,
             nodes: &self.nodes,
             plan: &self.plan,

@@ -151,16 +151,25 @@ fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = E
 /// some polls was not elected again.
 fn elections(run: &RunView<'_>) -> Vec<Entry> {
     let mut last_status = BTreeMap::new();
-    let answers = run.observations.iter().filter(|seen| seen.role != "silent");
+    let statuses = if run.shards.is_empty() {
+        run.observations
+    } else {
+        run.shards
+    };
+    let answers = statuses.iter().filter(|seen| seen.role != "silent");
     let changes = answers.filter(|seen| {
         let status = (&seen.role, seen.term);
-        let has_changed = last_status.insert(&seen.node, status) != Some(status);
+        let has_changed = last_status.insert((&seen.node, &seen.group), status) != Some(status);
         has_changed && seen.role == "leader"
     });
     let entries = changes.map(|seen| {
         let term = known_term(seen.term);
         let term = term.map_or(String::new(), |term| format!(" of term {term}"));
-        let text = format!("{} is seen as the leader{term}", seen.node);
+        let group = seen
+            .group
+            .as_ref()
+            .map_or(String::new(), |name| format!(" in group {name}"));
+        let text = format!("{} is seen as the leader{term}{group}", seen.node);
         Entry::new(seen.time, Source::Status, text)
     });
     entries.collect()

@@ -12,12 +12,13 @@ use super::sentence::{
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{Effect, EpisodeRef, Outages};
+use crate::finding::facts::{Baseline, Effect, EpisodeRef, Outages};
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use coverage::{coverage_line, crash_points_note};
 use ordeal_checker::finding::{Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
+use serde::Deserialize;
 
 /// The number of anomalies of a history file that are listed. `check --json` has all of them.
 const HISTORY_ANOMALIES_MAX: usize = 5;
@@ -87,7 +88,10 @@ impl Summary {
         Summary {
             exit: verdict.status(),
             exit_code: Some(verdict.exit_status().code()),
-            headline: headline(verdict),
+            headline: match failing_baseline(verdict) {
+                Some(baseline) => format!("{}, but {baseline}", headline(verdict)),
+                None => headline(verdict),
+            },
             notes,
             subject: "workload",
             rows: rows(&verdict.workload, consistency, Some(durability)),
@@ -202,6 +206,15 @@ impl Row {
     }
 }
 
+/// Returns the operations that met no fault, if most of them failed. A cluster that did not
+/// recover explains that by itself.
+fn failing_baseline(verdict: &Verdict) -> Option<Baseline> {
+    let statistics = &verdict.coverage.finding(Check::Operations)?.statistics;
+    let baseline = Baseline::deserialize(statistics.get(Baseline::STATISTIC)?).ok()?;
+    (baseline.have_most_failed() && verdict.progress.validity != Validity::Invalid)
+        .then_some(baseline)
+}
+
 /// Returns the labeled remarks that qualify the result of a run.
 fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let consistency = &verdict.consistency;
@@ -228,6 +241,7 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         ("early stop", verdict.interrupted.clone()),
         ("hint", hint.map(|hint| hint.details.to_string())),
         ("documented", if has_failed { documented } else { None }),
+        ("losses", permitted_losses(verdict)),
         ("excused", excuses(verdict, Effect::Excused)),
         ("undecided", excuses(verdict, Effect::Undecided)),
         ("outages", tolerated_outages(verdict)),
@@ -239,6 +253,12 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     ];
     let present = |(label, text): (_, Option<String>)| Some((label, text?));
     notes.into_iter().filter_map(present).collect()
+}
+
+/// Says how much the loss window has permitted. A valid run may omit its durability line.
+fn permitted_losses(verdict: &Verdict) -> Option<String> {
+    let finding = verdict.durability.finding(Check::LossWindow)?;
+    (verdict.exit() == Exit::Valid).then(|| finding.details.to_string())
 }
 
 /// Lists the failures on which excuses had this `effect`, if there were any.

@@ -232,7 +232,7 @@ fn check_blocks(summary: &Summary, layout: Layout, merges_undecided: bool) -> Ve
     let merged = merged_rows(&merged);
     let is_essential = |line: &StatusLine| match line.label {
         "workloads" | "faults" => true,
-        "trace" => summary.exit == Exit::Valid,
+        "groups" | "trace" => summary.exit == Exit::Valid,
         _ => false,
     };
     let lines = merged.iter().chain(&summary.lines).filter(|line| {

@@ -25,6 +25,7 @@ use super::operation::with_term;
 use super::plot::plot_rows;
 use super::record::record;
 use super::row::row;
+use super::shard_rows::shard_rows;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::OperationStatus;
@@ -57,6 +58,7 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
                         (anomaly_row(anomalies))
                         (fault_rows(run.faults, end))
                         (node_rows(run, end))
+                        (shard_rows(run.shards, end))
                         (client_rows(&clients.lanes, clients.span()))
                         @if clients.count > 0 { (plot_rows(&clients.series, clients.span())) }
                         (clock_row(run.clocks, span))
@@ -80,9 +82,13 @@ fn legend(run: &RunView<'_>) -> Markup {
             span.item { span.swatch.fail {} "fail: had no effect" }
             span.item { span.swatch.info {} "info: indeterminate" }
             span.item { span.swatch.witness {} "part of an anomaly" }
-            span.item { span.swatch.leads {} "leader" }
-            span.item { span.swatch.stands {} "candidate" }
-            span.item { span.swatch.follows {} "follower" }
+            @if run.observations.iter().any(|seen| seen.role == "leader") {
+                span.item { span.swatch.leads {} "leader" }
+                span.item { span.swatch.stands {} "candidate" }
+                span.item { span.swatch.follows {} "follower" }
+            } @else {
+                span.item { span.swatch.follows {} "responding" }
+            }
             span.item { span.swatch.silent {} "unreachable" }
             span.item { span.death { "✕" } " crash, " span.note { "✕" } " exit under a fault" }
             @for class in classes { span.item { span class={ "swatch " (class) } {} (class) } }

@@ -137,7 +137,7 @@ impl AimedOrders {
         }
     }
 
-    /// Notes a completed `write`, whether or not it was aimed.
+    /// Notes a `write` that begins or ends, whether or not it was aimed.
     pub(super) fn note_write(&self, write: &Request, is_ok: bool) {
         let mut state = self.state.lock();
         state.written.extend(write.keys());

@@ -5,6 +5,7 @@ use super::doorbell::Doorbell;
 use super::member_watch::MemberWatch;
 use super::mortality::Mortality;
 use super::revival::Revival;
+use super::shards::Shards;
 use crate::evidence::NodeDeath;
 use crate::plan::Plan;
 use crate::target::parts::Status;
@@ -52,6 +53,8 @@ pub(crate) struct ClusterView {
     reports_leader: bool,
     /// The nodes outside the default group. [`ClusterView::leader`] ignores them.
     other_groups: Vec<Node>,
+    /// The shards. `views` describes the one in focus.
+    pub(super) shards: Arc<Shards>,
     /// The faults that wait for a status change or a log line.
     pub(super) traps: EventTraps,
     /// The faults that wait for a protocol event.
@@ -108,7 +111,7 @@ impl ClusterView {
     /// one.
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
         let topology = plan.topology();
-        let reports_leader = target.tells_leader();
+        let reports_leader = target.tells_leader() && topology.has_leader;
         let groups = topology.groups().into_iter();
         let groups = groups.filter(|group| !reports_leader || !topology.reports_leader(group));
         let substitutes = groups.map(|group| {
@@ -127,6 +130,8 @@ impl ClusterView {
         ClusterView {
             members: Mutex::new(member_watch(plan)),
             other_groups: others.collect(),
+            // A wait must notice that a shard is unused before the bound accuses it.
+            shards: Arc::new(Shards::new(plan.phases.recovery_bound.0 / 2)),
             substitutes: substitutes.collect(),
             reports_leader,
             ..ClusterView::new(plan.processes())
@@ -255,7 +260,15 @@ impl ClusterView {
     }
 
     /// Stores the result of a poll of the node at `index`.
-    pub(super) fn update(&self, index: usize, polled_at: Instant, view: Option<Status>) {
+    pub(super) fn update(&self, index: usize, polled_at: Instant, mut view: Option<Status>) {
+        let replicas = view.as_ref().and_then(|status| status.shards.as_ref());
+        self.shards.note_status(node_at(index), replicas);
+
+        // The lock keeps the focus from moving until the status is stored.
+        let mut views = self.views.lock();
+        if let Some((status, shard)) = view.as_mut().zip(self.shards.focus()) {
+            status.narrow_to(&shard);
+        }
         if let Some(status) = &view {
             self.responded_at.lock()[index] = Some(polled_at);
             if status.report.leads {
@@ -264,11 +277,23 @@ impl ClusterView {
                 self.claimed_at.lock().remove(&index);
             }
         }
-        self.views.lock()[index] = view;
+        views[index] = view;
+        drop(views);
+
         let previous = self.polled_at.lock()[index].replace(polled_at);
         if previous < *self.requested_at.lock() {
             self.doorbell.ring();
         }
+    }
+
+    /// Makes the statuses describe the shard whose `turn` it is, and returns its name.
+    pub(super) fn focus_on_shard(&self, turn: u64) -> Option<String> {
+        let mut views = self.views.lock();
+        let shard = self.shards.take_turn(turn)?;
+        for status in views.iter_mut().flatten() {
+            status.narrow_to(&shard);
+        }
+        Some(shard)
     }
 
     /// Asks for a new status of every node.
@@ -357,6 +382,10 @@ impl Observer for ClusterView {
         Some(report.last.max(report.applied.unwrap_or(0)))
     }
 
+    fn shard_members(&self) -> Option<Vec<Node>> {
+        Some(self.shards.focused()?.members)
+    }
+
     fn is_abandoned(&self) -> bool {
         self.abandoned.is_cancelled()
     }
@@ -381,7 +410,7 @@ fn index_of(node: Node) -> usize {
     usize::from(node.0) - 1
 }
 
-fn node_at(index: usize) -> Node {
+pub(super) fn node_at(index: usize) -> Node {
     Node(u16::try_from(index + 1).expect("at most 50 nodes"))
 }
 

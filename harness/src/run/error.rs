@@ -39,7 +39,7 @@ pub(crate) enum RunError {
     /// The cluster's one-time setup did not succeed in time.
     #[error("cluster setup did not succeed within {within:?} of startup: {last}; see {logs}")]
     NotSetUp {
-        /// The startup timeout.
+        /// The time for which the run has waited.
         within: Duration,
         /// The error of the last attempt.
         last: String,
@@ -71,7 +71,7 @@ pub(crate) enum RunError {
          injected: {last}; check the client and the nodes' configuration, and see {logs}"
     )]
     NeverServed {
-        /// The startup timeout.
+        /// The time for which the run has waited.
         within: Duration,
         /// The error of the last attempt.
         last: String,

@@ -54,6 +54,7 @@ pub(crate) async fn inspect(
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let start = setting.clock.now();
     let has_cas = plan.capabilities().has_cas;
+    let has_leader = plan.topology().has_leader;
     let request_settings = plan.request_settings();
     let has_declared_faults = !plan.faults.scheduled().is_empty();
     let reports_events = !plan.reporting_nodes().is_empty();
@@ -77,7 +78,11 @@ pub(crate) async fn inspect(
     )
     .await?;
     let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
-    report(status_result(&*setting.parts.target, status.as_ref()));
+    report(status_result(
+        &*setting.parts.target,
+        has_leader,
+        status.as_ref(),
+    ));
     if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
         broken::inspect(target, node, has_cas, request_settings, &*network, report).await?;
@@ -135,11 +140,18 @@ async fn run_examples(
 }
 
 /// Describes what the nodes report about themselves. `status` is that of n1.
-fn status_result(target: &dyn Target, status: Option<&Status>) -> InspectionResult {
-    let leader = if target.tells_leader() {
+fn status_result(
+    target: &dyn Target,
+    has_leader: bool,
+    status: Option<&Status>,
+) -> InspectionResult {
+    let leader = if !has_leader {
+        "the nodes are equals"
+    } else if target.tells_leader() {
         "nodes report whether they are the leader"
     } else {
-        "nodes do not report a leader; faults aimed at the leader use a substitute"
+        "nodes do not report a leader; faults aimed at the leader use a substitute (set \
+         `has_leader = false` if there is none)"
     };
     let fields = status
         .map(declared::status_fields)
@@ -192,7 +204,10 @@ async fn run_example(
     // If this client violated the protocol, creating the next one fails.
     target.connect(node, REQUEST_TIMEOUT).await?;
     Ok(if is_correct(request, &outcome, expected) {
-        Ok(describe(&outcome))
+        Ok(match outcome {
+            Outcome::Ok(Value::Null) if !request.is_read() => "ok".to_owned(),
+            other => describe(&other),
+        })
     } else {
         Err(format!(
             "got {}, expected {}",
@@ -239,7 +254,7 @@ fn is_expected(result: &Value, expected: &Value) -> bool {
 fn describe(outcome: &Outcome<Value>) -> String {
     match outcome {
         Outcome::Ok(Value::Array(all)) if all.len() > 3 => format!("{} elements", all.len()),
-        Outcome::Ok(Value::Null) => "ok".to_owned(),
+
         Outcome::Ok(result) => result.to_string(),
         Outcome::Fail(error) => format!("fail ({})", error.0),
         Outcome::Info(error) => format!("info ({})", error.0),

@@ -11,6 +11,7 @@ use crate::finding::facts::NodeOutput;
 use crate::output::console::{self, print_error_line};
 use crate::output::node_names::NodeNames;
 use crate::output::printable;
+use crate::plan::{Measurement, Plan};
 use crate::time::clock::{RunClock, millis};
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_checker::render::counted;
@@ -163,6 +164,23 @@ impl Live {
         }
     }
 
+    /// Logs the settings that `plan` has derived from `measurement`.
+    pub(super) fn announce_pace(&self, measurement: Measurement, plan: &Plan) {
+        let measured = format!(
+            "measured {} operations/s at {} ms",
+            measurement.throughput,
+            millis(measurement.latency)
+        );
+        let clients = &plan.clients;
+        let derived = format!(
+            "{} clients, rate {}, timeout {}",
+            plan.workers(),
+            clients.rate,
+            clients.op_timeout
+        );
+        self.log("pace", format!("{measured}: {derived}"));
+    }
+
     /// Logs the end of a scenario step.
     pub(super) fn announce_step(&self, event: &StepEvent) {
         if let Some(line) = step_line(event) {
@@ -171,9 +189,17 @@ impl Live {
     }
 
     /// Logs the end of one of the plan's `count` episodes.
-    pub(super) fn announce_episode(&self, record: &EpisodeRecord, count: usize) {
+    pub(super) fn announce_episode(
+        &self,
+        record: &EpisodeRecord,
+        count: usize,
+        time_left: Duration,
+    ) {
         let number = record.number;
-        let theme = &record.theme;
+        let theme = match &record.shard {
+            Some(shard) => format!("{} in group {shard}", record.theme),
+            None => record.theme.clone(),
+        };
         let rounds = &record.rounds;
         let faults = counted(
             rounds.iter().map(|round| round.faults.len()).sum::<usize>(),
@@ -187,13 +213,17 @@ impl Live {
             None if record.outage.is_some() => "ended by an outage",
             None => "recovered",
         };
+        let mut forecast = String::new();
         if self.state.lock().planned.is_zero() {
             self.bar.inc(1);
+            if record.halt.is_none() && time_left.as_secs() > 0 {
+                forecast = format!("; about {} s left", time_left.as_secs());
+            }
         }
         let rounds = counted(rounds.len(), "round");
         self.log(
             "episode",
-            format!("{number} of {count}: {theme}, {rounds}, {faults}: {result}"),
+            format!("{number} of {count}: {theme}, {rounds}, {faults}: {result}{forecast}"),
         );
     }
 
@@ -280,7 +310,10 @@ impl Live {
         let status = Status {
             remaining: state.planned.checked_sub(state.start.elapsed()),
             rates,
-            leader: self.cluster.leader(),
+            leader: self
+                .cluster
+                .leader()
+                .filter(|_| self.cluster.reports_leader()),
             reports_leader: self.cluster.reports_leader(),
             phase: state.phase,
             faults: state.faults.values().map(String::as_str).collect(),

@@ -6,6 +6,8 @@
 //! observers also perform failovers for targets that do not elect leaders; see
 //! [`ClusterView::is_successor`].
 
+mod shard_roles;
+
 use super::cluster_view::ClusterView;
 use super::deployed_cluster::{DeployedCluster, Nodes};
 use super::error::RunError;
@@ -28,6 +30,7 @@ use ordeal_nemesis::internal::Occurrence;
 use ordeal_nemesis::network::Namespace;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
+use shard_roles::ShardRoles;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -92,6 +95,7 @@ impl ClusterObservers {
                 group: topology.role_of(node).group.clone(),
                 digests: digests.clone(),
                 last_digest: None,
+                shard_roles: ShardRoles::default(),
                 clocks: deployed.clocks.clone().zip(readings),
             };
             let name = format!("observer {node}");
@@ -146,6 +150,7 @@ struct NodeObserver {
     digests: Arc<Mutex<Digests>>,
     /// The index and the digest of the previous status.
     last_digest: Option<(u64, String)>,
+    shard_roles: ShardRoles,
     /// The clock backend and the recorder of its readings, if the plan has clock faults.
     clocks: Option<(Arc<dyn Clocks>, Recorder<ClockReading>)>,
 }
@@ -182,13 +187,14 @@ impl NodeObserver {
             let observed = view.map(|view| RoleState {
                 role: view.role.clone(),
                 term: view.term,
-                leads: view.leads,
+                // With shards, only the one in focus has a leader for triggers.
+                leads: view.leads && status.iter().all(|status| status.shards.is_none()),
             });
             let has_responded = observed.is_some();
             let to_examine = status
                 .as_ref()
                 .and_then(|status| self.note_poll(polled_at, status));
-            cluster.update(index, polled_at, status);
+            self.store(polled_at, status);
             if last_published.as_ref() != Some(&observed) {
                 self.publish_change(last_published.flatten(), observed.clone());
                 last_published = Some(observed);
@@ -214,6 +220,29 @@ impl NodeObserver {
                 () = cluster.wake.notified() => {}
                 () = stop.cancelled() => {}
             }
+        }
+    }
+
+    /// Stores `status`, and publishes the changes of the node's roles in its shards.
+    fn store(&mut self, polled_at: Instant, status: Option<Status>) {
+        let changes = self
+            .shard_roles
+            .update(status.as_ref().and_then(|it| it.shards.as_ref()));
+        self.cluster
+            .update(usize::from(self.node.0) - 1, polled_at, status);
+
+        for (group, role) in changes {
+            if role.name == "leader" && self.cluster.shards.focus().as_ref() == Some(&group) {
+                self.cluster
+                    .traps
+                    .publish(self.node, &Occurrence::NewLeader);
+            }
+            let status = NodeEventKind::Status {
+                role: role.name.to_owned(),
+                term: role.term,
+                group: Some(group),
+            };
+            self.stream.publish(self.node, status);
         }
     }
 
@@ -327,8 +356,14 @@ impl NodeObserver {
     }
 
     fn record(&self, role: String, term: Option<u64>) {
-        self.stream
-            .publish(self.node, NodeEventKind::Status { role, term });
+        self.stream.publish(
+            self.node,
+            NodeEventKind::Status {
+                role,
+                term,
+                group: None,
+            },
+        );
     }
 
     /// Records the clock offset that the node reported, and the offset currently injected into its

@@ -17,6 +17,8 @@ pub(super) struct Recordings {
     pub(super) faults: Recording<FaultLine>,
     /// `cluster.jsonl`.
     pub(super) cluster: Recording<Observation>,
+    /// `groups.jsonl`, if the nodes report shards.
+    shards: Option<Recording<Observation>>,
     /// `events.jsonl`, if the nodes can have events.
     events: Option<Recording<NodeEvent>>,
     /// `clocks.jsonl`, if the plan has clock faults.
@@ -30,12 +32,14 @@ impl Recordings {
     /// If a file cannot be created.
     pub(super) fn start(directory: &RunDirectory, plan: &Plan) -> Result<Self, StoreError> {
         let has_events = plan.capabilities().has_node_events || plan.watches_members();
+        let shards = |_| record(directory, "groups.jsonl");
         let clocks = || record(directory, "clocks.jsonl");
         Ok(Recordings {
             directory: directory.clone(),
             history: record_history(directory)?,
             faults: record(directory, "faults.jsonl")?,
             cluster: record(directory, "cluster.jsonl")?,
+            shards: plan.topology().sharding.map(shards).transpose()?,
             events: has_events
                 .then(|| record(directory, "events.jsonl"))
                 .transpose()?,
@@ -46,14 +50,22 @@ impl Recordings {
     /// Returns a subscriber that writes each event to its file.
     pub(super) fn subscriber(&self) -> Subscriber {
         let cluster = self.cluster.recorder();
+        let shards = self.shards.as_ref().map(Recording::recorder);
         let events = self.events.as_ref().map(Recording::recorder);
         Box::new(move |event| match event.kind.clone() {
-            NodeEventKind::Status { role, term } => cluster.record(Observation {
-                time: event.time,
-                node: event.node.to_string(),
-                role,
-                term,
-            }),
+            NodeEventKind::Status { role, term, group } => {
+                let file = shards
+                    .as_ref()
+                    .filter(|_| group.is_some())
+                    .unwrap_or(&cluster);
+                file.record(Observation {
+                    time: event.time,
+                    node: event.node.to_string(),
+                    role,
+                    term,
+                    group,
+                });
+            }
             _ => events
                 .iter()
                 .for_each(|events| events.record(event.clone())),
@@ -73,6 +85,7 @@ impl Recordings {
         record.events = self.history.finish()?;
         let history = HistoryFile::of(&self.directory, record.events);
         let clocks = self.clocks.map(Recording::finish).transpose()?;
+        let shards = self.shards.map(Recording::finish).transpose()?;
         let (faults, steps) = FaultLine::split(self.faults.finish()?);
         Ok(Evidence {
             plan,
@@ -81,6 +94,7 @@ impl Recordings {
             steps,
             fault_times: FaultLine::times(&faults),
             cluster: self.cluster.finish()?,
+            shards: shards.unwrap_or_default(),
             events: self
                 .events
                 .map(Recording::finish)

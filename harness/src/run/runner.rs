@@ -13,8 +13,10 @@ mod first_write;
 mod interactive;
 mod main_phase;
 mod no_workload;
+mod pilot;
 mod recovery_watch;
 mod roles;
+mod shard_probe;
 mod stall;
 mod test_commands;
 
@@ -128,15 +130,10 @@ impl<'a> Runner<'a> {
             let events = watch(watcher, live.clone(), setting.violation.clone());
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
-        let context = context(&plan, setting, &deployed, history);
-        let first_process = u64::from(plan.workers());
-        let prober =
-            |node| ClientSession::new(context.clone(), Process(first_process + node as u64), node);
+        let context = context(&plan, setting, &deployed, &cluster, history);
         let control = WorkerControl::new(cluster.doorbell.clone());
         Ok(Runner {
-            probers: (0..usize::from(plan.topology().serving_count()))
-                .map(prober)
-                .collect(),
+            probers: probers(&plan, &context, 0),
             plan,
             setting,
             deployed,
@@ -282,6 +279,7 @@ fn context(
     plan: &Plan,
     setting: &RunSetting,
     deployed: &DeployedCluster,
+    cluster: &ClusterView,
     recorder: HistoryRecorder,
 ) -> WorkerContext {
     WorkerContext {
@@ -292,16 +290,25 @@ fn context(
         nodes: deployed.client_addresses.clone(),
         clock: setting.clock,
         recorder,
+        shards: cluster.shards.clone(),
         requests_end: setting.limit.map(Limit::requests_end),
-        deadlines: Deadlines {
-            default: plan.clients.op_timeout.0,
-            full_read: plan.clients.full_read_timeout.0,
-        },
+        deadlines: Deadlines::of(plan),
         has_sessions: plan.checks.guarantees.needs_sessions(),
         has_writes: !plan.faults.policy().sets_pace
             || setting.workload.kinds().contains(&Kind::Write),
         stride: plan.process_stride(),
     }
+}
+
+/// Creates the harness's own sessions. Their ids follow those of the workers, which begin at
+/// `first_process`.
+fn probers(plan: &Plan, context: &WorkerContext, first_process: u64) -> Vec<ClientSession> {
+    let processes = (first_process + u64::from(plan.workers())..).map(Process);
+    let nodes = 0..usize::from(plan.topology().serving_count());
+    nodes
+        .zip(processes)
+        .map(|(node, process)| ClientSession::new(context.clone(), process, node))
+        .collect()
 }
 
 /// Returns the sequence number of the next probe.

@@ -50,7 +50,14 @@ impl StepRunner<'_> {
             let mut engine = Engine::new(&settings, &mut cluster);
             engine.run(&mut ListedSteps::new(plan.faults.steps(), 1));
             let cutoff = self.context.time_for_faults;
-            play(&mut engine, plan.faults.episodes(), passes, cutoff, self);
+            play(
+                &mut engine,
+                plan.faults.episodes(),
+                passes,
+                cutoff,
+                plan.forecast(),
+                self,
+            );
             run_session(
                 &mut engine,
                 self.context,
@@ -121,6 +128,7 @@ impl StepRunner<'_> {
 
         Limits {
             election,
+            request: op_timeout,
             bound,
             demand: plan.faults.availability().unwrap_or_default(),
             is_service_promised: plan.faults.availability().is_some(),
@@ -132,18 +140,27 @@ impl StepRunner<'_> {
 }
 
 impl EpisodeListener for StepRunner<'_> {
-    fn begin(&self, episode: &Episode) {
-        let workloads = episode
-            .workloads
-            .iter()
-            .filter_map(|name| name.parse().ok());
+    fn begin(&self, episode: &Episode) -> Option<String> {
+        let cluster = &self.context.cluster;
+        let mut workloads = Vec::from_iter(
+            episode
+                .workloads
+                .iter()
+                .filter_map(|name| name.parse().ok()),
+        );
+        // The theme's own workloads may have no object in the episode's shard.
+        if cluster.shards.names().len() > 1 {
+            workloads.clear();
+        }
+
         let favors_reads = episode.traffic == Traffic::Reads;
         self.context.workload.renew_keys();
         let traffic = &self.context.control.traffic;
-        traffic.focus(workloads.collect(), favors_reads);
+        traffic.focus(workloads, favors_reads);
+        cluster.focus_on_shard(episode.shard.map_or(self.context.plan.seed, u64::from))
     }
 
-    fn end(&self, record: EpisodeRecord) {
+    fn end(&self, record: EpisodeRecord, time_left: Duration) {
         let InjectionContext {
             plan,
             live,
@@ -151,7 +168,7 @@ impl EpisodeListener for StepRunner<'_> {
             episodes,
             ..
         } = self.context;
-        live.announce_episode(&record, plan.faults.episodes().len());
+        live.announce_episode(&record, plan.faults.episodes().len(), time_left);
         let is_certain = |symptom| !Circumstances::during_run(&[]).has_excuse_for(symptom);
         let is_violation = outage(&record, self.forbids_outages()).is_some_and(is_certain);
         if is_violation && plan.phases.stop_on_violation {

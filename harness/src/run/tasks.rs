@@ -7,7 +7,7 @@
 use super::cluster_view::ClusterView;
 use super::error::DeclarationError;
 use super::namespace::spawn_inside;
-use crate::target::parts::{Driver, Task, TaskError};
+use crate::target::parts::{Driver, Recipient, Task, TaskError};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::NodeStatus;
 use ordeal_nemesis::injector::FaultPhase;
@@ -74,10 +74,14 @@ impl Tasks {
         let key = self.driver.declares(node, task)?;
         let faults_before = self.fault_count_if_calm(node);
         let driver = self.driver.clone();
-        let ip = self.network.address(node);
+        let recipient = Recipient {
+            node,
+            ip: self.network.address(node),
+            shard: self.cluster.shards.focus(),
+        };
         let owned_task = task.clone();
         let result = self.inside(node, async move || {
-            driver.perform((node, ip), &owned_task).await
+            driver.perform(&recipient, &owned_task).await
         });
         let result = result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)));
         let Err(TaskError::Broken(reason)) = result else {

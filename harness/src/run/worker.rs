@@ -16,10 +16,13 @@ pub(crate) use pace::WorkerPace;
 pub(super) use stream::{FinishedWorker, work};
 
 use super::aimed::AimedOrders;
+use super::cluster_view::node_at;
 use super::doorbell::Doorbell;
 use super::gate::Gate;
+use super::shards::{Completion, Shards};
 use super::traffic::Traffic;
 use crate::custom::OperationKinds;
+use crate::plan::Plan;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::parts::Driver;
 use crate::target::{Client, ClientError, Reply, RequestContext};
@@ -49,6 +52,7 @@ pub(crate) struct WorkerContext {
     pub(crate) nodes: Vec<SocketAddr>,
     pub(crate) clock: RunClock,
     pub(crate) recorder: HistoryRecorder,
+    pub(crate) shards: Arc<Shards>,
     pub(crate) deadlines: Deadlines,
     /// The time on `clock` after which the run's limit leaves no time to wait for a response.
     pub(crate) requests_end: Option<Duration>,
@@ -132,6 +136,15 @@ pub(crate) struct Deadlines {
     pub(crate) full_read: Duration,
 }
 
+impl Deadlines {
+    pub(super) fn of(plan: &Plan) -> Self {
+        Deadlines {
+            default: plan.clients.op_timeout.0,
+            full_read: plan.clients.full_read_timeout.0,
+        }
+    }
+}
+
 /// A logical process that sends its operations to one node.
 pub(crate) struct ClientSession {
     context: WorkerContext,
@@ -139,6 +152,10 @@ pub(crate) struct ClientSession {
     node: usize,
     /// The cached client, and the timeout for which it was created.
     client: Option<(Duration, Box<dyn Client>)>,
+    /// False if the last operation went to another shard than the one that steps wait for.
+    was_in_focus: bool,
+    /// The latency of the last operation that succeeded.
+    pub(super) latency: Option<Duration>,
 }
 
 impl ClientSession {
@@ -149,12 +166,23 @@ impl ClientSession {
             process,
             node,
             client: None,
+            was_in_focus: true,
+            latency: None,
         }
     }
 
     /// Returns the node to which this session sends its operations.
     pub(super) fn node(&self) -> Node {
-        Node(u16::try_from(self.node + 1).expect("at most 50 nodes"))
+        node_at(self.node)
+    }
+
+    pub(super) fn process(&self) -> Process {
+        self.process
+    }
+
+    /// Sets the timeout of all later requests, except for reads of the entire data set.
+    pub(super) fn set_timeout(&mut self, timeout: Duration) {
+        self.context.deadlines.default = timeout;
     }
 
     /// Creates the client before the first operation, because starting a client process takes time.
@@ -246,7 +274,8 @@ impl ClientSession {
         }
         let clock = self.context.clock;
         let mut client = self.client_for(request, deadline).await?;
-        self.record(request, clock.now(), phase, self.node, None);
+        let sent = clock.now();
+        self.record(request, sent, phase, self.node, None);
         let grace = if request.takes_one() {
             TAKEN_GRACE
         } else {
@@ -269,12 +298,25 @@ impl ClientSession {
             responder.unwrap_or(self.node),
             Some(&reply),
         );
+        self.was_in_focus = self.context.shards.note_operation(&Completion {
+            request,
+            shard: client.answering_shard(),
+            node: node_at(responder.unwrap_or(self.node)),
+            sent,
+            ended: completed_at,
+            is_write: !is_read && reply.code != DECLINED,
+            is_ok: reply.outcome.ok().is_some(),
+        });
+
         if responder.is_none() && reply.outcome.ok().is_some() {
             let flag = &self.context.has_unknown_responder;
             flag.store(true, Ordering::Relaxed);
         }
         match &reply.outcome {
-            Outcome::Ok(_) => self.client = Some((deadline, client)),
+            Outcome::Ok(_) => {
+                self.latency = Some(Duration::from_nanos(completed_at.0 - sent.0));
+                self.client = Some((deadline, client));
+            }
             Outcome::Fail(_) if self.context.has_sessions && reply.code == DECLINED => {
                 self.client = Some((deadline, client));
             }
@@ -415,6 +457,7 @@ mod tests {
         let recorder = record_history(&directory).unwrap().recorder();
         let recorder = HistoryRecorder::new(recorder, OperationKinds::default());
         let context = WorkerContext {
+            shards: Arc::default(),
             kinds: OperationKinds::default(),
             driver: Parts::from(Arc::new(Timekeeper) as Arc<dyn Target>).driver,
             workload: (

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 /// The prefix of the directory's name.
 const PREFIX: &str = "ordeal-check-";
+/// The file that tells every process of the check to leave the directory in place.
+const KEEP_FILE: &str = "keep";
 
 /// A directory under the system's temporary directory, which is removed with its contents on drop.
 pub(crate) struct TemporaryDirectory {
@@ -36,7 +38,12 @@ impl TemporaryDirectory {
         &self.path
     }
 
-    /// Removes the directory, including the mounts that a killed run has left in it.
+    /// Leaves the directory to `ordeal clean`. Returns false if that is impossible.
+    pub(crate) fn keep(&self) -> bool {
+        File::create(self.path.join(KEEP_FILE)).is_ok()
+    }
+
+    /// Removes the mounts that a killed run has left, and the directory unless it is kept.
     pub(crate) fn remove(&self) {
         let mut pending = vec![self.path.clone()];
         while let Some(directory) = pending.pop() {
@@ -48,6 +55,10 @@ impl TemporaryDirectory {
                 }
             }
         }
+        if self.path.join(KEEP_FILE).exists() {
+            return;
+        }
+
         // The directory may already be gone. If removal fails, `ordeal clean` finds it later.
         let _ = fs::remove_dir_all(&self.path);
     }

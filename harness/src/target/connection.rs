@@ -38,6 +38,12 @@ pub trait Client: Send {
     fn answered_by(&self) -> Option<IpAddr> {
         None
     }
+
+    /// Returns the shard that the most recent response named.
+    #[doc(hidden)]
+    fn answering_shard(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// The facts about a request that are not part of the operation.

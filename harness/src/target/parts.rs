@@ -14,7 +14,7 @@ use super::{
 use ordeal_nemesis::backend::{AdminCommand, NodeStatus};
 use ordeal_nemesis::internal::CustomStep;
 use ordeal_nemesis::{FaultClass, Node};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -114,10 +114,10 @@ pub(crate) trait Driver: Send + Sync {
         None
     }
 
-    /// Performs a declared `task` for `node`. Returns the last line of its output.
+    /// Performs a declared `task`. Returns the last line of its output.
     fn perform<'a>(
         &'a self,
-        _node: (Node, Ipv4Addr),
+        _recipient: &'a Recipient,
         _task: &'a Task,
     ) -> BoxFuture<'a, Result<String, TaskError>> {
         Box::pin(async { Err(TaskError::Refused("the target has no tasks".to_owned())) })
@@ -128,6 +128,14 @@ pub(crate) trait Driver: Send + Sync {
     fn replication(&self, _ip: Ipv4Addr) -> BoxFuture<'_, Option<Result<NodeStatus, String>>> {
         Box::pin(async { None })
     }
+}
+
+/// The node for which a task is performed.
+pub(crate) struct Recipient {
+    pub(crate) node: Node,
+    pub(crate) ip: Ipv4Addr,
+    /// The shard on which the run currently acts, if the target has shards.
+    pub(crate) shard: Option<String>,
 }
 
 /// Something other than an operation that a target does for one node.
@@ -221,6 +229,34 @@ pub(crate) struct Status {
     pub(crate) first_index: u64,
     /// The last index in the latest snapshot, or 0 if it is unknown.
     pub(crate) snapshot_index: u64,
+    /// The node's replica of each shard, by name, if its role has shards.
+    pub(crate) shards: Option<BTreeMap<String, Replica>>,
+}
+
+/// One node's view of a shard to which it belongs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Replica {
+    pub(crate) leads: bool,
+    /// The shard's term, or 0 if it has none.
+    pub(crate) term: u64,
+    pub(crate) applied: Option<u64>,
+    pub(crate) members: Option<BTreeSet<Node>>,
+    /// Whether the node could take over from the leader.
+    pub(crate) can_lead: bool,
+}
+
+impl Status {
+    /// Makes the leadership, the term, the indexes and the members those of `shard`.
+    pub(crate) fn narrow_to(&mut self, shard: &str) {
+        let Some(shards) = &self.shards else { return };
+        let replica = shards.get(shard).cloned().unwrap_or_default();
+
+        self.report.leads = replica.leads;
+        self.report.term = replica.term;
+        self.report.applied = replica.applied;
+        self.report.last = replica.applied.unwrap_or(0);
+        self.members = replica.members;
+    }
 }
 
 impl From<NodeReport> for Status {
@@ -322,7 +358,7 @@ impl Driver for InRust {
 
     fn perform<'a>(
         &'a self,
-        (_, ip): (Node, Ipv4Addr),
+        recipient: &'a Recipient,
         task: &'a Task,
     ) -> BoxFuture<'a, Result<String, TaskError>> {
         Box::pin(async move {
@@ -330,7 +366,7 @@ impl Driver for InRust {
                 return Err(TaskError::Refused("the target has no such task".to_owned()));
             };
             match self
-                .admin(ip)
+                .admin(recipient.ip)
                 .map_err(TaskError::Refused)?
                 .order(command)
                 .await

@@ -15,7 +15,7 @@ use super::{
 use crate::compat;
 use crate::store::RunDirectory;
 use admin::RaftAdministrator;
-pub(crate) use admin::replaces_raft;
+pub(crate) use admin::{replaces_raft, uses_quorums};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::internal::Demand;

@@ -64,14 +64,14 @@ fn faulty_clients_that_use_peers_are_detected() {
         let text = starter.checked(&["--nodes", "2", "--option", "reads=primary"], 1);
         assert!(line(&text, &lost).starts_with("WRONG"), "{lie}: {text}");
     }
-    // The log of a client that exits is quoted before the check removes it.
+    // The log of a client that exits is quoted, and each failed check keeps its files.
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
     let text = starter.checked(&[], 70);
     assert!(text.contains("clients.log"), "{text}");
     assert!(text.contains("\n  early words\n  late words\n"), "{text}");
-    assert!(starter.left().is_empty(), "{text}");
+    assert_eq!(starter.left().len(), 3, "{text}");
 }
 
 fn client_that_backs_off_is_still_tested() {

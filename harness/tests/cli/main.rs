@@ -30,6 +30,7 @@ mod external;
 mod false_positives;
 mod fault_backends;
 mod foreign;
+mod groups;
 mod held_events;
 mod image;
 mod invariants;
@@ -47,6 +48,7 @@ mod other_tools;
 mod own_client;
 mod own_target;
 mod own_workload;
+mod pace;
 mod pasted;
 mod phases;
 mod power;
@@ -104,6 +106,7 @@ const MODULES: &[&[runner::Test]] = &[
     false_positives::TESTS,
     fault_backends::TESTS,
     foreign::TESTS,
+    groups::TESTS,
     held_events::TESTS,
     image::TESTS,
     image::sources::TESTS,
@@ -120,6 +123,7 @@ const MODULES: &[&[runner::Test]] = &[
     own_client::TESTS,
     own_target::TESTS,
     own_workload::TESTS,
+    pace::TESTS,
     pasted::TESTS,
     phases::TESTS,
     power::TESTS,

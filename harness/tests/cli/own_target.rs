@@ -87,7 +87,7 @@ const INVALID_DESCRIPTIONS: [(&str, &str); 13] = [
     ("command = [\"python3\"", "command = [\"python9\""),
     ("server.py", "sever.py"),
     ("{dir}/server.py", "server.py"),
-    ("peers = \"{ip}", "peers = \"{data}"),
+    ("peers = \"{ip}", "peers = \"{seed}"),
     ("[options.reads]", "[options.peers]"),
     ("protocol = 2", "max_concurrent_requests = 0"),
     ("protocol = 2", "at_once = 2\nmax_concurrent_requests = 2"),
@@ -147,6 +147,11 @@ fn check_of_several_services_leaves_nothing_behind() {
     let mut check = files.ordeal("target check ./image");
     let error = stderr(&check.env("TMPDIR", temporary.path()).exits(70));
     assert!(error.contains("exited during startup"), "{error}");
+
+    // The logs of a failed check stay until they are cleaned.
+    assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 1);
+    let mut clean = files.ordeal("clean");
+    clean.env("TMPDIR", temporary.path()).exits(0);
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }
 

@@ -31,6 +31,8 @@ tests! {
     rabbitmq_serves_its_workload: Server(30) => assert_served("rabbitmq"),
     consul_serves_all_its_workloads_together: Server(30),
     valkey_serves_all_its_workloads_together: Server(30) => assert_served("valkey"),
+    valkey_cluster_serves_all_its_workloads_together:
+        Server(30) => assert_served("valkey-cluster"),
     etcd_reads_are_stale_only_if_serializable: Slow("two clusters of etcd"),
     redis_loses_acknowledged_writes_on_failover: Slow("takes a minute")
         => assert_stored("redis-fail-over", "wait=0", "_ invalid _"),
@@ -152,7 +154,7 @@ fn assert_served(system: &str) {
     let scenario = results.write_scenario(keys, &["wait = 'ok 200'"]);
     let mut plan = vec![&scenario, "--target", target];
     // A system with several roles needs its default number of nodes.
-    if !["valkey", "patroni", "mongodb-sharded"].contains(&system) {
+    if !["valkey", "valkey-cluster", "patroni", "mongodb-sharded"].contains(&system) {
         plan.extend(["--nodes", "3"]);
     }
     plan.extend(["--workload", &path]);

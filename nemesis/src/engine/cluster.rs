@@ -8,6 +8,7 @@ use crate::{
     fault::FaultSpec,
     network::gates::Gates,
     node::{Edge, Node},
+    shard::Shard,
     step::{Observation, Operations, Workload},
 };
 
@@ -97,6 +98,17 @@ pub trait Cluster: DeadlineClock {
 
     /// Notes that a round begins.
     fn begin_round(&mut self) {}
+
+    /// Returns the shard to which leaders and successes refer, if the nodes report shards.
+    fn shard(&self) -> Option<Shard> {
+        None
+    }
+
+    /// Returns the names of the shards that get writes, but have answered none that was sent after
+    /// `time_ns`.
+    fn unserved_shards(&self, _time_ns: u64) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// The numbers of aimed operations in each state.
@@ -119,6 +131,8 @@ pub enum Answers {
     Unneeded,
     /// It waits for some. Clients may still slow down if the faults last for very long.
     Wanted,
+    /// It waits for some from every shard.
+    FromEveryShard,
     /// It counts them against a time limit, so clients must not slow down.
     Timed,
 }

@@ -104,6 +104,10 @@ impl Engine<'_> {
     fn watch<'c>(&mut self, condition: &'c Condition) -> Flow<Watch<'c>> {
         let start_ns = self.now_ns();
         let mut nodes = match condition.nodes() {
+            // Clients reach a shard through any node, and not only through its members.
+            Some(template) if template.is_all() && condition.counts_operations() => {
+                self.model.topology.members(None)
+            }
             Some(template) => self.resolve(|bindings| template.nodes(bindings))?,
             None => Vec::new(),
         };
@@ -144,7 +148,7 @@ impl Engine<'_> {
             ..
         } = watch;
         let now = self.cluster.observe(!condition.counts_operations());
-        condition.evaluate(&self.model.topology, &now, baseline, nodes)
+        condition.evaluate(&self.topology(), &now, baseline, nodes)
     }
 
     fn waited(&self, watch: &Watch<'_>) -> Duration {
@@ -198,7 +202,7 @@ impl Engine<'_> {
             if self.owes_service() {
                 self.note_election(self.cluster.elapsed_since(start_ns));
             }
-        } else if !roles.iter().any(|role| role.reports_leader) {
+        } else if self.model.topology.has_leader && !roles.iter().any(|role| role.reports_leader) {
             // If no node reports that it leads, any silence may be an election.
             self.note_election(silence);
         }

@@ -17,6 +17,8 @@ use crate::{
 
 /// The number of answers that fit into an election. Raft needs an order of magnitude between them.
 const REPLIES_PER_ELECTION: u32 = 10;
+/// The number of answers that fit into a request's timeout. A quorum's write takes several.
+const REPLIES_PER_REQUEST: u32 = 50;
 /// The silence after which a node's answer counts as complete.
 const QUIET: Duration = Duration::from_millis(5);
 
@@ -102,7 +104,11 @@ impl Engine<'_> {
     /// Returns the time within which a node answers a message, if it answers at all. It is real
     /// time, because the nodes' timers keep running on a busy machine.
     pub(super) fn reply_time(&self) -> Duration {
-        self.election_time() / REPLIES_PER_ELECTION
+        if self.model.topology.has_leader {
+            self.election_time() / REPLIES_PER_ELECTION
+        } else {
+            self.limits.request / REPLIES_PER_REQUEST
+        }
     }
 
     pub(super) fn gates(&self) -> Flow<&dyn Gates> {

@@ -95,6 +95,12 @@ impl Engine<'_> {
             return self.verify_confirmed(id, "fault");
         }
         self.await_confirmation(id, self.limits.election)?;
+        // The faults that follow would have nothing to interrupt.
+        let is_operation =
+            |open: &OpenFault| open.id == id && self.model.data_operation(&open.fault).is_some();
+        if self.open.iter().any(is_operation) && !self.cluster.fault(id).is_confirmed {
+            return Err(Break::Missed(format!("{name} did not begin")));
+        }
         Ok(String::new())
     }
 

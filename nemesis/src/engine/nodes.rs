@@ -38,7 +38,7 @@ impl Engine<'_> {
         // Returns true once the result no longer lacks a leader.
         let mut try_fill = |engine: &mut Self, leaders: Vec<Node>| {
             result = fill(&mut Bindings {
-                topology: &engine.model.topology,
+                topology: &engine.topology(),
                 leaders: &leaders,
                 bound: &engine.bound,
                 rng: &mut engine.rng,

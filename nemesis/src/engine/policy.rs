@@ -50,6 +50,8 @@ pub enum Tempo {
 pub struct Limits {
     /// The election timeout.
     pub election: Duration,
+    /// The timeout of a request, which sets the pace of a system that has no elections.
+    pub request: Duration,
     /// The time within which a cluster that should serve must answer a client.
     pub bound: Duration,
     /// The faults under which it should serve.

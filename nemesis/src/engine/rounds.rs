@@ -36,6 +36,17 @@ impl Engine<'_> {
         }
     }
 
+    /// Makes the first step that begins after the time `end` miss, which ends its round. So does
+    /// one that begins after steering has proved futile.
+    pub(crate) fn end_round_at(&mut self, end: Option<Duration>) {
+        self.round_end = end;
+    }
+
+    /// Returns the shards that missed the bound of the last recovery.
+    pub(crate) fn take_unserved_shards(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.unserved_shards)
+    }
+
     /// Returns the number of nodes, without spares.
     pub(crate) fn node_count(&self) -> u16 {
         self.model.topology.count()
@@ -106,18 +117,27 @@ impl Engine<'_> {
         Ok(!nodes.is_empty())
     }
 
-    /// Waits until every node that has clients has answered a write. Returns false if a node
-    /// crashes, or if the bound passes first.
+    /// Waits until every node that has clients, and every shard, has answered a write. Returns
+    /// false if a node crashes, or if the bound passes first.
     fn await_every_node(&mut self) -> Flow<bool> {
         let before = self.observe_without_status();
+        let start_ns = self.now_ns();
         let mut has_crash = false;
-        self.cluster.want_answers(Answers::Wanted);
+
+        self.cluster.want_answers(Answers::FromEveryShard);
         let is_in_time = self.until_deadline(self.limits.bound, |engine| {
             has_crash = !engine.cluster.revive();
             let now = engine.observe_without_status();
             let serves = |node: &Node| now.ok_at(&[*node]) > before.ok_at(&[*node]);
-            has_crash || engine.limits.served.iter().all(serves)
+            let do_shards_serve = engine.cluster.unserved_shards(start_ns).is_empty();
+            has_crash || do_shards_serve && engine.limits.served.iter().all(serves)
         })?;
+
+        self.unserved_shards = if is_in_time {
+            Vec::new()
+        } else {
+            self.cluster.unserved_shards(start_ns)
+        };
         self.cluster.want_answers(Answers::Unneeded);
         Ok(is_in_time && !has_crash)
     }

@@ -125,6 +125,6 @@ impl Engine<'_> {
         if self.open.iter().any(|open| open.is_being_undone) && active.iter().any(is_harmful) {
             return false;
         }
-        must_serve(&self.model.topology, self.limits, &active, down.collect())
+        must_serve(&self.topology(), self.limits, &active, down.collect())
     }
 }

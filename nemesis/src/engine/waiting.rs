@@ -110,7 +110,12 @@ impl Engine<'_> {
     }
 
     /// Returns the median of the elections so far, or else a third of the timeout.
+    /// Without a leader, a fault delays only the requests that it meets, so this is their timeout.
     pub(super) fn election_time(&self) -> Duration {
+        if !self.model.topology.has_leader {
+            return self.limits.request;
+        }
+
         let median = self.elections.get(self.elections.len() / 2).copied();
         median.unwrap_or(self.limits.election / 3)
     }

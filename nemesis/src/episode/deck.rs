@@ -5,14 +5,80 @@ use std::{collections::BTreeSet, mem};
 use rand::{rngs::ChaCha8Rng, seq::SliceRandom};
 
 use crate::{
+    fault::model::DataOperation,
     fault::{
         ActionSpec, ClusterModel, FaultKind, FaultSpec, Shape,
         generator::{ClusterView, Draw, Strength},
     },
     node::Node,
+    planner::internal::declared_bursts,
     planner::{Nemesis, internal::within},
     topology::minority,
 };
+
+/// A list of faults from which a step draws.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Deck {
+    Network,
+    Node,
+    /// The target's own operations of one kind.
+    Data(DataOperation),
+    /// All of the target's own operations.
+    Declared,
+}
+
+impl Deck {
+    /// All decks. One whose name begins with that of another comes first.
+    const ALL: [Self; 5] = [
+        Self::Network,
+        Self::Node,
+        Self::Data(DataOperation::Move),
+        Self::Data(DataOperation::Discard),
+        Self::Declared,
+    ];
+
+    /// Returns the words that stand for the deck in a step.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Network => "random network",
+            Self::Node => "random node",
+            Self::Data(DataOperation::Move) => "declared move",
+            Self::Data(DataOperation::Discard) => "declared discard",
+            Self::Declared => "declared",
+        }
+    }
+
+    /// Returns the deck with which the text of a fault begins, and the rest of the text.
+    pub(super) fn split(text: &str) -> Option<(Self, &str)> {
+        let mut decks = Self::ALL.into_iter();
+        let found = decks.find_map(|deck| Some((deck, text.strip_prefix(deck.name())?)));
+        found.filter(|(_, rest)| rest.is_empty() || rest.starts_with(' '))
+    }
+
+    pub(super) fn is_random(self) -> bool {
+        matches!(self, Self::Network | Self::Node)
+    }
+
+    /// Returns the deck's faults for `group`, with the first one last.
+    pub(super) fn cards(
+        self,
+        model: &ClusterModel,
+        group: &str,
+        turn: u64,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<FaultSpec> {
+        if self.is_random() {
+            return random(model, group, self == Self::Network, rng);
+        }
+
+        let bursts = declared_bursts(model, turn).into_iter().rev();
+        let mut cards = Vec::from_iter(bursts.flat_map(|burst| burst.faults).map(|it| it.fault));
+        if let Self::Data(kind) = self {
+            cards.retain(|fault| model.data_operation(fault) == Some(kind));
+        }
+        cards
+    }
+}
 
 /// What tells faults apart for coverage: the class, and the shape of a partition.
 pub(super) type Variety = (FaultKind, Option<mem::Discriminant<Shape>>);
@@ -31,7 +97,7 @@ pub(super) fn variety(fault: &FaultSpec) -> Variety {
 /// Returns one fault on `group` from each generator of `swarm` that acts on the network, or from
 /// each of the others, in random order. Damage and membership changes are left out, because they
 /// must not overlap arbitrary faults.
-pub(super) fn random(
+fn random(
     model: &ClusterModel,
     group: &str,
     is_network: bool,
@@ -39,7 +105,7 @@ pub(super) fn random(
 ) -> Vec<FaultSpec> {
     let count = model.topology.size(group);
     // The first node of a group is the one that themes call `$expendable`.
-    let expendable = if count > 2 {
+    let expendable = if model.topology.replicas(Some(group)).len() > 2 {
         BTreeSet::from([Node(1)])
     } else {
         BTreeSet::new()
@@ -72,5 +138,8 @@ pub(super) fn random(
         .iter()
         .map(|generator| (generator.draw)(&mut draw).into());
     let faults = faults.filter_map(|fault| within(&fault, &model.topology, group));
-    faults.collect()
+    let has_leader = model.topology.has_leader;
+    faults
+        .filter(|fault| has_leader || !fault.needs_leader())
+        .collect()
 }

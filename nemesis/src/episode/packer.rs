@@ -71,7 +71,18 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
     if may_be_short && !budget.is_named {
         begin_with_theme_of_seed(&mut packed.episodes, themes, subject, seed);
     }
+    if subject.model.topology.sharding.is_some() {
+        take_turns_of_shards(&mut packed.episodes, seed);
+    }
     packed
+}
+
+/// Gives each episode the next shard, so that a theme meets another one with each seed.
+fn take_turns_of_shards(episodes: &mut [Episode], seed: u64) {
+    let [first, ..] = seed.to_le_bytes();
+    for (episode, turn) in episodes.iter_mut().zip(u16::from(first)..) {
+        episode.shard = Some(turn);
+    }
 }
 
 /// The arguments of [`pack`].
@@ -259,7 +270,7 @@ fn steps_in_rounds(episodes: &[Episode]) -> usize {
 }
 
 #[allow(clippy::cast_precision_loss, reason = "themes have few rounds")]
-fn ratio(part: usize, whole: usize) -> f64 {
+pub(super) fn ratio(part: usize, whole: usize) -> f64 {
     part as f64 / whole as f64
 }
 

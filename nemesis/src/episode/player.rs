@@ -6,7 +6,9 @@ mod tests;
 use std::time::Duration;
 
 use super::{
+    forecast::Forecast,
     pace::Pace,
+    packer::{ROUNDS_MIN, ratio},
     record::EpisodeRecord,
     round::{Episode, Round, ends_at_new_leader},
 };
@@ -18,11 +20,11 @@ use crate::{
 
 /// The part of a run that reacts to the beginning and the end of each episode.
 pub trait EpisodeListener {
-    /// Adapts the clients to `episode`.
-    fn begin(&self, episode: &Episode);
+    /// Adapts the clients to `episode`. Returns the name of its shard, if it has one.
+    fn begin(&self, episode: &Episode) -> Option<String>;
 
-    /// Takes the record of a finished episode.
-    fn end(&self, record: EpisodeRecord);
+    /// Takes the record of a finished episode, and the expected length of the later ones.
+    fn end(&self, record: EpisodeRecord, time_left: Duration);
 }
 
 /// The number of times that the episodes are played.
@@ -37,6 +39,8 @@ pub enum Passes {
 struct Player<'p, 'e> {
     engine: &'p mut Engine<'e>,
     pace: Pace,
+    /// The time at which the current episode has used its share of the run.
+    share_end: Option<Duration>,
     /// The number of the next step among all steps of the plan.
     step_number: usize,
 }
@@ -48,6 +52,7 @@ pub fn play(
     episodes: &[Episode],
     passes: Passes,
     cutoff: Option<Duration>,
+    mut forecast: Forecast,
     listener: &dyn EpisodeListener,
 ) {
     let (limit, count) = match passes {
@@ -58,6 +63,7 @@ pub fn play(
         pace: Pace::new(limit, cutoff, engine.now_ns()),
         engine,
         step_number: 1,
+        share_end: None,
     };
     let mut episodes = episodes.to_vec();
     for index in (0..episodes.len()).cycle().take(count) {
@@ -67,12 +73,26 @@ pub fn play(
             continue;
         }
         player.step_number = 1 + episodes[..index].iter().flat_map(Episode::steps).count();
-        listener.begin(episode);
-        let record = player.play_episode(index + 1, episode);
+        let allowance = forecast.allowance(index).filter(|_| !episode.extends());
+        let now = Duration::from_nanos(player.engine.now_ns());
+        player.share_end = allowance.map(|time| now + time);
+
+        let shard = listener.begin(episode);
+        let record = EpisodeRecord {
+            shard,
+            ..player.play_episode(index + 1, episode)
+        };
+        let length = Duration::from_nanos(record.end_ns - record.start_ns);
+        forecast.note(
+            index,
+            ratio(record.rounds.len().max(1), episode.rounds.len().max(1)),
+            length,
+        );
+
         // A later pass repeats the same steps, so that the stored plan describes every pass.
         episodes[index].list_generated_steps(&record.rounds);
         let has_halted = record.halt.is_some();
-        listener.end(record);
+        listener.end(record, forecast.time_after(index));
         if has_halted {
             break;
         }
@@ -99,6 +119,7 @@ impl Player<'_, '_> {
             record.halt = Some(halt);
         }
         record.needed_clock_restart = self.engine.take_needed_clock_restart();
+        record.unserved_shards = self.engine.take_unserved_shards();
         record.end_ns = self.engine.now_ns();
         record
     }
@@ -120,7 +141,8 @@ impl Player<'_, '_> {
                 .note_round(&round, Duration::from_nanos(end_ns - start_ns));
             let is_futile = |next: &Round| next.terms.is_some() && self.engine.is_steering_futile();
             let is_last = rounds.peek().is_none_or(|(_, next)| is_futile(next))
-                || !self.pace.admits(episode, number + 1, end_ns);
+                || !self.pace.admits(episode, number + 1, end_ns)
+                || !self.fits_share(episode, number + 1, end_ns - start_ns);
             // A round that ends at a new leader leaves the check for service to the next round, and
             // the last round has none.
             if is_last && result.is_ok() {
@@ -137,6 +159,14 @@ impl Player<'_, '_> {
         Ok(())
     }
 
+    /// Returns true if the round `number`, which would take `length_ns`, fits into its episode's
+    /// share of the run, or must be played anyway.
+    fn fits_share(&self, episode: &Episode, number: usize, length_ns: u64) -> bool {
+        let is_required = episode.required && number <= ROUNDS_MIN;
+        let end = Duration::from_nanos(self.engine.now_ns() + length_ns);
+        is_required || self.share_end.is_none_or(|limit| end <= limit)
+    }
+
     /// Plays `round`. If its steps are generated, stores them in `generated`.
     fn play_round(
         &mut self,
@@ -148,7 +178,11 @@ impl Player<'_, '_> {
             return self.play_listed(number, &round.steps);
         };
         let mut source = TermSource::new(terms, self.engine.node_count(), self.step_number);
+        // A generated round can be longer than a whole episode.
+        self.engine.end_round_at(self.share_end);
         let result = self.engine.play_round(number, &mut source);
+        self.engine.end_round_at(None);
+
         *generated = source.into_steps();
         self.step_number += generated.len();
         result

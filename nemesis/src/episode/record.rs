@@ -11,6 +11,9 @@ pub struct EpisodeRecord {
     pub number: usize,
     /// The name of its theme.
     pub theme: String,
+    /// The name of the shard on which it acted.
+    #[serde(default, rename = "group", skip_serializing_if = "Option::is_none")]
+    pub shard: Option<String>,
     /// The time of its first step.
     pub start_ns: u64,
     /// The time at which the cluster had recovered from it.
@@ -24,6 +27,13 @@ pub struct EpisodeRecord {
     /// stepped back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needed_clock_restart: bool,
+    /// The shards that did not serve again within the bound.
+    #[serde(
+        default,
+        rename = "unserved_groups",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub unserved_shards: Vec<String>,
     /// The reason why no further episode followed, if this one could not finish.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub halt: Option<Halt>,

@@ -27,6 +27,10 @@ pub struct Episode {
     /// The kind of operation that matters most.
     #[serde(default)]
     pub traffic: Traffic,
+    /// The shard on which the rounds act, as an index into the sorted names of those that the nodes
+    /// report. It wraps around.
+    #[serde(default, rename = "group", skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u16>,
     /// The steps before the first round. Their faults last for the whole episode.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<Step>,

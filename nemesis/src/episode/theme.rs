@@ -8,6 +8,7 @@ use serde::{
 };
 
 use super::round::Traffic;
+use crate::fault::model::ClusterModel;
 use crate::step::{WrittenStep, is_name};
 
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
@@ -63,6 +64,10 @@ pub(super) enum Requirement {
     Failover,
     /// The other nodes may replace a leader, even if they serve only after its return.
     Election,
+    /// The nodes are equals, and serve through quorums.
+    NoLeader,
+    /// The target declares an operation that moves or discards data.
+    DataOperations,
     /// The nodes detect damaged files.
     DetectsCorruption,
 }
@@ -214,6 +219,16 @@ impl Theme {
     /// Returns true if default runs have the theme only if the target reports protocol events.
     pub fn is_for_events(&self) -> bool {
         self.for_events
+    }
+
+    /// Returns false if the theme is about another kind of system, so that a default run need not
+    /// explain why it is left out.
+    pub fn concerns(&self, model: &ClusterModel) -> bool {
+        self.requires.iter().all(|requirement| match requirement {
+            Requirement::NoLeader => !model.topology.has_leader,
+            Requirement::DataOperations => model.has_data_operations(),
+            Requirement::Failover | Requirement::Election | Requirement::DetectsCorruption => true,
+        })
     }
 
     /// Returns the names of the workloads that suit the theme.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::{
     choice::{is_empty_wait, variants},
+    deck::Deck,
     theme::Theme,
-    writer::split_deck,
 };
 use crate::{
     fault::ClusterModel,
@@ -82,7 +82,7 @@ fn check_step(step: &Step, defined: &Defined<'_>, model: &ClusterModel) -> Resul
             model.check_scope(scope)?;
         }
     }
-    if matches!(step, Step::Inject { fault, .. } if split_deck(&fault.to_string()).is_some()) {
+    if matches!(step, Step::Inject { fault, .. } if Deck::split(&fault.to_string()).is_some()) {
         return Ok(());
     }
     match step.example_fault(model)? {

@@ -17,14 +17,13 @@ use self::leaderless::without_leader_reports;
 use super::{
     check::Checker,
     choice::{choose, is_empty_wait},
-    deck::{self, Variety, variety},
+    deck::{Deck, Variety, variety},
     rotation::{Rotation, Turns},
     round::{Episode, Round},
     theme::{Item, Requirement, Theme},
 };
 use crate::{
     fault::{ClusterModel, FaultSpec},
-    planner::internal::declared_bursts,
     step::{Condition, Step, WaitLimit, fixed_nodes},
     text::spaced,
 };
@@ -34,8 +33,8 @@ const DRAWS_MAX: usize = 8;
 /// The places of the two roots of a theme.
 const SETUP_PLACE: u64 = 1;
 const STEPS_PLACE: u64 = 2;
-/// The words that stand for a fault of the packer's choice.
-const DECKS: [&str; 3] = ["random network", "random node", "declared"];
+/// The most rounds that an episode gets in order to play its cards, besides one per custom fault.
+const ROUNDS_FOR_CARDS: usize = 30;
 /// The placeholders that select among the nodes of a group. A fault can omit their `$`.
 const CHOSEN: [&str; 7] = [
     "leader",
@@ -91,8 +90,8 @@ pub(super) struct Writer<'a> {
     /// The state of each `any`, by its place in the theme and its number of alternatives.
     rotations: BTreeMap<(u64, usize), Rotation>,
     rounds: u64,
-    /// The remaining faults of each of [`DECKS`], with the next one last.
-    decks: [Option<Vec<FaultSpec>>; 3],
+    /// The remaining faults of each deck, with the next one last.
+    decks: BTreeMap<Deck, Vec<FaultSpec>>,
     /// The varieties of faults that the plan has so far, if it must have all.
     seen: Option<Vec<Variety>>,
 }
@@ -115,7 +114,7 @@ impl<'a> Writer<'a> {
             turns: Turns::new(turn, &subject.settings),
             rotations: BTreeMap::new(),
             rounds: 0,
-            decks: Default::default(),
+            decks: BTreeMap::new(),
             seen,
         }
     }
@@ -138,6 +137,7 @@ impl<'a> Writer<'a> {
             required: self.must_count(theme),
             workloads,
             traffic: theme.traffic,
+            shard: None,
             setup: std::mem::take(&mut self.steps),
             rounds: Vec::new(),
         };
@@ -267,14 +267,17 @@ impl<'a> Writer<'a> {
 
     /// Adds the step `text`, unless the target cannot have it.
     fn push(&mut self, text: &str) -> Result<(), String> {
-        let text = match text.strip_prefix("inject ").and_then(split_deck) {
+        let text = match text.strip_prefix("inject ").and_then(Deck::split) {
             Some((deck, rest)) => format!("inject {}{rest}", self.draw(deck)?),
             None if is_empty_wait(text) => return Ok(()),
-            None => self.adapt_to_group(text)?,
+            None if self.subject.model.topology.has_leader => self.adapt_to_group(text)?,
+            None => self.adapt_to_group(&leaderless::among_equals(text))?,
         };
         let mut step = text.parse()?;
         let topology = &self.subject.model.topology;
-        if !topology.reports_leader(self.group) {
+        if !topology.has_leader {
+            leaderless::require_no_election(&step)?;
+        } else if !topology.reports_leader(self.group) {
             step = without_leader_reports(step, topology.serves_clients(self.group))?;
         }
         let earlier_faults = self.checker.faults.len();
@@ -282,6 +285,9 @@ impl<'a> Writer<'a> {
             .check_step(&step)
             .map_err(|why| format!("`{text}`: {why}"))?;
         for injected in &self.checker.faults[earlier_faults..] {
+            if !topology.has_leader && injected.fault.needs_leader() {
+                return Err(leaderless::NO_LEADER.to_owned());
+            }
             if let Some(reason) = (self.subject.obstacle)(&injected.fault, self.group) {
                 return Err(reason);
             }
@@ -324,21 +330,11 @@ impl<'a> Writer<'a> {
     }
 
     /// Returns the next fault of a deck. Varieties that the plan lacks come first.
-    fn draw(&mut self, deck: usize) -> Result<FaultSpec, String> {
+    fn draw(&mut self, deck: Deck) -> Result<FaultSpec, String> {
         let model = self.subject.model;
-        let is_declared = DECKS[deck] == "declared";
-        let mut cards = self.decks[deck].take().unwrap_or_default();
+        let mut cards = self.decks.remove(&deck).unwrap_or_default();
         if cards.is_empty() {
-            cards = if is_declared {
-                let bursts = declared_bursts(model, self.turn).into_iter().rev();
-                bursts
-                    .flat_map(|burst| burst.faults)
-                    .map(|planned| planned.fault)
-                    .collect()
-            } else {
-                let is_network = DECKS[deck] == "random network";
-                deck::random(model, self.group, is_network, &mut self.rng)
-            };
+            cards = deck.cards(model, self.group, self.turn, &mut self.rng);
             cards.retain(|fault| {
                 let group = model
                     .topology
@@ -347,12 +343,12 @@ impl<'a> Writer<'a> {
                     && model.parse(&fault.to_string()).is_ok()
             });
         }
-        if !is_declared {
+        if deck.is_random() {
             cards.sort_by_key(|fault| self.is_unseen(fault));
         }
         let next = cards.pop();
-        self.decks[deck] = Some(cards);
-        next.ok_or_else(|| format!("the target supports no {} fault", DECKS[deck]))
+        self.decks.insert(deck, cards);
+        next.ok_or_else(|| format!("the target supports no {} fault", deck.name()))
     }
 
     fn is_unseen(&self, fault: &FaultSpec) -> bool {
@@ -363,17 +359,13 @@ impl<'a> Writer<'a> {
 
     /// Returns true if a declared fault, or a variety that the plan lacks, has not had its turn.
     fn has_cards_to_play(&self) -> bool {
-        let [network, node, declared] = self
-            .decks
-            .each_ref()
-            .map(|deck| deck.as_deref().unwrap_or(&[]));
-        let has_cards = !declared.is_empty()
-            || network
+        let has_cards = self.decks.iter().any(|(deck, cards)| {
+            cards
                 .iter()
-                .chain(node)
-                .any(|fault| self.is_unseen(fault));
+                .any(|fault| !deck.is_random() || self.is_unseen(fault))
+        });
         // A theme may draw a card and then discard the alternative, so a deck may never run out.
-        let rounds_max = 10 * DECKS.len() + self.subject.model.custom.len();
+        let rounds_max = ROUNDS_FOR_CARDS + self.subject.model.custom.len();
         has_cards && self.checker.round < rounds_max
     }
 }
@@ -381,11 +373,4 @@ impl<'a> Writer<'a> {
 /// Returns the place of the item `index` within the item at `place`.
 fn child_place(place: u64, index: u64) -> u64 {
     place.wrapping_mul(1021).wrapping_add(index)
-}
-
-/// Returns the deck with which the text of a fault begins, and the rest of the text.
-pub(super) fn split_deck(text: &str) -> Option<(usize, &str)> {
-    let mut decks = DECKS.iter().enumerate();
-    let found = decks.find_map(|(deck, name)| Some((deck, text.strip_prefix(name)?)));
-    found.filter(|(_, rest)| rest.is_empty() || rest.starts_with(' '))
 }

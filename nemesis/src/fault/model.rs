@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::{ActionSpec, FaultSpec, Targets, target::is_selector};
 use crate::{
     backend::AdminCommandKind,
@@ -35,6 +37,18 @@ pub struct CustomDeclaration {
     pub nodes: String,
     /// Whether the nodes may exit or stop serving.
     pub may_stop: bool,
+    /// What it does to the stored data, if it is an operation that faults should interrupt.
+    pub kind: Option<DataOperation>,
+}
+
+/// An operation of the target that rearranges its data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DataOperation {
+    /// Moves data or replicas between groups or nodes.
+    Move,
+    /// Discards old data, such as versions or tombstones.
+    Discard,
 }
 
 /// Returns true if `word` has a meaning in the notation of faults or scenarios, and so cannot name
@@ -53,6 +67,18 @@ pub fn is_reserved(word: &str) -> bool {
 }
 
 impl ClusterModel {
+    pub(crate) fn has_data_operations(&self) -> bool {
+        self.custom.values().any(|fault| fault.kind.is_some())
+    }
+
+    /// Returns what `fault` does to the stored data, if the target declares that.
+    pub fn data_operation(&self, fault: &FaultSpec) -> Option<DataOperation> {
+        match &fault.action {
+            ActionSpec::Custom(custom) => self.custom.get(&custom.name)?.kind,
+            _ => None,
+        }
+    }
+
     /// Returns the model of a cluster that declares no faults and no admin commands.
     pub fn new(topology: Topology) -> Self {
         Self {
@@ -217,6 +243,7 @@ pub(crate) mod tests {
     /// Returns the sharded topology with a custom fault, an upgrade and all admin commands.
     pub(crate) fn model() -> ClusterModel {
         let crash = CustomDeclaration {
+            kind: None,
             role: "b".to_owned(),
             nodes: "leader".to_owned(),
             may_stop: true,

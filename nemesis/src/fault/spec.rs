@@ -71,6 +71,28 @@ impl FaultSpec {
         self.action.parameters().needs_leader() && self.selector != Some(Selector::That)
     }
 
+    /// Returns the fault with `node` in place of the leader, and a majority in place of its
+    /// followers. A fault that has no meaning without a leader stays as it is.
+    #[must_use]
+    pub fn aimed_at(&self, node: Node) -> Self {
+        let unscoped = Self {
+            scope: None,
+            ..self.clone()
+        }
+        .to_string();
+        let words = unscoped.split_inclusive([' ', ':']).map(|word| {
+            match word.trim_end_matches([' ', ':']) {
+                role @ ("leader" | "leaders") => word.replace(role, &node.to_string()),
+                role @ "followers" => word.replace(role, "majority"),
+                _ => word.to_owned(),
+            }
+        });
+        match String::from_iter(words).parse() {
+            Ok(fault) if self.needs_leader() => fault,
+            _ => self.clone(),
+        }
+    }
+
     /// Returns true for a membership command that is sent once. Those can overlap each other.
     pub(crate) fn is_proposal(&self) -> bool {
         matches!(self.action, ActionSpec::Propose(_))

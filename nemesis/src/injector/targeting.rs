@@ -129,6 +129,9 @@ impl<'a> Injection<'a> {
             (Targets::Leader, Some(Selector::Ahead), _) => return self.most_advanced(),
             _ => {}
         }
+        if *targets != Targets::All && topology.sharding_of(scope).is_some() {
+            members = self.driver.observer.shard_members().unwrap_or(members);
+        }
         // `all` includes the spares, which may have become members. Only running ones have a
         // process to affect.
         if *targets == Targets::All {
@@ -158,7 +161,12 @@ impl<'a> Injection<'a> {
 
     /// Returns the leader, and the followers with the longest logs, up to a minority of the group.
     fn most_advanced(&self) -> BTreeSet<Node> {
-        let mut members = self.driver.model.topology.members(Some(self.group()));
+        let topology = &self.driver.model.topology;
+        let mut members = topology.members(Some(self.group()));
+        if topology.sharding_of(Some(self.group())).is_some() {
+            members = self.driver.observer.shard_members().unwrap_or(members);
+        }
+
         members.sort_by_cached_key(|node| {
             let leads = self.leaders.first() == Some(node);
             let index = self.driver.observer.log_index(*node);

@@ -35,7 +35,7 @@ impl Condition {
             _ => false,
         });
         let results = groups.into_iter().map(|group| {
-            let members = topology.members(Some(group));
+            let members = topology.replicas(Some(group));
             let mut group_nodes = nodes.to_vec();
             group_nodes.retain(|node| topology.contains(group, *node));
             let group_nodes = if *self == Self::Converged {
@@ -48,7 +48,7 @@ impl Condition {
         // The first group in which the condition fails, or else the first group.
         let worst = results.min_by_key(|(holds, _)| *holds);
         let (holds, state) = match worst {
-            Some(worst) if topology.roles.len() > 1 => worst,
+            Some(worst) if topology.roles.len() > 1 || topology.sharding.is_some() => worst,
             _ => self.holds(now, then, nodes),
         };
         Evaluation { holds, state }

@@ -16,7 +16,9 @@ pub(crate) fn fixed_nodes(
     let nodes = match name {
         "spare" => vec![Node(spare)],
         "spares" => vec![Node(spare), Node(spare + 1)],
-        "expendable" if topology.size(group) > 2 => vec![topology.members(Some(group))[0]],
+        "expendable" if topology.replicas(Some(group)).len() > 2 => {
+            vec![topology.members(Some(group))[0]]
+        }
         "expendable" => return Err("the cluster cannot afford to lose a disk".to_owned()),
         _ => return Ok(None),
     };

@@ -190,7 +190,7 @@ impl Bindings<'_> {
     fn nodes(&mut self, name: &str) -> Result<Vec<Node>, Unbound> {
         let topology = self.topology;
         let (name, scope) = split_scope(name);
-        let all = topology.members(scope);
+        let all = topology.replicas(scope);
         let group = topology.group(scope);
         let mut leaders = self.leaders.iter().copied();
         let leader = leaders.find(|node| topology.contains(group, *node));
@@ -199,7 +199,7 @@ impl Bindings<'_> {
             "leader" => vec![leader.ok_or(Unbound::NoLeader)?],
             "follower" | "followers" => {
                 let leader = leader.ok_or(Unbound::NoLeader)?;
-                let mut others = topology.members(scope.or(Some(group)));
+                let mut others = topology.replicas(scope.or(Some(group)));
                 others.retain(|node| *node != leader);
                 if name == "followers" {
                     others

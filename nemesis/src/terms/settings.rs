@@ -78,6 +78,9 @@ impl TermSettings {
                 "the target does not serve with a majority"
             }
             [role] if role.count < 3 => "rival majorities need three nodes",
+            [role] if topology.replicas(None).len() < role.count.into() => {
+                "each group has only some of the nodes"
+            }
             [_] => return Ok(()),
             _ => "the cluster has several roles",
         };

@@ -56,6 +56,7 @@ THIRD_PARTY = (
     third_party("rabbitmq", "RabbitMQ", 330, "rabbitmq-4.2"),
     third_party("redis", "Redis", 60),
     third_party("valkey", "Valkey", 55, "valkey-9.1"),
+    third_party("valkey-cluster", "Valkey in cluster mode", 55, "valkey-9.1"),
     third_party("zookeeper", "ZooKeeper", 260, "zookeeper-unstable"),
 )
 

@@ -32,6 +32,8 @@ const TRACE_STATISTICS: [&str; 5] = [
 /// A period in which a node reported itself as leader at every status poll.
 pub(super) struct Leadership<'a> {
     node: &'a str,
+    /// The shard that it led, if its role has shards.
+    pub(super) shard: Option<&'a str>,
     /// The leader's term, or 0 if the target has no terms.
     term: u64,
     pub(super) during: Range<Time>,
@@ -48,7 +50,7 @@ impl Leadership<'_> {
         self.node().is_some_and(|node| nodes.contains(&node))
     }
 
-    /// Returns the group that the node led.
+    /// Returns the group of the leader's role.
     pub(super) fn group<'t>(&self, topology: &'t Topology) -> &'t str {
         &topology.role_of(self.node().unwrap_or(Node(1))).group
     }
@@ -60,18 +62,18 @@ pub(super) struct Activity<'a> {
     kinds: OperationKinds,
     elections: u64,
     /// For each node, the periods in which it claimed leadership although a newer leader existed.
-    /// The periods are sorted and disjoint.
-    overlaps: BTreeMap<&'a str, Vec<Range<Time>>>,
+    /// The periods are sorted and disjoint. A node has one entry for each of its shards.
+    overlaps: Vec<(&'a str, Vec<Range<Time>>)>,
     reads_at_old_leader: u64,
 }
 
 impl<'a> Activity<'a> {
     pub(super) fn new(evidence: &'a Evidence) -> Self {
-        let all = leaderships(&evidence.cluster, evidence.record.phases.recovered);
+        let all = leaderships(evidence, evidence.record.phases.recovered);
         let topology = evidence.plan.topology();
-        let mut groups: BTreeMap<&str, Vec<Leadership<'a>>> = BTreeMap::new();
+        let mut groups: BTreeMap<_, Vec<Leadership<'a>>> = BTreeMap::new();
         for leadership in all {
-            let group = leadership.group(&topology);
+            let group = (leadership.group(&topology), leadership.shard);
             groups.entry(group).or_default().push(leadership);
         }
         Activity {
@@ -87,14 +89,12 @@ impl<'a> Activity<'a> {
     /// order.
     pub(super) fn record(&mut self, invocation: &Event) {
         let node = invocation.node.as_deref();
-        let Some(overlaps) = node.and_then(|node| self.overlaps.get(node)) else {
-            return;
-        };
         let time = invocation.time;
-        let next = overlaps.get(overlaps.partition_point(|overlap| overlap.end <= time));
-        if next.is_some_and(|overlap| overlap.contains(&time))
-            && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Read
-        {
+        let is_superseded = self.overlaps.iter().any(|(leader, overlaps)| {
+            let next = overlaps.get(overlaps.partition_point(|overlap| overlap.end <= time));
+            node == Some(leader) && next.is_some_and(|overlap| overlap.contains(&time))
+        });
+        if is_superseded && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Read {
             self.reads_at_old_leader += 1;
         }
     }
@@ -104,7 +104,7 @@ impl<'a> Activity<'a> {
         if self.elections == 0 {
             return None;
         }
-        let overlaps = self.overlaps.values().flatten();
+        let overlaps = self.overlaps.iter().flat_map(|(_, periods)| periods);
         let traced = TRACE_STATISTICS.into_iter().filter_map(|key| {
             let count = self.trace?.statistics.get(key)?.as_u64()?;
             Some((key, count))
@@ -128,16 +128,21 @@ fn length_ns(time: &Range<Time>) -> u64 {
 
 /// Returns all leaderships, sorted by start time. Those that were never seen to end last until
 /// `end`.
-pub(super) fn leaderships(cluster: &[Observation], end: Time) -> Vec<Leadership<'_>> {
+pub(super) fn leaderships(evidence: &Evidence, end: Time) -> Vec<Leadership<'_>> {
+    let topology = evidence.plan.topology();
+    let has_shards = |seen: &Observation| seen.node.parse().is_ok_and(|it| topology.has_shards(it));
+    let of_whole_nodes = evidence.cluster.iter().filter(|seen| !has_shards(seen));
+
     let mut next_observed_at = BTreeMap::new();
     let mut all = Vec::new();
-    for observation in cluster.iter().rev() {
+    for observation in of_whole_nodes.chain(&evidence.shards).rev() {
         let until = next_observed_at
-            .insert(&observation.node, observation.time)
+            .insert((&observation.node, &observation.group), observation.time)
             .unwrap_or(end);
         if observation.role == "leader" {
             all.push(Leadership {
                 node: &observation.node,
+                shard: observation.group.as_deref(),
                 term: observation.term.unwrap_or_default(),
                 during: observation.time..until,
             });

@@ -3,7 +3,7 @@
 //! Its rounds can all count without one, because a wait for a new leader may give up, and because
 //! a theme may be played on the nodes that only coordinate.
 
-use super::activity::leaderships;
+use super::activity::{Leadership, leaderships};
 use super::cut_short::cutoff;
 use super::majority::{blocked_edges, confirmed, stopped_nodes};
 use crate::evidence::Evidence;
@@ -14,6 +14,7 @@ use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::FaultReport;
 use ordeal_nemesis::{Edge, Node};
+use std::collections::BTreeMap;
 
 /// Returns an unknown finding if no group of data nodes failed over.
 ///
@@ -30,7 +31,10 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     }
 
     let mut groups = plan.data_groups_with_failover();
-    if groups.is_empty() || groups.iter().any(|group| has_failed_over(evidence, group)) {
+    let topology = plan.topology();
+    let successors = successors(evidence);
+    let has_failed_over = |group: &String| successors.iter().any(|it| it.group(&topology) == group);
+    if groups.is_empty() || groups.iter().any(has_failed_over) {
         return None;
     }
 
@@ -45,23 +49,26 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     Some(Check::Failover.finding(Validity::Unknown, &facts))
 }
 
-/// Returns true if a node of `group` began to lead while a confirmed fault had taken out its
-/// predecessor. A transfer of the leadership, or an election after all nodes restart, is no
-/// failover.
-fn has_failed_over(evidence: &Evidence, group: &str) -> bool {
+/// Returns the leaderships that began while a confirmed fault had taken out the predecessor. A
+/// transfer of the leadership, or an election after all nodes restart, is no failover.
+pub(super) fn successors(evidence: &Evidence) -> Vec<Leadership<'_>> {
     let topology = evidence.plan.topology();
-    let mut leaders = leaderships(&evidence.cluster, Time(u64::MAX));
-    leaders.retain(|leader| leader.group(&topology) == group);
+    let mut last_leaders = BTreeMap::new();
+    let mut successors = Vec::new();
 
-    leaders.windows(2).any(|pair| {
-        let (Some(old), Some(new)) = (pair[0].node(), pair[1].node()) else {
-            return false;
+    for leader in leaderships(evidence, Time(u64::MAX)) {
+        let Some(new) = leader.node() else { continue };
+        let Some(old) = last_leaders.insert((leader.group(&topology), leader.shard), new) else {
+            continue;
         };
-        let takeover_ns = pair[1].during.start.0;
-        confirmed(&evidence.record.faults).any(|(fault, (from, to))| {
-            (from..=to).contains(&takeover_ns) && separates(fault, old, new)
-        })
-    })
+        let is_failover = confirmed(&evidence.record.faults).any(|(fault, (from, to))| {
+            (from..=to).contains(&leader.during.start.0) && separates(fault, old, new)
+        });
+        if is_failover {
+            successors.push(leader);
+        }
+    }
+    successors
 }
 
 /// Returns true if `fault` leaves the node `new` running, but keeps it from hearing `old`.

@@ -53,7 +53,7 @@ fn rounded_s(ms: u64) -> u64 {
 pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> {
     let plan = &evidence.plan;
     let record = &evidence.record;
-    let leaders = leaderships(&evidence.cluster, Time(u64::MAX));
+    let leaders = leaderships(evidence, Time(u64::MAX));
     if leaders.is_empty() {
         return None;
     }
@@ -69,7 +69,10 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
     let timeout = plan.election_timeout();
     let has_failed_over = faults.iter().any(|(fault, (from, to))| {
         leaders.iter().any(|leader| {
-            leader.group(&topology) == group(fault)
+            // The leader of an unaffected shard proves nothing.
+            let is_new = leader.shard.is_none() || leader.during.start.0 > *from;
+            is_new
+                && leader.group(&topology) == group(fault)
                 && leader.during.end.0 > *from
                 && leader.during.start.0 <= to.saturating_add(nanos(timeout))
                 && !leader.is_among(&fault.nodes)

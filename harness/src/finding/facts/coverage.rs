@@ -168,6 +168,33 @@ pub(crate) struct ClusterActivity {
     pub(crate) traced: BTreeMap<&'static str, u64>,
 }
 
+/// The result of the `reported_groups` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ShardCoverage {
+    /// The number of failovers of each shard.
+    pub(crate) failovers: BTreeMap<String, u64>,
+    pub(crate) interrupted_moves: usize,
+}
+
+/// The operations that met no fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Baseline {
+    pub(crate) operations: u64,
+    /// Those that neither succeeded nor were declined.
+    pub(crate) failed: u64,
+    /// Those of them that lasted until their timeout.
+    pub(crate) timed_out: u64,
+}
+
+impl Baseline {
+    /// Its key in the statistics of the `operations` check.
+    pub(crate) const STATISTIC: &str = "without_faults";
+
+    pub(crate) fn have_most_failed(self) -> bool {
+        self.failed > self.operations / 2
+    }
+}
+
 /// The result of the `scenario` check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ScenarioProgress {

@@ -19,8 +19,13 @@ pub(crate) struct NodeEvent {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum NodeEventKind {
-    /// The node reports another role or term. These events are stored in `cluster.jsonl`.
-    Status { role: String, term: Option<u64> },
+    /// The node reports another role or term. These events are stored in `cluster.jsonl`, or in
+    /// `groups.jsonl` if they concern one shard.
+    Status {
+        role: String,
+        term: Option<u64>,
+        group: Option<String>,
+    },
     /// A line of the node's output matched the pattern `logs.events.NAME`.
     LogEvent { name: String, line: String },
     /// A line of the node's output matched a pattern of `logs.fail`, or is a sanitizer's report.

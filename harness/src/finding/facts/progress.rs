@@ -252,4 +252,7 @@ pub(crate) struct StalledGroup {
     /// The nodes that did not respond to status polls.
     pub(crate) silent: Vec<Node>,
     pub(crate) lacks_leader: bool,
+    /// Whether it is a shard that did not serve its keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unserved: bool,
 }

@@ -2,9 +2,9 @@
 
 use super::{duration, fault_list, list};
 use crate::finding::facts::{
-    ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, NoDataFailover, NoFailover,
-    Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShortTime, Shortfall,
-    UnconfirmedFault,
+    Baseline, ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, NoDataFailover,
+    NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShardCoverage,
+    ShortTime, Shortfall, UnconfirmedFault,
 };
 use ordeal_checker::render::{counted, grouped};
 use ordeal_nemesis::internal::FaultEffect;
@@ -161,6 +161,43 @@ impl Display for Period {
                 write!(f, "during {faults}, which left a majority connected")
             }
             Period::AfterOutage { faults } => write!(f, "after {}", fault_list(faults)),
+        }
+    }
+}
+
+impl Display for ShardCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let failed_over = self.failovers.iter().filter(|(_, count)| **count > 0);
+        let names = Vec::from_iter(failed_over.map(|(name, _)| name.as_str()));
+        write!(f, "{} of {} failed over", names.len(), self.failovers.len())?;
+        if !names.is_empty() {
+            write!(f, ": {}", names.join(", "))?;
+        }
+        if self.interrupted_moves > 0 {
+            write!(
+                f,
+                "; {} interrupted",
+                counted(self.interrupted_moves, "move")
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl Display for Baseline {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let operations = counted(self.operations, "operation");
+        write!(
+            f,
+            "{} of {operations} failed without any fault",
+            grouped(self.failed)
+        )?;
+        if !self.have_most_failed() {
+            Ok(())
+        } else if self.timed_out > self.failed / 2 {
+            f.write_str(", mostly by a timeout; raise --op-timeout, or lower --rate")
+        } else {
+            f.write_str("; see their errors in the report, and lower --rate if they show overload")
         }
     }
 }

@@ -232,11 +232,15 @@ impl Display for StalledGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let silent =
             (!self.silent.is_empty()).then(|| format!("no response from {}", list(&self.silent)));
-        let problems = self
-            .lacks_leader
-            .then(|| "no leader".to_owned())
-            .into_iter()
-            .chain(silent);
+        let unserved = self
+            .is_unserved
+            .then(|| "its keys were not served".to_owned());
+        let leaderless = self.lacks_leader.then(|| "no leader".to_owned());
+        let problems = [unserved, leaderless, silent].into_iter().flatten();
+
+        if self.is_unserved {
+            f.write_str("group ")?;
+        }
         write!(f, "{} did not recover ({})", self.group, list(problems))
     }
 }

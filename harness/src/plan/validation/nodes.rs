@@ -26,7 +26,8 @@ impl Draft {
                 "the external cluster has {external_count} nodes, but `nodes` is {nodes}; remove it"
             )));
         }
-        let fixed_size = system.map_or(LARGE, Description::default_nodes);
+        let max = target.sizes().map_or(*NODES.end(), |sizes| *sizes.end());
+        let fixed_size = system.map_or(LARGE, Description::default_nodes).min(max);
         let default = external_count.unwrap_or_else(|| {
             let selected = self.size_for_seed(target, min, seed);
             min.max(selected.unwrap_or(fixed_size))

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use std::cmp::Reverse;
 
 /// The checks that have a line even if they are valid, with its label.
-const ALWAYS_SHOWN: [(Check, &str); 8] = [
+const ALWAYS_SHOWN: [(Check, &str); 9] = [
     (Check::Faults, "faults"),
     (Check::Events, "events"),
     (Check::TestCommands, "commands"),
@@ -18,6 +18,7 @@ const ALWAYS_SHOWN: [(Check, &str); 8] = [
     (Check::Messages, "messages"),
     (Check::Stability, "stability"),
     (Check::Episodes, "episodes"),
+    (Check::ReportedGroups, "groups"),
     (Check::Rate, "rate"),
 ];
 

@@ -51,6 +51,7 @@ impl Administration {
         if report.leads && last_leader.replace(node) != Some(node) {
             *leader_count += 1;
         }
+        let shard = status.shards.and(tasks.cluster.shards.focused());
         Ok(NodeStatus {
             leads: report.leads,
             term: if report.term == 0 {
@@ -58,7 +59,9 @@ impl Administration {
             } else {
                 report.term
             },
-            voters: status.members.unwrap_or_default(),
+            voters: shard.map_or(status.members.unwrap_or_default(), |it| {
+                BTreeSet::from_iter(it.members)
+            }),
             learners: status.learners,
             is_settled: !status.is_changing_members,
             members_index: report.applied.unwrap_or(0),

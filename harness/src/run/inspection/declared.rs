@@ -75,6 +75,7 @@ pub(super) fn status_fields(status: &Status) -> Vec<&'static str> {
         ("applied", status.report.applied.is_some()),
         ("members", status.members.is_some()),
         ("digest", status.digest.is_some()),
+        ("groups", status.shards.is_some()),
     ];
     let present = fields.into_iter().filter(|(_, is_present)| *is_present);
     present.map(|(name, _)| name).collect()

@@ -1,9 +1,11 @@
 //! The phases after the last heal: the recovery probe and the final reads.
 
 use super::recovery_watch::RecoveryWatch;
+use super::shard_probe::ShardProbe;
 use super::{Runner, next_probe};
 use crate::checks::member_doubt;
 use crate::evidence::NodeStatus;
+use crate::finding::facts::StalledGroup;
 use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
@@ -128,12 +130,16 @@ impl Runner<'_> {
             let probing = probing.clone();
             move || watch.wait(deadline, &probing)
         });
+        let shard_probe = ShardProbe::new(self, RunPhase::Recovery);
         self.record.served = tokio::select! {
             biased;
-            served = self.served(probing) => served?,
+            served = self.served(probing, shard_probe.clone()) => served?,
             never = notice => match never {},
         };
         self.record.stalled_groups = unrecovered.await?.beyond_probes(&self.record.served);
+        if let Some(probe) = shard_probe {
+            self.record_stalled_shards(&probe);
+        }
 
         let real_bound = clock
             .load
@@ -150,6 +156,29 @@ impl Runner<'_> {
             self.record.limit = self.setting.limit.map(|limit| limit.total);
         }
         Ok(())
+    }
+
+    /// Records the shards that missed `probe`, or the recovery after the last episode.
+    fn record_stalled_shards(&mut self, probe: &ShardProbe) {
+        let mut names = probe.unserved();
+        names.extend(
+            self.record
+                .episodes
+                .iter()
+                .flat_map(|episode| episode.unserved_shards.clone()),
+        );
+
+        let cluster = &self.cluster;
+        for group in names {
+            let mut silent = cluster.shards.members(&group);
+            silent.retain(|node| cluster.view(*node).is_none());
+            self.record.stalled_groups.push(StalledGroup {
+                lacks_leader: cluster.reports_leader() && !cluster.shards.has_leader(&group),
+                is_unserved: true,
+                group,
+                silent,
+            });
+        }
     }
 
     /// Returns a future that warns `bound` after `start` if overload delays the deadline.
@@ -192,7 +221,11 @@ impl Runner<'_> {
     }
 
     /// Probes every node until `probing` ends, and returns the time at which each served the probe.
-    async fn served(&mut self, probing: CancellationToken) -> Result<Vec<Option<Time>>, RunError> {
+    async fn served(
+        &mut self,
+        probing: CancellationToken,
+        shard_probe: Option<Arc<ShardProbe>>,
+    ) -> Result<Vec<Option<Time>>, RunError> {
         let _ends_probing = probing.clone().drop_guard();
         let clock = self.setting.clock;
         let workload = self.setting.workload.clone();
@@ -201,10 +234,14 @@ impl Runner<'_> {
             let probing = probing.clone();
             let workload = workload.clone();
             let probes = probes.clone();
+            let shard_probe = shard_probe.clone();
             async move {
                 let probe = || workload.probes(next_probe(&probes));
                 let should_give_up = || is_futile() || probing.is_cancelled();
-                let served = probe_until_served(&mut session, probe, clock, should_give_up).await;
+                let served = match shard_probe {
+                    Some(probe) => probe.run(&mut session, should_give_up).await,
+                    None => probe_until_served(&mut session, probe, clock, should_give_up).await,
+                };
                 (session, served)
             }
         })

@@ -101,7 +101,10 @@ impl Runner<'_> {
     ) -> Result<(), RunError> {
         let topology = self.plan.topology();
         let group = topology.admin_group();
-        let members = topology.members(Some(group));
+        let mut members = topology.members(Some(group));
+        if topology.has_shards(members[0]) {
+            members = self.cluster.shard_members().unwrap_or(members);
+        }
         let admin = self.deployed.fault_backends().admin;
         let can_transfer = admin.is_some_and(|admin| admin.supports(AdminCommandKind::Transfer));
         let mut untried = members.clone();

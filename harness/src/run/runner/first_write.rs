@@ -1,6 +1,7 @@
 //! The startup phase, which ends when every node has acknowledged a write. It establishes that the
 //! cluster works before any fault is injected.
 
+use super::shard_probe::ShardProbe;
 use super::{Runner, next_probe};
 use crate::evidence::NodeDeath;
 use crate::finding::facts::{DeniedCalls, NodeOutput};
@@ -28,9 +29,9 @@ impl Runner<'_> {
     /// Starts and sets up the cluster, and waits for the first acknowledged write.
     pub(in crate::run) async fn first_write(&mut self) -> Result<(), RunError> {
         let start = self.setting.clock.now();
-        let within = self.setting.parts.target.times().start;
+
         self.start_roles(start).await?;
-        self.set_up(start, within).await?;
+        self.set_up(start).await?;
         self.require_empty_keys(start).await?;
         let mut last_failure = "no node reported itself as leader".to_owned();
         if self.plan.capabilities().has_client_programs {
@@ -54,6 +55,10 @@ impl Runner<'_> {
                 continue;
             };
             let [write, _] = self.setting.workload.probes(next_probe(&self.probes));
+            let timeout = self.startup_request_timeout(start);
+            self.probers
+                .iter_mut()
+                .for_each(|it| it.set_timeout(timeout));
             let outcome = self.probers[node].invoke(&write, RunPhase::WarmUp).await?;
             let (Outcome::Fail(error) | Outcome::Info(error)) = outcome else {
                 self.check_defects()?;
@@ -71,7 +76,7 @@ impl Runner<'_> {
         }
         let logs = self.logs();
         Err(RunError::NeverServed {
-            within,
+            within: self.waited_since(start),
             last: last_failure,
             logs,
         })
@@ -126,22 +131,44 @@ impl Runner<'_> {
                 self.live.log("warning", warning);
             }
         }
+        self.await_shards().await
+    }
+
+    /// Waits until every shard has served, and lets the seed choose the one on which faults act.
+    async fn await_shards(&mut self) -> Result<(), RunError> {
+        let Some(probe) = ShardProbe::new(self, RunPhase::WarmUp) else {
+            return Ok(());
+        };
+
+        let (start, timeout) = (Instant::now(), self.setting.parts.target.times().serve);
+        let (clock, interrupt) = (&self.load_monitor.clock, &self.setting.interrupt);
+        let should_give_up = || clock.is_overdue(start, timeout) || interrupt.is_requested();
+        probe.run(&mut self.probers[0], should_give_up).await?;
+
+        for shard in probe.unserved() {
+            self.live.log(
+                "warning",
+                format!("group {shard} has not served; starting without it"),
+            );
+        }
+        self.cluster.focus_on_shard(self.plan.seed);
         Ok(())
     }
 
     /// Sends the setup request to each node in turn until one succeeds.
-    pub(super) async fn set_up(&self, start: Time, within: Duration) -> Result<(), RunError> {
+    pub(super) async fn set_up(&self, start: Time) -> Result<(), RunError> {
         let target = &self.setting.parts.target;
-        let deadline = self.plan.clients.op_timeout.0;
+
         for node in self.context.nodes[..self.probers.len()].iter().cycle() {
             self.check_startup()?;
+            let deadline = self.startup_request_timeout(start);
             let Err(last_failure) = target.set_up(*node, deadline).await else {
                 break;
             };
             if self.is_start_overdue(start) {
                 let logs = self.logs();
                 return Err(RunError::NotSetUp {
-                    within,
+                    within: self.waited_since(start),
                     last: last_failure,
                     logs,
                 });
@@ -149,6 +176,19 @@ impl Runner<'_> {
             sleep(SETUP_RETRY_DELAY).await;
         }
         Ok(())
+    }
+
+    /// Returns the timeout of a request in a startup that began at `start`. Unless it is set, it
+    /// grows with the wait, so that a slow system gets far enough to be measured.
+    fn startup_request_timeout(&self, start: Time) -> Duration {
+        (self.waited_since(start) / 2)
+            .clamp(self.plan.clients.op_timeout.0, self.plan.longest_timeout())
+    }
+
+    /// Returns the whole seconds since `start`. A busy machine extends the startup timeout.
+    pub(super) fn waited_since(&self, start: Time) -> Duration {
+        let waited = Duration::from_nanos(self.setting.clock.now().0.saturating_sub(start.0));
+        Duration::from_secs(waited.as_secs().max(1))
     }
 
     /// Returns true if the startup timeout has passed since `start`.

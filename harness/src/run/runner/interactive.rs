@@ -101,13 +101,19 @@ impl Runner<'_> {
 /// Returns a subscriber that logs each node that reports itself as leader, if `plan` wants that.
 pub(super) fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
     let is_wanted = plan.faults.policy().announces_elections;
+    let topology = plan.topology();
+    let has_shards = move |node| topology.has_shards(node);
     let announced = Mutex::new(BTreeSet::new());
     Box::new(move |event| {
         if is_wanted
-            && let NodeEventKind::Status { role, term } = &event.kind
+            && let NodeEventKind::Status { role, term, group } = &event.kind
             && role == "leader"
+            && group.is_some() == has_shards(event.node)
         {
             match term {
+                _ if let Some(group) = group => {
+                    live.log("leader", format!("{}, group {group}", event.node));
+                }
                 // A deposed leader claims its old term again when it resumes.
                 Some(term @ 1..) if !announced.lock().insert((event.node, *term)) => {}
                 Some(term @ 1..) => live.log("leader", format!("{}, term {term}", event.node)),

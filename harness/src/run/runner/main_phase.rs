@@ -1,6 +1,7 @@
 //! The phases in which the workers run: the warm-up without faults, then the main phase with them.
 
 use super::Runner;
+use super::pilot::{self, Pilot};
 use crate::checks::{Circumstances, Symptom, backoff_ms, has_remaining_fault};
 use crate::evidence::NodeDeath;
 use crate::finding::facts::{LostFiles, Unhealed};
@@ -9,13 +10,14 @@ use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use crate::run::injection_context::InjectionContext;
 use crate::run::restart_requests::RestartRequests;
-use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
+use crate::run::worker::{ClientSession, Deadlines, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Halt;
 use ordeal_nemesis::internal::{FaultKind, FaultReport, PacedRun, ScheduledFault};
 use ordeal_nemesis::process::{Lifecycle as _, State};
+use ordeal_workloads::workload::Generator;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,9 +37,14 @@ impl Runner<'_> {
             self.cluster.revival.allow(requests);
         }
         let seed = self.plan.seed;
-        let sessions = self.connect_workers().await?;
+        let (first_process, begun) = self.adapt_pace().await?;
+
+        let mut begun = begun.into_iter();
+        let sessions = self.connect_workers(first_process).await?;
         for (worker, session) in self.plan.each_worker().zip(sessions) {
-            let generator = worker.requests(&*self.setting.workload, seed);
+            let generator = begun
+                .next()
+                .unwrap_or_else(|| worker.requests(&*self.setting.workload, seed));
             let nodes = self.deployed.nodes.clone();
             let node = session.node();
             let is_node_down = move || nodes.live_pid(node).is_none();
@@ -80,16 +87,62 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Measures the system, and adapts the plan to it. Returns the first process id for the
+    /// workers, and the requests of those that have taken part.
+    async fn adapt_pace(&mut self) -> Result<(u64, Vec<Box<dyn Generator>>), RunError> {
+        let latency = self.probers.iter().filter_map(|it| it.latency).min();
+        let mut pilots = Pilot::all(&self.plan, &self.context, latency.unwrap_or_default());
+        let measurement = pilot::measure(&mut pilots, &self.plan).await?;
+        if let Some(measurement) = measurement {
+            let paced = self.plan.paced_for(measurement);
+            if paced.clients != self.plan.clients {
+                self.live.announce_pace(measurement, &paced);
+            }
+            self.plan = paced;
+        }
+        self.plan.clients.measure.clear();
+        if pilots.is_empty() {
+            return Ok((0, Vec::new()));
+        }
+
+        // A process that has ended must not return, and its id must still identify its worker.
+        let stride = self.plan.process_stride();
+        let sessions = pilots
+            .iter()
+            .map(|pilot| &pilot.session)
+            .chain(&self.probers);
+        let unused = sessions
+            .map(|session| session.process().0 + 1)
+            .max()
+            .unwrap_or(0);
+        let keeps_ids = unused <= stride && !self.context.has_sessions;
+        let first_process = if keeps_ids {
+            0
+        } else {
+            unused.next_multiple_of(stride)
+        };
+
+        self.context.stride = stride;
+        self.context.deadlines = Deadlines::of(&self.plan);
+        self.probers = super::probers(&self.plan, &self.context, first_process);
+        self.used_keys
+            .extend(pilots.iter().flat_map(|pilot| &pilot.used_keys));
+        Ok((
+            first_process,
+            pilots.into_iter().map(|pilot| pilot.requests).collect(),
+        ))
+    }
+
     /// Creates a connected session for each worker. This precedes the timed phases, because
     /// starting many client processes can take several seconds on a busy machine.
-    async fn connect_workers(&self) -> Result<Vec<ClientSession>, RunError> {
+    async fn connect_workers(&self, first_process: u64) -> Result<Vec<ClientSession>, RunError> {
         if !self.plan.capabilities().has_history {
             return Ok(Vec::new());
         }
         let connecting = self.plan.each_worker().map(|worker| {
             let mut context = self.context.clone();
             context.deadlines.default = worker.deadline;
-            let process = Process(u64::from(worker.number));
+            let process = Process(first_process + u64::from(worker.number));
             let mut session = ClientSession::new(context, process, worker.node);
             let interrupt = self.setting.interrupt.clone();
             tokio::spawn(async move {

@@ -13,13 +13,13 @@ impl Runner<'_> {
     /// Runs all phases up to the stop of the cluster.
     pub(in crate::run) async fn run_without_workload(&mut self) -> Result<(), RunError> {
         let start = self.setting.clock.now();
-        let within = self.setting.parts.target.times().start;
         self.start_roles(start).await?;
-        self.set_up(start, within).await?;
+        self.set_up(start).await?;
         while let Some(last) = self.reason_to_wait() {
             self.check_startup()?;
             if self.is_start_overdue(start) {
                 let logs = self.logs();
+                let within = self.waited_since(start);
                 return Err(RunError::NotSetUp { within, last, logs });
             }
             sleep(POLL_INTERVAL).await;

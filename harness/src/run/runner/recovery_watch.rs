@@ -85,6 +85,7 @@ impl RecoveryWatch {
                 group: group.clone(),
                 silent: members,
                 lacks_leader,
+                is_unserved: false,
             })
         };
         self.pending_groups.iter().filter_map(stall_of).collect()

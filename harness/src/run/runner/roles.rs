@@ -123,7 +123,7 @@ impl Runner<'_> {
                          `reports_leader`, a status without `is_leader` counts as no response)"
                     )
                 };
-                return Err(self.not_started(tasks.unready(node).unwrap_or_else(silent)));
+                return Err(self.not_started(start, tasks.unready(node).unwrap_or_else(silent)));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -144,16 +144,16 @@ impl Runner<'_> {
                 None => return Ok(()),
                 Some(Ok(_)) => index += 1,
                 Some(Err(error)) if self.is_start_overdue(start) => {
-                    return Err(self.not_started(error.to_string()));
+                    return Err(self.not_started(start, error.to_string()));
                 }
                 Some(Err(_)) => sleep(RETRY_DELAY).await,
             }
         }
     }
 
-    fn not_started(&self, last: String) -> RunError {
+    fn not_started(&self, start: Time, last: String) -> RunError {
         RunError::NotSetUp {
-            within: self.setting.parts.target.times().start,
+            within: self.waited_since(start),
             last,
             logs: self.logs(),
         }

@@ -88,7 +88,6 @@ impl Runner<'_> {
 
     /// Starts the roles, and waits until all `containers` run and one has sent `setup_complete`.
     async fn await_setup(&mut self, containers: &[(Node, PathBuf)]) -> Result<(), RunError> {
-        let within = self.setting.parts.target.times().start;
         let start = self.setting.clock.now();
         self.start_roles(start).await?;
         let are_running = || {
@@ -103,6 +102,7 @@ impl Runner<'_> {
                             $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
                 let last = last.to_owned();
                 let logs = self.logs();
+                let within = self.waited_since(start);
                 return Err(RunError::NotSetUp { within, last, logs });
             }
             sleep(POLL_INTERVAL).await;

@@ -10,7 +10,7 @@ use crate::run::error::RunError;
 use crate::run::load_monitor::CpuMeter;
 use crate::run::setting::{RunSetting, Site, Watchers};
 use crate::target::parts::{
-    Driver, NodePrograms, Parts, RoleLifecycle, StatusProbe, Task, TaskError,
+    Driver, NodePrograms, Parts, Recipient, RoleLifecycle, StatusProbe, Task, TaskError,
 };
 use crate::target::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Target};
 use ordeal_nemesis::Node;
@@ -169,12 +169,13 @@ impl Driver for ProvidedParts {
 
     fn perform<'a>(
         &'a self,
-        (node, ip): (Node, Ipv4Addr),
+        recipient: &'a Recipient,
         task: &'a Task,
     ) -> BoxFuture<'a, Result<String, TaskError>> {
         if matches!(task, Task::Admin(_)) {
-            return self.provided.driver.perform((node, ip), task);
+            return self.provided.driver.perform(recipient, task);
         }
+        let node = recipient.node;
         let key = self.declares(node, task).unwrap_or_default();
         Box::pin(async move { self.provider.perform(node, &key).map_err(TaskError::Broken) })
     }

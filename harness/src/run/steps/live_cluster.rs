@@ -7,11 +7,13 @@ use crate::evidence::FaultLine;
 use crate::evidence::NodeDeath;
 use crate::run::aimed::AllowedReads;
 use crate::run::injection_context::InjectionContext;
+use crate::run::shards::Interest;
 use crate::time::clock::{millis, nanos};
+use ordeal_checker::history::Time;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
 use ordeal_nemesis::internal::{
     AimedProgress, Answers, Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Gates,
-    Operations, Outage, Successes,
+    Operations, Outage, Shard, Successes,
 };
 use ordeal_nemesis::process::{Lifecycle, State};
 use ordeal_nemesis::scenario::{NodeObservation, Observation, StepEvent, Workload};
@@ -49,9 +51,15 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         successes: Successes,
     ) -> Self {
         let now = Instant::now();
+        let context = runner.context;
+        context
+            .cluster
+            .shards
+            .set_interest(Interest::Focus, context.clock.now());
+
         LiveCluster {
             runner,
-            context: runner.context,
+            context,
             scope,
             running: Vec::new(),
             finished: Vec::new(),
@@ -68,6 +76,10 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         self.running.iter().for_each(RunningFault::heal);
         self.context.control.gate.open();
         self.context.control.traffic.focus(Vec::new(), false);
+        self.context
+            .cluster
+            .shards
+            .set_interest(Interest::All, self.context.clock.now());
     }
 
     /// Waits for all faults, and returns their reports in order of injection.
@@ -104,7 +116,10 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             observed.installed = status.installed;
         }
         observed.ok = match self.successes {
-            Successes::Operations => self.context.counters.ok_at(node),
+            Successes::Operations => {
+                let in_shard = self.context.cluster.shards.successes_at(node);
+                in_shard.unwrap_or_else(|| self.context.counters.ok_at(node))
+            }
             Successes::FreshWrites if self.has_history => {
                 self.context.control.traffic.answered(node)
             }
@@ -236,6 +251,13 @@ impl Cluster for LiveCluster<'_, '_> {
             traffic.stop_relaxing();
         }
         traffic.set_awaited(answers != Answers::Unneeded);
+
+        let now = self.context.clock.now();
+        let interest = match answers {
+            Answers::FromEveryShard => Interest::UnservedSince(now),
+            _ => Interest::Focus,
+        };
+        self.context.cluster.shards.set_interest(interest, now);
     }
 
     fn revive(&mut self) -> bool {
@@ -290,6 +312,14 @@ impl Cluster for LiveCluster<'_, '_> {
 
     fn aimed(&self) -> AimedProgress {
         self.context.control.aimed.progress()
+    }
+
+    fn shard(&self) -> Option<Shard> {
+        self.context.cluster.shards.focused()
+    }
+
+    fn unserved_shards(&self, time_ns: u64) -> Vec<String> {
+        self.context.cluster.shards.unserved_since(Time(time_ns))
     }
 
     fn begin_round(&mut self) {

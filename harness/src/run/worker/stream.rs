@@ -4,7 +4,7 @@ use super::{ClientSession, RunPhase, WorkerControl, WorkerPace};
 use crate::custom::OperationKinds;
 use crate::run::aimed::Order;
 use crate::target::ClientError;
-use ordeal_checker::history::Outcome;
+use ordeal_checker::history::{Outcome, Reason};
 use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Kind, Request};
 use serde_json::Value;
@@ -13,6 +13,10 @@ use std::time::Instant;
 
 /// The number of a flood's writes that a worker can abandon within one ordinary timeout.
 const BRIEF_PER_TIMEOUT: u32 = 20;
+/// One in this many requests goes to any shard. The shards share their nodes, so all need traffic.
+const UNSTEERED_PERIOD: u32 = 4;
+/// The most requests that a worker passes over in search of one for the right shard.
+const PASSED_MAX: usize = 50;
 
 /// The results of a worker that the final phase needs.
 pub(in crate::run) struct FinishedWorker {
@@ -48,6 +52,7 @@ pub(in crate::run) async fn work(
         pace,
         control: &control,
         used_keys: BTreeSet::new(),
+        own_turns: 0,
     };
     loop {
         let own_turn = async {
@@ -76,6 +81,7 @@ struct Stream<'a> {
     pace: WorkerPace,
     control: &'a WorkerControl,
     used_keys: BTreeSet<Key>,
+    own_turns: u32,
 }
 
 /// The result of an operation, for the step that aimed it.
@@ -108,9 +114,12 @@ impl Stream<'_> {
         self.requests.focus(&self.control.traffic.workloads());
         let request = match order.map(|order| &order.read) {
             Some(Some(read)) => return Ok(self.send(read, false).await?.0),
-            Some(None) => next_write(&mut *self.requests, &self.session.context.kinds),
-            None => self.requests.next_request(),
+            Some(None) => self.steered(next_write),
+            None if self.own_turns.is_multiple_of(UNSTEERED_PERIOD) => self.requests.next_request(),
+            None => self.steered(|requests, _| requests.next_request()),
         };
+        self.own_turns = self.own_turns.wrapping_add(order.is_none().into());
+
         let is_brief = order.is_some_and(|order| order.is_brief);
         let (attempt, outcome) = self.send(&request, is_brief).await?;
         self.requests.learn(&request, &outcome);
@@ -118,6 +127,21 @@ impl Stream<'_> {
             self.requests.next_request();
         }
         Ok(attempt)
+    }
+
+    /// Calls `draw` until its request may go to a shard that steps wait for. To the generator, each
+    /// of the others is a request that had no effect.
+    fn steered(&mut self, draw: fn(&mut dyn Generator, &OperationKinds) -> Request) -> Request {
+        let context = &self.session.context;
+        for _ in 0..PASSED_MAX {
+            let request = draw(&mut *self.requests, &context.kinds);
+            if !context.shards.is_elsewhere(&request) {
+                return request;
+            }
+            self.requests
+                .learn(&request, &Outcome::Fail(Reason("not sent".to_owned())));
+        }
+        draw(&mut *self.requests, &context.kinds)
     }
 
     /// Sends `request`, and counts its outcome for the steps that wait for traffic.
@@ -139,6 +163,11 @@ impl Stream<'_> {
             RunPhase::WarmUp
         };
         self.used_keys.extend(request.keys());
+        // A write that stays pending is as worth reading as one that has ended.
+        if session.context.kinds.kind(request.f, &request.value) == Kind::Write {
+            self.control.aimed.note_write(request, false);
+        }
+
         let was_connected = session.client.is_some();
         let sent = session.context.clock.now();
         let start = Instant::now();
@@ -151,7 +180,7 @@ impl Stream<'_> {
             None => kinds.kind(request.f, &request.value),
         };
         let is_write = kind == Kind::Write;
-        if is_ok && (is_write || !session.context.has_writes) {
+        if is_ok && session.was_in_focus && (is_write || !session.context.has_writes) {
             self.control.traffic.count(session.node(), sent);
         }
         if is_write {

@@ -25,6 +25,11 @@ pub(crate) fn replaces_raft(flags: &[String]) -> bool {
     flag_value(flags, "--replication").is_some_and(|mode| mode != "raft")
 }
 
+/// Returns true if nodes that are started with `flags` replicate through quorums, without a leader.
+pub(crate) fn uses_quorums(flags: &[String]) -> bool {
+    flag_value(flags, "--replication") == Some("quorum")
+}
+
 /// Returns the admin commands that nodes started with `flags` support: all of them under Raft, and
 /// none in the other replication modes.
 pub(super) fn supported_commands(flags: &[String]) -> BTreeSet<AdminCommandKind> {

@@ -9,7 +9,7 @@ use super::status::StatusFormat;
 use super::task::{self, Performance};
 use crate::store::RunDirectory;
 use crate::target::parts::{
-    Driver, NodePrograms, RoleLifecycle, Start, StatusProbe, Task, TaskError,
+    Driver, NodePrograms, Recipient, RoleLifecycle, Start, StatusProbe, Task, TaskError,
 };
 use crate::target::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target};
 use ordeal_checker::protocol::Kind;
@@ -78,6 +78,7 @@ impl System {
         let role = site.role(self.node_at(node.ip()));
         let format = StatusFormat {
             reports_leader: role.reports_leader(),
+            has_shards: site.topology.sharding.iter().any(|it| it.role == role.name),
             has_details: protocol == Protocol::V2,
             cluster: site.addresses.clone(),
             hostnames: container::nodes_by_name(&self.values(Node(1))),
@@ -225,10 +226,11 @@ impl Driver for System {
 
     fn perform<'a>(
         &'a self,
-        (node, ip): (Node, Ipv4Addr),
+        recipient: &'a Recipient,
         task: &'a Task,
     ) -> BoxFuture<'a, Result<String, TaskError>> {
         Box::pin(async move {
+            let Recipient { node, ip, .. } = *recipient;
             let declared = task::declaration(&self.description, self.site(), node, task);
             let undeclared = || TaskError::Refused("the target does not declare it".to_owned());
             let (key, action) = declared.ok_or_else(undeclared)?;
@@ -236,6 +238,7 @@ impl Driver for System {
             let performance = Performance {
                 values: Placeholders {
                     subjects: &subjects,
+                    shard: recipient.shard.as_deref(),
                     ..self.values(node)
                 },
                 task,

@@ -11,6 +11,7 @@ macro_rules! bail {
 mod client;
 mod external;
 mod files;
+mod groups;
 mod operations;
 mod option;
 mod placeholder;
@@ -94,10 +95,19 @@ pub(crate) struct Description {
     /// Whether another node takes over if `n1` is unavailable.
     #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub(crate) failover: bool,
+    /// Whether any node ever leads the others, even if the client does not report that.
+    #[serde(default = "yes", skip_serializing_if = "is_true")]
+    has_leader: bool,
     /// The capacity of each node's disk, if the default is too small.
     pub(crate) disk_capacity: Option<Capacity>,
     /// The default request rate in operations per second, for a system that is slow.
     pub(crate) rate: Option<std::num::NonZeroU16>,
+    /// From here to `readers`: the defaults of the plan's keys with these names.
+    pub(crate) op_timeout: Option<Span>,
+    pub(crate) full_read_timeout: Option<Span>,
+    pub(crate) concurrency: Option<u32>,
+    pub(crate) long_timeout_clients: Option<u32>,
+    pub(crate) readers: Option<u32>,
     /// The command that runs one node, unless the description has roles.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) command: Vec<String>,
@@ -166,6 +176,8 @@ pub(crate) struct Description {
     protocol_events: bool,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     roles: BTreeMap<String, Role>,
+    /// The rules of the shards, if the nodes report any.
+    groups: Option<groups::Groups>,
     /// The nodes, if they already run elsewhere.
     pub(crate) external: Option<External>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -435,7 +447,8 @@ impl Description {
             (true, true) => 3,
             (false, _) => self.default_nodes(),
         };
-        self.min_nodes(options).max(needed)
+        let allowed = needed.min(self.max_nodes.unwrap_or(needed));
+        self.min_nodes(options).max(allowed)
     }
 
     /// Returns the target's entry in `ordeal list`: its summary, workloads and install command.
@@ -462,6 +475,7 @@ impl Description {
         commands.iter().any(|command| command.is_some())
             || self.has_own_hosts()
             || self.external.is_some()
+            || self.groups.is_some()
             || self.client.has_status
             || self.admin != Admin::default()
             || !(self.roles.is_empty() && self.faults.is_empty())

@@ -16,7 +16,7 @@ macro_rules! built_in {
     };
 }
 
-const ALL: [(&str, Files); 12] = [
+const ALL: [(&str, Files); 13] = [
     built_in!("etcd": "client.py"),
     built_in!("redis": "client.py", "prepare.sh"),
     built_in!("nats": "client.py", "node.sh", "sync-default.conf", "sync-always.conf"),
@@ -29,6 +29,7 @@ const ALL: [(&str, Files); 12] = [
     built_in!("rabbitmq": "client.py", "node.sh"),
     built_in!("consul": "client.py"),
     built_in!("valkey": "client.py", "prepare.sh"),
+    built_in!("valkey-cluster": "client.py"),
 ];
 
 /// Returns the names of the built-in systems.

@@ -99,6 +99,7 @@ impl Pool {
             large_values: self.client.large_values,
             cluster: self.cluster.get().cloned().unwrap_or_default(),
             responder: None,
+            shard: None,
             context: RequestContext::default(),
         })
     }
@@ -143,6 +144,8 @@ pub(super) struct PooledClient {
     cluster: Arc<[Ipv4Addr]>,
     /// The node that the most recent response named.
     responder: Option<IpAddr>,
+    /// The shard that it named.
+    shard: Option<String>,
     context: RequestContext,
 }
 
@@ -180,6 +183,7 @@ impl Client for PooledClient {
     fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move {
             self.responder = None;
+            self.shard = None;
             let is_custom = self.context.is_custom;
             let large_values = self.large_values && !is_custom;
             let request = ProgramRequest::operation(self.protocol, operation, large_values);
@@ -189,6 +193,7 @@ impl Client for PooledClient {
             let Some(mut response) = response.await else {
                 return Reply::info("CLIENT_ENDED", "the client program did not respond");
             };
+            self.shard = response.shard.take();
             if large_values && !operation.returns_text() {
                 response = response.decode_large_values();
             }
@@ -208,6 +213,10 @@ impl Client for PooledClient {
 
     fn set_context(&mut self, context: RequestContext) {
         self.context = context;
+    }
+
+    fn answering_shard(&self) -> Option<&str> {
+        self.shard.as_deref()
     }
 
     fn answered_by(&self) -> Option<IpAddr> {

@@ -15,6 +15,8 @@ pub(super) struct ProgramRequest {
     key: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<String>,
     #[serde(skip)]
     protocol: Protocol,
     #[serde(skip)]
@@ -84,6 +86,12 @@ impl ProgramRequest {
         self
     }
 
+    /// Names the shard that an admin operation or a custom fault concerns.
+    pub(super) fn for_shard(mut self, shard: Option<&str>) -> Self {
+        self.group = shard.map(str::to_owned);
+        self
+    }
+
     /// Returns the request for a node's status.
     pub(super) fn status(protocol: Protocol) -> Self {
         match protocol {
@@ -98,6 +106,7 @@ impl ProgramRequest {
             f: f.to_owned(),
             key: None,
             value,
+            group: None,
             context: None,
             protocol,
         }

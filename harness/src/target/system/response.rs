@@ -19,6 +19,8 @@ pub(super) struct ProgramResponse {
     pub(super) id: Option<u64>,
     /// The node that answered, as the program named it.
     node: Option<String>,
+    /// The shard that holds the operation's object, if the program named it.
+    pub(super) shard: Option<String>,
     /// The reply, not yet validated against the request.
     pub(super) reply: Reply,
 }
@@ -54,6 +56,11 @@ impl ProgramResponse {
                 ));
             }
         };
+        let shard = match fields.remove("group") {
+            None | Some(Value::Null) => None,
+            Some(Value::String(name)) => Some(name),
+            Some(other) => return Err(format!("`group` must be a string, got {other}")),
+        };
         let is_declined = match fields.remove("declined") {
             None | Some(Value::Null) => false,
             Some(Value::Bool(is_declined)) => is_declined,
@@ -84,7 +91,12 @@ impl ProgramResponse {
         reply.term = term;
         reply.log_index = log_index;
         reply.taken = taken;
-        Ok(ProgramResponse { id, node, reply })
+        Ok(ProgramResponse {
+            id,
+            node,
+            shard,
+            reply,
+        })
     }
 
     /// Returns the address of the node that answered, if the program named one. `cluster` has the

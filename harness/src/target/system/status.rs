@@ -1,7 +1,7 @@
 //! The result of a client program's `status` request.
 
 use super::response::find_node;
-use crate::target::parts::Status;
+use crate::target::parts::{Replica, Status};
 use crate::target::{ClockOffset, NodeReport};
 use ordeal_nemesis::Node;
 use serde::de::DeserializeOwned;
@@ -15,6 +15,8 @@ use std::time::SystemTime;
 pub(super) struct StatusFormat {
     /// Whether a status without `is_leader` means that the node is not serving.
     pub(super) reports_leader: bool,
+    /// Whether the status has `groups`, each with its own `is_leader`.
+    pub(super) has_shards: bool,
     /// Whether the fields of protocol 2 are read. An older client may use their names otherwise.
     pub(super) has_details: bool,
     /// The address of each node.
@@ -36,7 +38,12 @@ impl StatusFormat {
         let claim = ["leads", "is_leader"]
             .iter()
             .find_map(|name| fields.get(*name)?.as_bool());
-        let role = match claim {
+        let shards = self.has_shards.then(|| self.shards(fields)).transpose()?;
+        let leads_any = shards
+            .as_ref()
+            .map(|shards| shards.values().any(|replica| replica.leads));
+
+        let role = match leads_any.or(claim) {
             _ if !self.reports_leader => "up",
             Some(true) => "leader",
             Some(false) => "follower",
@@ -52,10 +59,37 @@ impl StatusFormat {
             term: fields.get("term").and_then(Value::as_u64).unwrap_or(0),
             ..NodeReport::default()
         });
+        status.shards = shards;
         if self.has_details {
             self.read_details(fields, sent, &mut status)?;
         }
         Ok(Some(status))
+    }
+
+    fn shards(&self, fields: &Map<String, Value>) -> Result<BTreeMap<String, Replica>, String> {
+        let groups: BTreeMap<String, Map<String, Value>> = field(fields, "groups")?
+            .ok_or("it has no `groups`; report `{}` for a node that belongs to none")?;
+
+        let mut shards = BTreeMap::new();
+        for (name, fields) in groups {
+            let replica = self
+                .replica(&fields)
+                .map_err(|problem| format!("in the group {name:?}, {problem}"))?;
+            shards.insert(name, replica);
+        }
+        Ok(shards)
+    }
+
+    fn replica(&self, fields: &Map<String, Value>) -> Result<Replica, String> {
+        let leads = self.reports_leader
+            && field(fields, "is_leader")?.ok_or("`is_leader` is missing; report true or false")?;
+        Ok(Replica {
+            leads,
+            term: field(fields, "term")?.unwrap_or(0),
+            applied: field(fields, "applied")?,
+            members: self.nodes(fields, "members")?,
+            can_lead: field(fields, "can_lead")?.unwrap_or(true) || leads,
+        })
     }
 
     fn read_details(
@@ -120,6 +154,7 @@ mod tests {
 
     fn parse(has_details: bool, result: &Value) -> Result<Option<Status>, String> {
         let format = StatusFormat {
+            has_shards: false,
             reports_leader: true,
             has_details,
             cluster: vec![[10, 77, 0, 1].into(), [10, 77, 0, 2].into()],

@@ -158,6 +158,7 @@ impl Performance<'_> {
             .unwrap_or_default()
             .replace('_', "-");
         let request = ProgramRequest::control(self.values.description.client.protocol(), &f, value);
+        let request = request.for_shard(self.values.shard);
         let response = client.control(request, self.timeout).await;
         let result = match response.ok().flatten() {
             Some(Outcome::Ok(Value::String(text))) => Ok(last_line(&text).unwrap_or_default()),

@@ -176,9 +176,11 @@ impl Gates for SilentGates {
 }
 
 impl EpisodeListener for RefCell<Vec<EpisodeRecord>> {
-    fn begin(&self, _: &Episode) {}
+    fn begin(&self, _: &Episode) -> Option<String> {
+        None
+    }
 
-    fn end(&self, record: EpisodeRecord) {
+    fn end(&self, record: EpisodeRecord, _: Duration) {
         self.borrow_mut().push(record);
     }
 }
@@ -213,6 +215,7 @@ fn play_episodes(
         episodes,
         passes,
         None,
+        Forecast::default(),
         &records,
     );
     records.into_inner()
@@ -223,6 +226,7 @@ fn settings() -> EngineSettings {
     model.admin = crate::backend::AdminCommandKind::ALL.into();
     model.topology.roles[0].reports_leader = true;
     let limits = Limits {
+        request: Duration::from_secs(1),
         election: Duration::from_secs(3),
         bound: BOUND,
         demand: Demand::CleanPartitions,
@@ -258,6 +262,28 @@ fn slow_run_keeps_time_for_its_required_episodes() {
             .map(|record| (record.number, record.rounds.len()));
         assert_eq!(Vec::from_iter(played), expected, "{limit:?}");
     }
+}
+
+#[test]
+fn slow_theme_takes_at_most_a_quarter_of_the_run() {
+    let mut episodes = vec![episode(&[&["wait 1s"][..]; 4]); 8];
+    episodes[3] = episode(&[&["wait 3s"][..]; 9]);
+    let forecast = Forecast::new(vec![Duration::from_secs(4); 8], true);
+
+    let (records, settings) = (RefCell::new(Vec::new()), settings());
+    let mut cluster = Fake::default();
+    let mut engine = Engine::new(&settings, &mut cluster);
+    play(
+        &mut engine,
+        &episodes,
+        Passes::OnceWithin(Duration::MAX),
+        None,
+        forecast,
+        &records,
+    );
+
+    let rounds = Vec::from_iter(records.into_inner().iter().map(|it| it.rounds.len()));
+    assert_eq!(rounds, [4, 4, 4, 2, 4, 4, 4, 4]);
 }
 
 #[test]

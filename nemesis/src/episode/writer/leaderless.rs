@@ -1,6 +1,9 @@
-//! Steps for targets whose status does not name the leader.
+//! Steps for targets that have no leader, or whose status does not name it.
 
 use crate::step::{Condition, Step, StepTime};
+
+/// The reason why a step or a theme does not apply.
+pub(super) const NO_LEADER: &str = "the target has no leader";
 
 const ONE_ELECTION: StepTime = StepTime::Elections(10);
 
@@ -26,6 +29,31 @@ pub(super) fn without_leader_reports(step: Step, serves_clients: bool) -> Result
             ..
         } => Err(format!("`{step}` needs a target that reports its leader")),
         _ => Ok(step),
+    }
+}
+
+/// Rewrites the step `text` for a target without a leader, in which any node is as good as another.
+pub(super) fn among_equals(text: &str) -> String {
+    let words = text.split_whitespace().map(|word| {
+        let placeholder = word.trim_end_matches([':', ',']);
+        let replacement = match placeholder {
+            "$leader" | "$follower" => "$one",
+            "$followers" => "$majority",
+            other => other,
+        };
+        format!("{replacement}{}", &word[placeholder.len()..])
+    });
+    Vec::from_iter(words).join(" ")
+}
+
+/// Fails if `step` makes sense only for a target that has a leader.
+pub(super) fn require_no_election(step: &Step) -> Result<(), String> {
+    use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
+    match step.condition() {
+        Some(Leader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | NoLeader) => {
+            Err(NO_LEADER.to_owned())
+        }
+        _ => Ok(()),
     }
 }
 

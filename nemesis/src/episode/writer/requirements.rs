@@ -1,6 +1,7 @@
 //! Compares the requirements of a theme with the group that its episode is for.
 
 use super::Writer;
+use super::leaderless::NO_LEADER;
 use crate::episode::theme::{Requirement, Theme};
 
 impl Writer<'_> {
@@ -21,7 +22,16 @@ impl Writer<'_> {
         let may_elect = subject.has_failover && topology.may_elect(self.group);
         let (is_met, reason) = match requirement {
             Requirement::Failover => (self.has_failover(), no_failover),
+            Requirement::NoLeader => (
+                !topology.has_leader,
+                "the target does not set `has_leader = false`",
+            ),
+            Requirement::Election if !topology.has_leader => (false, NO_LEADER),
             Requirement::Election => (self.has_failover() || may_elect, no_failover),
+            Requirement::DataOperations => (
+                subject.model.has_data_operations(),
+                "no custom fault has a `kind`",
+            ),
             Requirement::DetectsCorruption => (
                 subject.detects_corruption,
                 "the target does not declare `detects_corruption`",

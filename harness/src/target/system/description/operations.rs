@@ -4,7 +4,7 @@ use super::role::check_name;
 use super::{Description, SystemError, is_default};
 use crate::config::names;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
-use ordeal_nemesis::internal::{ClusterModel, CustomDeclaration, CustomStep};
+use ordeal_nemesis::internal::{ClusterModel, CustomDeclaration, CustomStep, DataOperation};
 use ordeal_nemesis::planner::Nemesis;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
@@ -108,6 +108,7 @@ pub(crate) struct CustomFault {
     nodes: Option<String>,
     #[serde(default, skip_serializing_if = "is_default")]
     stops_node: bool,
+    kind: Option<DataOperation>,
 }
 
 impl CustomFault {
@@ -169,6 +170,7 @@ impl Description {
                 role: fault.role.clone().unwrap_or_else(|| roles[0].name.clone()),
                 nodes: fault.nodes.as_deref().unwrap_or(SELECTORS[0]).to_owned(),
                 may_stop: fault.stops_node,
+                kind: fault.kind,
             };
             (name.clone(), declaration)
         });

@@ -104,6 +104,8 @@ pub(in crate::target::system) struct Placeholders<'a> {
     pub(crate) members: Option<&'a BTreeSet<Node>>,
     /// The nodes that an admin operation concerns.
     pub(crate) subjects: &'a [Node],
+    /// The shard that an admin operation or a custom fault concerns.
+    pub(crate) shard: Option<&'a str>,
     /// The data directory and the cluster name, if a caller of the `Target` trait chose them.
     pub(crate) spec: Option<&'a NodeSpec<'a>>,
 }
@@ -124,13 +126,15 @@ impl<'a> Placeholders<'a> {
             flags: &[],
             members: None,
             subjects: &[],
+            shard: None,
             spec: None,
         }
     }
 
     /// Returns the node's data directory.
     pub(crate) fn data(&self) -> PathBuf {
-        let chosen = self.spec.map(|spec| spec.data_dir.to_owned());
+        let own_spec = self.spec.filter(|spec| spec.id == self.node.0);
+        let chosen = own_spec.map(|spec| spec.data_dir.to_owned());
         chosen.unwrap_or_else(|| self.site.home(self.node).join("data"))
     }
 
@@ -242,6 +246,7 @@ impl<'a> Placeholders<'a> {
                     .to_string(),
             },
             "prefix" if !site.external.is_empty() => key_prefix(&site.run_dir),
+            "group" if let Some(shard) = self.shard => shard.to_owned(),
             "seed" => self.seed.to_string(),
             "flags" => self.flags.join(" "),
             "member" => subjects(&|node| node.to_string()),

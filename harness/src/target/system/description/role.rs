@@ -293,6 +293,8 @@ impl Description {
             roles,
             admin_role: declared.iter().position(is_admin).unwrap_or(0),
             primary: (!self.failover).then_some(Node(1)),
+            has_leader: self.has_leader,
+            sharding: self.sharding(),
         }
     }
 
@@ -321,6 +323,7 @@ impl Description {
             bail!("roles: they do not fit into {nodes} nodes");
         }
         self.check_promises()?;
+        self.check_groups()?;
         self.check_images()?;
         start::check_order(&roles)
     }

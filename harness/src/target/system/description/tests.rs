@@ -75,7 +75,7 @@ fn invalid_descriptions_are_rejected() {
         "timeouts.start = '1s'",
         "lists.data = 'n{id}'",
         "lists.1st = 'n{id}'",
-        "lists.peers = '{data}'",
+        "lists.peers = '{seed}'",
         "lists.peers = { each = '{ip}', role = 'db' }",
     ];
     let replaced = replacements.map(|(from, to)| {

@@ -10,7 +10,7 @@ const PLACEHOLDERS: [&str; 11] = [
     "id", "ip", "port", "node", "data", "home", "dir", "cluster", "count", "seed", "flags",
 ];
 /// The placeholders that the template of a node list may use.
-const LIST_PLACEHOLDERS: [&str; 4] = ["id", "ip", "port", "node"];
+const LIST_PLACEHOLDERS: [&str; 6] = ["id", "ip", "port", "node", "data", "home"];
 /// The placeholders of a node that lists may also use. An option or a list of the same name takes
 /// precedence, because released descriptions could define them.
 const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
@@ -116,6 +116,9 @@ impl Description {
         for (key, text) in self.templates() {
             let mut known = Vec::from_iter(known.iter().copied());
             known.extend(subject_placeholders(&key));
+            if self.groups.is_some() && (key.starts_with("admin.") || key.starts_with("faults.")) {
+                known.push("group");
+            }
             template::check(&text, &known).map_err(|error| SystemError::at(key, error))?;
         }
         let known_in_lists = ports()

@@ -1,0 +1,122 @@
+//! The shard of each object, and the service of each shard, as the clients' responses show them.
+
+use crate::time::clock::nanos;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_workloads::{Key, Request};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// An operation that has ended.
+pub(in crate::run) struct Completion<'a> {
+    pub(in crate::run) request: &'a Request,
+    /// The shard that the response named.
+    pub(in crate::run) shard: Option<&'a str>,
+    pub(in crate::run) node: Node,
+    pub(in crate::run) sent: Time,
+    pub(in crate::run) ended: Time,
+    pub(in crate::run) is_write: bool,
+    pub(in crate::run) is_ok: bool,
+}
+
+/// What a request acts on: its first key, or else the only object that has its operation.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Object {
+    Keyed(Key),
+    Keyless(&'static str),
+}
+
+impl Object {
+    fn of(request: &Request) -> Self {
+        request
+            .keys()
+            .next()
+            .map_or(Object::Keyless(request.f), Object::Keyed)
+    }
+}
+
+#[derive(Debug, Default)]
+struct Service {
+    /// The time since which no write has gone to the shard.
+    unwritten_since: Time,
+    /// The time at which the latest acknowledged write was sent.
+    served: Time,
+}
+
+/// A shard is *in use* while writes go to it, whether or not they succeed. One that has lost its
+/// objects to a move or a merge owes no answer.
+#[derive(Debug, Default)]
+pub(super) struct Routes {
+    homes: BTreeMap<Object, String>,
+    services: BTreeMap<String, Service>,
+    /// The time at which the latest write to any shard ended.
+    latest_write: Time,
+    unused_after: Duration,
+}
+
+impl Routes {
+    pub(super) fn new(unused_after: Duration) -> Self {
+        Routes {
+            unused_after,
+            ..Routes::default()
+        }
+    }
+
+    /// Takes note of `completion`, and returns its shard if that is known.
+    pub(super) fn note(&mut self, completion: &Completion<'_>) -> Option<String> {
+        if let Some(shard) = completion.shard {
+            self.homes
+                .insert(Object::of(completion.request), shard.to_owned());
+        }
+        let shard = self.home(completion.request).map(str::to_owned);
+        if !completion.is_write {
+            return shard;
+        }
+
+        self.latest_write = completion.ended;
+        match &shard {
+            Some(shard) => {
+                let service = self.services.entry(shard.clone()).or_default();
+                service.unwritten_since = completion.ended;
+                if completion.is_ok {
+                    service.served = service.served.max(completion.sent);
+                }
+            }
+            // A dead shard may be unable to name itself.
+            None if !completion.is_ok => self.restart_search(completion.ended),
+            None => {}
+        }
+        shard
+    }
+
+    /// Counts every shard as in use again, until the workers have had time to reach it.
+    pub(super) fn restart_search(&mut self, now: Time) {
+        for service in self.services.values_mut() {
+            service.unwritten_since = now;
+        }
+    }
+
+    pub(super) fn home(&self, request: &Request) -> Option<&str> {
+        self.homes.get(&Object::of(request)).map(String::as_str)
+    }
+
+    /// Returns the shards to which any write has gone.
+    pub(super) fn names(&self) -> BTreeSet<String> {
+        self.services.keys().cloned().collect()
+    }
+
+    pub(super) fn is_in_use(&self, shard: &str) -> bool {
+        self.services.get(shard).is_some_and(|service| {
+            self.latest_write
+                .0
+                .saturating_sub(service.unwritten_since.0)
+                < nanos(self.unused_after)
+        })
+    }
+
+    pub(super) fn unserved_since(&self, time: Time) -> Vec<String> {
+        let all = self.services.iter();
+        let unserved = all.filter(|(name, service)| service.served < time && self.is_in_use(name));
+        unserved.map(|(name, _)| name.clone()).collect()
+    }
+}
