@@ -1,9 +1,10 @@
 """A client of NATS JetStream: one JSON object a line in, one a line out.
 
     client.py IP:PORT --name=NAME --nodes=COUNT [--reads=confirmed|leader]
-              [--commits=stream|consumer]
+              [--commits=stream|consumer] [--streams=COUNT]
 
-All is in one stream. An element of the set is a message, and an id the number of one. A register or
+The keys go to the streams in turn, and the objects without a key are in the first.
+An element of the set is a message, and an id the number of one. A register or
 a lock is what the last message about it says; who changes one that it has looked at names that
 message, and the stream takes nothing else in between. Who takes an element of the queue deletes it.
 
@@ -172,10 +173,20 @@ def code(answer):
 
 
 class JetStream:
-    def __init__(self, address, name, nodes, reads):
+    def __init__(self, address, name, nodes, reads, streams=1):
         self.address, self.name, self.nodes = address.rsplit(":", 1), name, nodes
         self.is_confirmed = reads == "confirmed"
         self.nats, self.missing_since, self.missing_until = None, None, 0.0
+        self.streams = [f"{STREAM}{index or ''}" for index in range(streams)]
+        self.stream, self.subject = STREAM, SUBJECT
+        self.raft_groups = {}
+
+    def select(self, stream: str) -> None:
+        if stream != self.stream:
+            self.stream, self.subject, self.missing_since = stream, stream.lower(), None
+
+    def stream_of(self, asked: dict) -> str:
+        return asked.get("group") or self.streams[(asked.get("key") or 0) % len(self.streams)]
 
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
@@ -209,20 +220,25 @@ class JetStream:
         return answer
 
     def do_setup(self, _, __):
+        for stream in self.streams:
+            self.select(stream)
+            self.create()
+
+    def create(self):
         """Makes the stream; where it is there already, that is an answer too."""
-        config = {"name": STREAM, "subjects": [SUBJECT, f"{SUBJECT}.>"]}
+        config = {"name": self.stream, "subjects": [self.subject, f"{self.subject}.>"]}
         config |= {"num_replicas": min(self.nodes, 5)}
         config |= {"storage": "file", "retention": "limits", "discard": "old"}
-        [answer] = self.nats.ask(f"$JS.API.STREAM.CREATE.{STREAM}", json.dumps(config))
+        [answer] = self.nats.ask(f"$JS.API.STREAM.CREATE.{self.stream}", json.dumps(config))
         if "error" in answer:
             raise ValueError(answer["error"])
 
     def do_inject(self, _: None, __: str) -> None:
         """Updates the stream's description, which makes the servers rewrite its metadata."""
-        [answer] = self.nats.ask(f"$JS.API.STREAM.INFO.{STREAM}", "")
+        [answer] = self.nats.ask(f"$JS.API.STREAM.INFO.{self.stream}", "")
         if "error" not in answer:
             config = answer["config"] | {"description": str(time.time_ns())}
-            [answer] = self.nats.ask(f"$JS.API.STREAM.UPDATE.{STREAM}", json.dumps(config))
+            [answer] = self.nats.ask(f"$JS.API.STREAM.UPDATE.{self.stream}", json.dumps(config))
         if "error" in answer:
             raise ValueError(answer["error"])
 
@@ -231,7 +247,7 @@ class JetStream:
         [answer] = self.nats.ask(subject, str(value), last=last)
         if last is not None and code(answer) in NOT_THE_LAST:
             return None
-        if "error" in answer or answer["stream"] != STREAM or not answer["seq"]:
+        if "error" in answer or answer["stream"] != self.stream or not answer["seq"]:
             raise ValueError(answer)
         self.missing_since = None
         return answer["seq"]
@@ -239,7 +255,7 @@ class JetStream:
     def get(self, **which):
         """A message of the stream: its number and what it says; 0 and None where there is none."""
         while True:
-            [answer] = self.nats.ask(f"$JS.API.STREAM.MSG.GET.{STREAM}", json.dumps(which))
+            [answer] = self.nats.ask(f"$JS.API.STREAM.MSG.GET.{self.stream}", json.dumps(which))
             if "message" in answer:
                 message, self.missing_since = answer["message"], None
                 return message["seq"], number(base64.b64decode(message.get("data", "")))
@@ -259,17 +275,17 @@ class JetStream:
                 return last, held
 
     def do_read(self, key, _):
-        return self.look(f"{SUBJECT}.r.{key}")[1]
+        return self.look(f"{self.subject}.r.{key}")[1]
 
     def do_write(self, key, value):
-        self.put(f"{SUBJECT}.r.{key}", value)
+        self.put(f"{self.subject}.r.{key}", value)
 
     def do_delete(self, key: int, _: None) -> None:
         """Writes a tombstone, as JetStream's key-value store does."""
-        self.put(f"{SUBJECT}.r.{key}", "")
+        self.put(f"{self.subject}.r.{key}", "")
 
     def do_cas(self, key, value):
-        subject, (old, new) = f"{SUBJECT}.r.{key}", value
+        subject, (old, new) = f"{self.subject}.r.{key}", value
         while True:
             last, held = self.look(subject)
             if held != old:
@@ -279,7 +295,7 @@ class JetStream:
 
     def do_acquire(self, key, holder):
         """The number of the message with which a lock is taken is its token: it only grows."""
-        subject = f"{SUBJECT}.l.{key}"
+        subject = f"{self.subject}.l.{key}"
         last, held = self.look(subject)
         token = None if held else self.put(subject, holder, last)
         if token is None:
@@ -287,7 +303,7 @@ class JetStream:
         return token
 
     def do_release(self, key, holder):
-        subject = f"{SUBJECT}.l.{key}"
+        subject = f"{self.subject}.l.{key}"
         while True:
             last, held = self.look(subject)
             if held != holder:
@@ -296,20 +312,20 @@ class JetStream:
                 return None
 
     def do_generate(self, _, __):
-        return self.put(f"{SUBJECT}.id", "")
+        return self.put(f"{self.subject}.id", "")
 
     def do_enqueue(self, _, value):
-        self.put(f"{SUBJECT}.q", value)
+        self.put(f"{self.subject}.q", value)
 
     def do_dequeue(self, _, __):
         """Who looks first knows what it takes, if it ever does."""
         while True:
-            place, element = self.get(next_by_subj=f"{SUBJECT}.q", seq=1)
+            place, element = self.get(next_by_subj=f"{self.subject}.q", seq=1)
             if not place:
                 return None
             self.taken = element
             asked = json.dumps({"seq": place, "no_erase": True})
-            [answer] = self.nats.ask(f"$JS.API.STREAM.MSG.DELETE.{STREAM}", asked)
+            [answer] = self.nats.ask(f"$JS.API.STREAM.MSG.DELETE.{self.stream}", asked)
             if answer.get("success"):
                 return element
             why = answer.get("error", {}).get("description", "")
@@ -333,11 +349,11 @@ class JetStream:
         return taken
 
     def do_add(self, _, value):
-        self.put(f"{SUBJECT}.s.{value}", value)
+        self.put(f"{self.subject}.s.{value}", value)
 
     def do_remove(self, _: None, value: int) -> None:
-        request = json.dumps({"filter": f"{SUBJECT}.s.{value}"})
-        [answer] = self.nats.ask(f"$JS.API.STREAM.PURGE.{STREAM}", request)
+        request = json.dumps({"filter": f"{self.subject}.s.{value}"})
+        [answer] = self.nats.ask(f"$JS.API.STREAM.PURGE.{self.stream}", request)
         if not answer.get("success"):
             raise ValueError(answer)
 
@@ -347,16 +363,16 @@ class JetStream:
         if state is None:
             return []
         # A deposed leader still answers, but lacks a message that a majority has just stored.
-        marker = self.put(f"{SUBJECT}.marker", "") if self.is_confirmed else None
+        marker = self.put(f"{self.subject}.marker", "") if self.is_confirmed else None
         wanted, elements = range(max(state["first_seq"], 1), (marker or state["last_seq"]) + 1), []
         is_current = marker is None
         for start in range(0, len(wanted), AT_ONCE):
             part = [json.dumps({"seq": seq}) for seq in wanted[start : start + AT_ONCE]]
-            for answer in self.nats.ask(f"$JS.API.STREAM.MSG.GET.{STREAM}", *part):
+            for answer in self.nats.ask(f"$JS.API.STREAM.MSG.GET.{self.stream}", *part):
                 if "message" in answer:
                     message = answer["message"]
                     is_current |= message["seq"] == marker
-                    if message["subject"].startswith(f"{SUBJECT}.s."):
+                    if message["subject"].startswith(f"{self.subject}.s."):
                         elements.append(number(base64.b64decode(message.get("data", ""))))
                 elif code(answer) != NO_MESSAGE:
                     raise ValueError(answer)
@@ -365,12 +381,12 @@ class JetStream:
         return elements
 
     def do_send(self, key: int, message: int) -> int:
-        return self.put(f"{SUBJECT}.m.{key}", message)
+        return self.put(f"{self.subject}.m.{key}", message)
 
     def records(self, key: int, offset: int) -> Iterator[tuple[int, object]]:
         """Yields the offsets and messages of a log, from `offset` on."""
         while True:
-            offset, message = self.get(next_by_subj=f"{SUBJECT}.m.{key}", seq=max(offset, 1))
+            offset, message = self.get(next_by_subj=f"{self.subject}.m.{key}", seq=max(offset, 1))
             if not offset:
                 return
             yield offset, message
@@ -383,10 +399,10 @@ class JetStream:
         return list(self.records(key, 0))
 
     def do_commit(self, key: int, offset: int) -> None:
-        self.put(f"{SUBJECT}.c.{key}", offset)
+        self.put(f"{self.subject}.c.{key}", offset)
 
     def do_committed(self, key: int, _: None) -> object:
-        return self.look(f"{SUBJECT}.c.{key}")[1]
+        return self.look(f"{self.subject}.c.{key}")[1]
 
     def state(self):
         """The stream's state; None where it is gone.
@@ -395,7 +411,7 @@ class JetStream:
         log, so that counts only when it has been said for 3 s, with no gap of more than 1 s.
         """
         while True:
-            [answer] = self.nats.ask(f"$JS.API.STREAM.INFO.{STREAM}", "")
+            [answer] = self.nats.ask(f"$JS.API.STREAM.INFO.{self.stream}", "")
             if code(answer) != NO_STREAM:
                 self.missing_since = None
                 return answer["state"]
@@ -408,16 +424,24 @@ class JetStream:
             time.sleep(0.05)
 
     def do_status(self, deadline):
-        """What this node says of the stream's Raft group."""
-        groups = self.monitor("/raftz?acc=$G", deadline).get("$G", {})
-        for name, group in groups.items():
-            if name.startswith("S-"):
-                return {"is_leader": group["state"] == "LEADER", "term": group["term"]}
+        """What this node says of each stream's Raft group."""
+        rafts = self.monitor("/raftz?acc=$G", deadline).get("$G", {})
+        rafts = {name: raft for name, raft in rafts.items() if name.startswith("S-")}
+        groups = {}
+
         # Before 2.10.18, or without replicas, there is no term to be had.
-        accounts = self.monitor("/jsz?streams=true", deadline).get("account_details") or []
-        streams = [stream for account in accounts for stream in account.get("stream_detail") or []]
-        leaders = [stream.get("cluster", {}).get("leader") for stream in streams]
-        return {"is_leader": self.nodes == 1 or self.name in leaders, "term": 0}
+        if not rafts or rafts.keys() - self.raft_groups.keys():
+            details = self.monitor("/jsz?streams=true&raft=true", deadline)
+            for account in details.get("account_details") or []:
+                for stream in account.get("stream_detail") or []:
+                    self.raft_groups[stream.get("stream_raft_group")] = stream["name"]
+                    leader = stream.get("cluster", {}).get("leader")
+                    groups[stream["name"]] = {"is_leader": self.nodes == 1 or leader == self.name}
+
+        for name in rafts.keys() & self.raft_groups.keys():
+            state, term = rafts[name]["state"], rafts[name]["term"]
+            groups[self.raft_groups[name]] = {"is_leader": state == "LEADER", "term": term}
+        return {"groups": groups}
 
     def monitor(self, path, deadline):
         """An answer of the HTTP monitor; an empty one where it does not know the path."""
@@ -432,9 +456,9 @@ class DurableConsumers(JetStream):
 
     def floor(self, key: int) -> int:
         """Creates the consumer if necessary. Returns its last acknowledged offset, or 0."""
-        config = {"durable_name": f"c{key}", "filter_subject": f"{SUBJECT}.m.{key}"}
-        request = json.dumps({"stream_name": STREAM, "config": config | {"ack_policy": "all"}})
-        [answer] = self.nats.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.{STREAM}.c{key}", request)
+        config = {"durable_name": f"c{key}", "filter_subject": f"{self.subject}.m.{key}"}
+        request = json.dumps({"stream_name": self.stream, "config": config | {"ack_policy": "all"}})
+        [answer] = self.nats.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.{self.stream}.c{key}", request)
         if "error" in answer:
             raise ValueError(answer["error"])
         return answer["ack_floor"]["stream_seq"]
@@ -446,7 +470,7 @@ class DurableConsumers(JetStream):
         if last is None:
             raise ValueError(f"no unacknowledged message up to offset {offset}")
         while True:
-            ack = self.nats.exchange(f"$JS.API.CONSUMER.MSG.NEXT.{STREAM}.c{key}", '{"batch":1}')
+            ack = self.nats.exchange(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.c{key}", '{"batch":1}')
             # $JS.ACK.stream.consumer.deliveries.stream_seq.consumer_seq.time.pending
             delivered = int(ack.split(".")[5])
             if delivered > last:
@@ -466,13 +490,18 @@ def main():
     parser.add_argument("--nodes", type=int, required=True, help="cluster size")
     parser.add_argument("--reads", choices=["confirmed", "leader"], default="confirmed")
     parser.add_argument("--commits", choices=["stream", "consumer"], default="stream")
+    parser.add_argument("--streams", type=int, default=1)
     args = parser.parse_args()
+    if args.streams < 1:
+        parser.error(f"the option streams must be at least 1, got {args.streams}")
     kind = DurableConsumers if args.commits == "consumer" else JetStream
-    stream = kind(args.node, args.name, args.nodes, args.reads)
+    stream = kind(args.node, args.name, args.nodes, args.reads, args.streams)
     print("ready", flush=True)
     for line in sys.stdin:
         asked = json.loads(line)
-        print(json.dumps({"id": asked["id"], **stream.do(asked)}), flush=True)
+        group = stream.stream_of(asked)
+        stream.select(group)
+        print(json.dumps({"id": asked["id"], "group": group, **stream.do(asked)}), flush=True)
 
 
 if __name__ == "__main__":
