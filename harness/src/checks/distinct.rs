@@ -1,12 +1,13 @@
 //! Reduces the anomalies of a verdict to its distinct findings, and marks those that are known.
 
+use super::disturbances::downtime;
 use super::episodes::culprit;
 use super::excuses::crashes;
 use crate::evidence::Evidence;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
-use crate::finding::facts::{FailedStep, Group, Incident, NodeEvent};
+use crate::finding::facts::{Effect, FailedStep, Group, Incident, NodeEvent};
 use crate::finding::known::{KnownEntry, LogSearch, Occurrence};
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit, Verdict, WithKnown};
@@ -136,7 +137,7 @@ fn covering_entries<'a>(
 /// A known bug must not turn a run that tested too little into a pass, so each undecided check
 /// needs an explanation. A finding explains the undecided checks of its own workload. A crash or an
 /// outage explains all of them, since it stops clients and ends episodes, but only if the run got
-/// as far as its faults.
+/// as far as its faults. Nothing explains a run below its minimum or without its failover.
 fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let axes = [&verdict.consistency, &verdict.durability, &verdict.progress];
     let mut checks = axes.into_iter().flat_map(|axis| &axis.findings);
@@ -152,9 +153,19 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let faults = &evidence.record.faults;
     let has_begun = evidence.plan.possible_faults().faults.is_empty()
         || faults.iter().any(|fault| fault.effect.is_installed());
-    let is_explained = verdict.progress.validity == Validity::Invalid && has_begun;
-    // A failure that a clock fault has left undecided may be another bug.
-    let has_open_failure = verdict.progress.finding(Check::ClockFaults).is_some();
+    let lacks_minimum = [Check::CutShort, Check::Failover].into_iter().any(|check| {
+        let finding = verdict.coverage.finding(check);
+        finding.is_some_and(|it| it.validity != Validity::Valid)
+    });
+    let is_explained =
+        verdict.progress.validity == Validity::Invalid && has_begun && !lacks_minimum;
+
+    // A failure that an excuse has left undecided may be another bug.
+    let has_open_failure = verdict.progress.finding(Check::ClockFaults).is_some()
+        || verdict
+            .excuses
+            .iter()
+            .any(|it| it.effect == Effect::Undecided);
     if (is_decided || is_explained) && !has_open_failure && !verdict.lacks_events() {
         WithKnown::Passed
     } else {
@@ -302,8 +313,8 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
 }
 
 /// Returns true if `anomaly` is a lack of service that a crash explains: that of a node which
-/// crashed and stayed down, that of a cluster which cannot do without such nodes, or an outage in
-/// an episode in which a node crashed.
+/// crashed and stayed down, that of a cluster which cannot do without such nodes, or an outage
+/// during which a node that had crashed in its episode was down.
 fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
     let record = &evidence.record;
     let crashes = crashes(evidence);
@@ -329,7 +340,11 @@ fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
             };
             episode.outage.iter().filter(is_own).any(|outage| {
                 let during = episode.start_ns..=outage.end_ns;
-                crashes.iter().any(|crash| during.contains(&crash.time.0))
+                crashes.iter().any(|crash| {
+                    let (exit, comeback) = downtime(crash, evidence);
+                    during.contains(&exit.0)
+                        && (comeback.0 >= outage.start_ns || crash.transition.is_some())
+                })
             })
         }),
         _ => false,

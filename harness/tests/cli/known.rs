@@ -315,6 +315,9 @@ fn known_crash_is_restarted_and_the_run_goes_on() {
         assert_eq!(results.finding("recovery")["validity"], "valid");
         assert!(results.main_ms() >= 8000, "{plan}");
     }
+    let below_minimum = [&flags[..], &["--min-rounds", "50"]].concat();
+    assert_exit(&run("time = '8s'", &below_minimum), 2);
+
     edit(&file, "is not there", "is corrupt");
     assert_exit(&run(schedule, &flags), 3);
 }
