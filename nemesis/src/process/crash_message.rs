@@ -29,6 +29,8 @@ use super::stack_trace::Line;
 
 /// The number of characters after which a quoted message is truncated.
 const MESSAGE_MAX: usize = 600;
+/// The further messages with which a server may shut down after a failed assertion.
+const SHUTDOWN_MESSAGES_MAX: usize = 20;
 
 /// A function that returns the report that a line starts or states, if it has that format.
 type Reader = fn(&Log<'_>, usize) -> Option<Report>;
@@ -151,7 +153,12 @@ fn find_crash(log: &Log<'_>) -> Option<Report> {
     let last = reports.find(|report| match report.fatality {
         Fatality::Certain | Fatality::Abort => true,
         Fatality::IfLast { from, messages_max } => {
-            report.is_defect() || !has_more(&log.lines[from..], messages_max)
+            let shutdown = if report.is_defect() {
+                SHUTDOWN_MESSAGES_MAX
+            } else {
+                0
+            };
+            !has_more(&log.lines[from..], messages_max + shutdown)
         }
         Fatality::Never => false,
     })?;
@@ -292,7 +299,12 @@ mod tests {
     }
 
     #[test]
-    fn failed_assertion_is_a_defect_whatever_follows_it() {
+    fn failed_assertion_is_a_defect_unlike_other_exceptions() {
+        let uncaught =
+            |class| format!("Exception in thread \"a\" java.lang.{class}\n\tat A.b(A.java:1)\n");
+        assert!(reports_defect(&uncaught("AssertionError")));
+        assert!(!reports_defect(&uncaught("InterruptedException")));
+
         let log = |exception: &str| {
             let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 1, in stop";
             format!("{traceback}\n{exception}\n{}", "closing\n".repeat(5))

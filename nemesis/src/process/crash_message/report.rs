@@ -24,8 +24,10 @@ pub(super) struct Report {
 impl Report {
     /// Returns true if it shows a bug, unlike an exception that a server may expect and handle.
     pub(super) fn is_defect(&self) -> bool {
-        matches!(self.fatality, Fatality::Certain | Fatality::Abort)
-            || self.statement.contains("AssertionError")
+        // An uncaught exception ends only its own Java thread, as an interrupt does at a shutdown.
+        let is_of_one_thread = self.statement.starts_with("Exception in thread");
+        let is_fatal = matches!(self.fatality, Fatality::Certain | Fatality::Abort);
+        (is_fatal && !is_of_one_thread) || self.statement.contains("AssertionError")
     }
 
     /// Returns the complete report of a failure that always ends the process.
