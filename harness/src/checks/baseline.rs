@@ -2,21 +2,26 @@
 //! its timeouts do not suit the system, and the rest of the verdict means little.
 
 use super::disturbances::Disturbances;
+use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
 use crate::finding::facts::Baseline;
-use ordeal_checker::history::EventKind;
-use ordeal_workloads::internal::is_declined;
+use crate::time::latencies::is_timeout;
+use ordeal_checker::history::{EventKind, Time};
+use ordeal_workloads::Kind;
+use ordeal_workloads::internal::{PROBE_KEY, is_declined};
 use ordeal_workloads::pairing::Operation;
+use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The share of its timeout after which a client may give up by itself.
-const EARLY_TIMEOUT: f64 = 0.8;
 
 pub(super) struct BaselineObserver {
     disturbances: Disturbances,
     /// The timeout of each worker.
     timeouts: Vec<Duration>,
     stride: u64,
+    kinds: OperationKinds,
+    first_write: Time,
+    /// The time at which each node was sent its latest acknowledged write.
+    served: BTreeMap<Option<String>, Time>,
     counts: Baseline,
 }
 
@@ -30,6 +35,9 @@ impl BaselineObserver {
                 .map(|worker| worker.deadline)
                 .collect(),
             stride: evidence.plan.process_stride(),
+            kinds: evidence.plan.kinds(),
+            first_write: evidence.record.phases.first_write,
+            served: BTreeMap::new(),
             counts: Baseline::default(),
         }
     }
@@ -42,7 +50,23 @@ impl BaselineObserver {
         else {
             return;
         };
-        if self.disturbances.overlap(invocation.time, completion.time) {
+        // The probes of the start may have ids that workers got later.
+        let key = invocation.key.as_ref().and_then(serde_json::Value::as_u64);
+        if invocation.time < self.first_write || key >= Some(PROBE_KEY.0) {
+            return;
+        }
+
+        // A fault affects a node until that has acknowledged a write again.
+        let served = self.served.entry(invocation.node.clone()).or_default();
+        let is_disturbed = self
+            .disturbances
+            .overlap(invocation.time.min(*served), completion.time);
+        if completion.kind == EventKind::Ok
+            && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Write
+        {
+            *served = invocation.time.max(*served);
+        }
+        if is_disturbed {
             return;
         }
 
@@ -50,7 +74,7 @@ impl BaselineObserver {
         if completion.kind != EventKind::Ok && !is_declined(completion) {
             let latency = Duration::from_nanos(completion.time.0.saturating_sub(invocation.time.0));
             self.counts.failed += 1;
-            self.counts.timed_out += u64::from(latency >= timeout.mul_f64(EARLY_TIMEOUT));
+            self.counts.timed_out += u64::from(is_timeout(latency, *timeout));
         }
     }
 

@@ -48,6 +48,9 @@ pub(crate) struct RunRecord {
     /// The groups that did not work at the end of the recovery probe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) stalled_groups: Vec<StalledGroup>,
+    /// The shards in use that have answered no write since the last heal, and got no probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unproven_groups: Vec<String>,
     /// The number of state digests that were compared with another node's.
     #[serde(default)]
     pub(crate) digests_compared: u64,

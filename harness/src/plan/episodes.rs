@@ -25,9 +25,6 @@ use std::time::Duration;
 
 /// The limit on the main phase of a run that finishes its episodes.
 pub(super) const TIME_MAX: Span = Span::from_secs(20 * 60);
-/// The number of request timeouts after which the clients of a system without a leader have moved
-/// past a fault.
-const REQUESTS_PER_DISRUPTION: u32 = 3;
 /// The fewest themes of which each can take less than a quarter of a run.
 const SHARING_THEMES_MIN: usize = 5;
 
@@ -185,7 +182,7 @@ impl Plan {
             time: written.fills_time().then_some(self.phases.time.0),
             is_limited: written.is_limited,
             is_named: self.injection.nemesis != Nemesis::Mixed,
-            election: self.longest_disruption(target.times().elect),
+            election: target.times().elect,
             restart: target.times().serve,
         };
         let mut packed = self.pack_within(budget, themes, target);
@@ -392,16 +389,7 @@ impl Plan {
             .as_ref()
             .map(Description::times)
             .unwrap_or_default();
-        estimate(episodes, self.longest_disruption(times.elect), times.serve)
-    }
-
-    /// Returns the `election` timeout, or what takes its place if the target has no leader.
-    fn longest_disruption(&self, election: Duration) -> Duration {
-        if self.topology().has_leader {
-            election
-        } else {
-            REQUESTS_PER_DISRUPTION * self.clients.op_timeout.0
-        }
+        estimate(episodes, times.elect, times.serve)
     }
 
     /// Returns the first forecast of the episodes. Only those of a default run share its time.

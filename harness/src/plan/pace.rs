@@ -34,7 +34,7 @@ pub(crate) enum Measurable {
 /// The speed of a system under its standard workers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Measurement {
-    /// The time within which nine of ten operations succeeded.
+    /// The time within which nine of ten operations ended.
     pub(crate) latency: Duration,
     /// The completed operations per second.
     pub(crate) throughput: u32,

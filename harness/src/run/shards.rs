@@ -124,6 +124,10 @@ impl Shards {
         &state.layout.names() | &state.routes.names()
     }
 
+    pub(super) fn are_named_in_responses(&self) -> bool {
+        !self.0.lock().routes.names().is_empty()
+    }
+
     /// Returns true if a node that responds claims to lead `shard`.
     pub(super) fn has_leader(&self, shard: &str) -> bool {
         self.0.lock().layout.has_leader(shard)

@@ -1,6 +1,15 @@
 //! A latency histogram whose size does not grow with the number of samples.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The share of its timeout after which a client may give up by itself.
+const EARLY_TIMEOUT: f64 = 0.8;
+
+/// Returns true if an operation that failed after `latency` has run into its `timeout`.
+pub(crate) fn is_timeout(latency: Duration, timeout: Duration) -> bool {
+    latency >= timeout.mul_f64(EARLY_TIMEOUT)
+}
 
 /// A histogram of latencies, truncated to four significant digits.
 #[derive(Clone, Debug, Default)]

@@ -9,11 +9,15 @@ use std::process::Output;
 tests! {
     episode_fails_over_its_group_and_interrupts_its_move: Cluster(6),
     dead_group_is_reported_after_an_episode_of_another: Cluster(12),
-    dead_group_is_reported_after_a_schedule: Cluster(8),
+    group_that_one_node_cannot_reach_is_reported: Cluster(8),
+    dead_group_that_no_probe_reaches_is_undecided: Cluster(5),
     contradictory_declarations_are_rejected,
     plans_without_a_leader_never_name_one,
     partial_writes_need_a_read_repair: Slow("two clusters for 20 s each"),
 }
+
+const RESTART: &str =
+    "time = '3s'\nfault = [{ id = 1, at_ms = 100, for_ms = 100, fault = 'kill n1' }]";
 
 /// An episode of group b.
 const FAILOVER: &str = "
@@ -48,9 +52,13 @@ fn episode_fails_over_its_group_and_interrupts_its_move() {
 }
 
 /// Asserts that `faults`, which restart a node, get the fragile group reported, and only that.
-fn assert_dead_group_is_reported(faults: &str) {
+fn assert_dead_group_is_reported(fragile: &str, faults: &str) {
     let results = Results::new();
-    let output = run_sharded(&results, "c", &format!("recovery_bound = '3s'\n{faults}"));
+    let output = run_sharded(
+        &results,
+        fragile,
+        &format!("recovery_bound = '3s'\n{faults}"),
+    );
     assert_ne!(output.status.code(), Some(0));
 
     let stalled = &results.finding("groups")["details"]["groups"];
@@ -59,12 +67,23 @@ fn assert_dead_group_is_reported(faults: &str) {
 }
 
 fn dead_group_is_reported_after_an_episode_of_another() {
-    assert_dead_group_is_reported(FAILOVER);
+    assert_dead_group_is_reported("c", FAILOVER);
 }
 
-fn dead_group_is_reported_after_a_schedule() {
-    assert_dead_group_is_reported(
-        "time = '2s'\nfault = [{ id = 1, at_ms = 100, for_ms = 100, fault = 'kill n1' }]",
+fn group_that_one_node_cannot_reach_is_reported() {
+    assert_dead_group_is_reported("c2", RESTART);
+}
+
+fn dead_group_that_no_probe_reaches_is_undecided() {
+    let results = Results::new();
+    let output = run_sharded(&results, "c", &format!("options.last = '999'\n{RESTART}"));
+    assert_eq!(output.status.code(), Some(2));
+    let coverage = results.finding("reported_groups");
+    assert!(
+        coverage["details"]["unproven"]
+            .items()
+            .contains(&json!("c")),
+        "{coverage}"
     );
 }
 

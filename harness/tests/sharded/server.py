@@ -7,7 +7,7 @@ import sys
 import threading
 from pathlib import Path
 
-IP, NODE, SHARED, DATA, FRAGILE = sys.argv[1:]
+IP, NODE, SHARED, DATA, FRAGILE, LAST_KEY = sys.argv[1:]
 SHARED, DATA, GROUPS = Path(SHARED), Path(DATA), "abc"
 OWN = [GROUPS[int(NODE) - 1], GROUPS[int(NODE) % 3]]
 locks = {}
@@ -23,8 +23,8 @@ def answer(f, key, value):
     if f == "status":
         return {"result": {"groups": {group: {"is_leader": group in locks} for group in OWN}}}
 
-    group, file = GROUPS[key % 3], SHARED / str(key)
-    if group == FRAGILE and (SHARED / "restarted").exists():
+    group, file = GROUPS[min(key, int(LAST_KEY)) % 3], SHARED / str(key)
+    if f == "write" and FRAGILE in (group, group + NODE) and (SHARED / "restarted").exists():
         return {"group": group}
     if f == "write":
         draft = SHARED / f"draft-{value}"

@@ -217,7 +217,8 @@ impl Bindings<'_> {
             },
         };
         if found.is_empty() {
-            let why = format!("`${name}` matches no node in a {count}-node cluster");
+            let whole = topology.sharding_of(scope).map_or("cluster", |_| "group");
+            let why = format!("`${name}` matches no node in a {count}-node {whole}");
             return Err(Unbound::NoNodes(why));
         }
         Ok(found)

@@ -9,7 +9,8 @@ use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::internal::{DataOperation, FaultReport};
 use std::collections::BTreeMap;
 
-/// Returns the counts, if the nodes reported any shard.
+/// Returns the counts, if the nodes reported any shard. They are undecided if the recovery of one
+/// was not tested.
 pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     let names = evidence.shards.iter().filter_map(|seen| seen.group.clone());
     let mut failovers = BTreeMap::from_iter(names.map(|name| (name, 0)));
@@ -26,8 +27,14 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     let facts = ShardCoverage {
         failovers,
         interrupted_moves: interrupted_moves(evidence),
+        unproven: evidence.record.unproven_groups.clone(),
     };
-    Some(Check::ReportedGroups.finding(Validity::Valid, &facts))
+    let validity = if facts.unproven.is_empty() {
+        Validity::Valid
+    } else {
+        Validity::Unknown
+    };
+    Some(Check::ReportedGroups.finding(validity, &facts))
 }
 
 /// Counts the confirmed moves during which a confirmed fault stopped or cut off a node.

@@ -174,6 +174,8 @@ pub(crate) struct ShardCoverage {
     /// The number of failovers of each shard.
     pub(crate) failovers: BTreeMap<String, u64>,
     pub(crate) interrupted_moves: usize,
+    /// The shards whose recovery was not tested.
+    pub(crate) unproven: Vec<String>,
 }
 
 /// The operations that met no fault.

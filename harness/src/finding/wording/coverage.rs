@@ -167,6 +167,15 @@ impl Display for Period {
 
 impl Display for ShardCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.unproven.is_empty() {
+            let names = self.unproven.join(", ");
+            write!(
+                f,
+                "no write to {names} succeeded after the last heal, and no probe got there \
+                 (hash the keys, or raise --recovery-bound); "
+            )?;
+        }
+
         let failed_over = self.failovers.iter().filter(|(_, count)| **count > 0);
         let names = Vec::from_iter(failed_over.map(|(name, _)| name.as_str()));
         write!(f, "{} of {} failed over", names.len(), self.failovers.len())?;

@@ -168,12 +168,20 @@ impl Runner<'_> {
                 .flat_map(|episode| episode.unserved_shards.clone()),
         );
 
+        self.record.unproven_groups = probe.unproven();
+        self.record
+            .unproven_groups
+            .retain(|name| !names.contains(name));
+
         let cluster = &self.cluster;
         for group in names {
             let mut silent = cluster.shards.members(&group);
+            let lacks_leader = cluster.reports_leader()
+                && !silent.is_empty()
+                && !cluster.shards.has_leader(&group);
             silent.retain(|node| cluster.view(*node).is_none());
             self.record.stalled_groups.push(StalledGroup {
-                lacks_leader: cluster.reports_leader() && !cluster.shards.has_leader(&group),
+                lacks_leader,
                 is_unserved: true,
                 group,
                 silent,

@@ -145,6 +145,10 @@ impl Runner<'_> {
         let should_give_up = || clock.is_overdue(start, timeout) || interrupt.is_requested();
         probe.run(&mut self.probers[0], should_give_up).await?;
 
+        if !self.cluster.shards.are_named_in_responses() {
+            let warning = "no response has a `group`, so `wait ok` counts the writes of all groups";
+            self.live.log("warning", warning);
+        }
         for shard in probe.unserved() {
             self.live.log(
                 "warning",

@@ -6,7 +6,7 @@ use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase, WorkerContext};
 use crate::target::ClientError;
 use crate::time::clock::nanos;
-use crate::time::latencies::Latencies;
+use crate::time::latencies::{Latencies, is_timeout};
 use ordeal_checker::history::Process;
 use ordeal_workloads::Key;
 use ordeal_workloads::workload::Generator;
@@ -26,6 +26,7 @@ pub(super) struct Pilot {
     pub(super) session: ClientSession,
     pub(super) requests: Box<dyn Generator>,
     pub(super) used_keys: BTreeSet<Key>,
+    timeout: Duration,
 }
 
 impl Pilot {
@@ -37,21 +38,23 @@ impl Pilot {
             return Vec::new();
         }
 
+        let timeout = plan.timeout_for(latency).0;
         let standard = plan.each_worker().take(plan.clients.concurrency as usize);
         let pilots = standard.map(|worker| {
             let process = Process(worker.number.into());
             let mut session = ClientSession::new(context.clone(), process, worker.node);
-            session.set_timeout(plan.timeout_for(latency).0);
+            session.set_timeout(timeout);
             Pilot {
                 session,
                 requests: worker.requests(&*context.workload.0, plan.seed),
                 used_keys: BTreeSet::new(),
+                timeout,
             }
         });
         pilots.collect()
     }
 
-    /// Sends up to `count` requests, and returns the latency of each that succeeded.
+    /// Sends up to `count` requests. Returns the latency of each that succeeded or timed out.
     async fn send_batch(&mut self, count: u32) -> Result<Vec<Duration>, ClientError> {
         let mut latencies = Vec::new();
         let end = Instant::now() + BATCH_TIME;
@@ -63,7 +66,10 @@ impl Pilot {
 
             let start = Instant::now();
             let outcome = self.session.invoke(&request, RunPhase::WarmUp).await?;
-            latencies.extend(outcome.ok().map(|_| start.elapsed()));
+            let latency = start.elapsed();
+            if outcome.ok().is_some() || is_timeout(latency, self.timeout) {
+                latencies.push(latency);
+            }
             self.requests.learn(&request, &outcome);
             if Instant::now() >= end {
                 break;
@@ -111,6 +117,11 @@ async fn batch(pilots: &mut Vec<Pilot>, count: u32) -> Result<Option<Measurement
         let (latencies, pilot) = task.await?;
         pilots.push(pilot);
         all.extend(latencies?);
+    }
+
+    // A cluster that answers nothing has stalled, which says nothing about its speed.
+    if pilots.iter().all(|pilot| pilot.session.latency.is_none()) {
+        return Ok(None);
     }
 
     let mut latencies = Latencies::default();

@@ -1,5 +1,5 @@
-//! The probe of a cluster with shards. It tries one key after another, until every node and every
-//! shard has served a write and a read.
+//! The probe of a cluster with shards. It tries one key after another, until every node has served
+//! a write and a read of every shard.
 
 use super::{Runner, next_probe};
 use crate::run::shards::Shards;
@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// The number of keys per shard. With evenly spread keys, they miss one in 10^7 probes.
 const KEYS_PER_SHARD: usize = 16;
+/// The name of a shard that has failed, if the client names none in its responses.
+const UNNAMED: &str = "(unnamed)";
 const RETRY_DELAY: Duration = Duration::from_millis(25);
 
 /// One probe, which the sessions of all nodes share.
@@ -25,32 +27,51 @@ pub(super) struct ShardProbe {
     probes: Arc<AtomicU64>,
     clock: RunClock,
     phase: RunPhase,
-    progress: Mutex<Progress>,
+    /// The shards that get writes, but had answered none since the last heal when the probe began.
+    unproven: Vec<String>,
+    /// The result of each session that has ended.
+    results: Mutex<Vec<Progress>>,
 }
 
+/// The state of the probe through one node.
 #[derive(Default)]
 struct Progress {
+    served_at: Option<Time>,
     /// The shards that have yet to serve.
     pending: BTreeSet<String>,
     /// The keys whose last attempt failed, each with its shard if that is known.
     failing: BTreeMap<u32, Option<String>>,
 }
 
+impl Progress {
+    fn may_be_pending(&self, shard: Option<&String>) -> bool {
+        shard.map_or(!self.pending.is_empty(), |shard| {
+            self.pending.contains(shard)
+        })
+    }
+
+    /// Returns the pending shards that may hold a failing key.
+    fn unserved(&self) -> impl Iterator<Item = &String> {
+        self.pending.iter().filter(|name| {
+            let mut homes = self.failing.values();
+            homes.any(|home| home.as_ref().is_none_or(|home| home == *name))
+        })
+    }
+}
+
 impl ShardProbe {
     /// Returns a new probe, unless the target has no shards.
     pub(super) fn new(runner: &Runner<'_>, phase: RunPhase) -> Option<Arc<Self>> {
         let shards = runner.cluster.shards.clone();
-        let pending = Some(shards.names()).filter(|names| !names.is_empty())?;
+        shards.focus()?;
         Some(Arc::new(ShardProbe {
+            unproven: shards.unserved_since(runner.record.phases.last_heal),
             shards,
             workload: runner.setting.workload.clone(),
             probes: runner.probes.clone(),
             clock: runner.setting.clock,
             phase,
-            progress: Mutex::new(Progress {
-                pending,
-                ..Progress::default()
-            }),
+            results: Mutex::default(),
         }))
     }
 
@@ -63,9 +84,12 @@ impl ShardProbe {
         session: &mut ClientSession,
         should_give_up: impl Fn() -> bool,
     ) -> Result<Option<Time>, ClientError> {
-        let count = KEYS_PER_SHARD * self.shards.names().len();
+        let mut progress = Progress {
+            pending: self.shards.names(),
+            ..Progress::default()
+        };
+        let count = KEYS_PER_SHARD * progress.pending.len().max(1);
         let mut variants = VecDeque::from_iter((0..).take(count));
-        let mut served_at = None;
 
         while !should_give_up()
             && let Some(variant) = variants.pop_front()
@@ -73,52 +97,48 @@ impl ShardProbe {
             let [write, read] = self
                 .workload
                 .spread_probes(next_probe(&self.probes), variant);
-            if served_at.is_some() && !self.may_be_pending(self.shards.home(&write)) {
+            let home = self.shards.home(&write);
+            progress.failing.remove(&variant);
+            if progress.served_at.is_some() && !progress.may_be_pending(home.as_ref()) {
                 continue;
             }
 
             let has_served = session.invoke(&write, self.phase).await?.ok().is_some()
                 && session.invoke(&read, self.phase).await?.ok().is_some();
-            self.note(variant, self.shards.home(&write), has_served);
+            let home = self.shards.home(&write);
             if has_served {
-                served_at.get_or_insert(self.clock.now());
+                progress.served_at.get_or_insert(self.clock.now());
+                progress.pending.retain(|name| Some(name) != home.as_ref());
             } else {
+                progress.failing.insert(variant, home);
                 variants.push_back(variant);
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
+
+        let served_at = progress.served_at;
+        self.results.lock().push(progress);
         Ok(served_at)
     }
 
-    fn may_be_pending(&self, shard: Option<String>) -> bool {
-        let pending = &self.progress.lock().pending;
-        shard.map_or(!pending.is_empty(), |shard| pending.contains(&shard))
-    }
-
-    fn note(&self, variant: u32, shard: Option<String>, has_served: bool) {
-        let mut progress = self.progress.lock();
-        if has_served {
-            progress.failing.remove(&variant);
-            progress
-                .pending
-                .retain(|pending| Some(pending) != shard.as_ref());
+    /// Returns the shards that failed through a node that served others. A node that served nothing
+    /// has failed itself.
+    pub(super) fn unserved(&self) -> BTreeSet<String> {
+        let results = self.results.lock();
+        let working = results.iter().filter(|it| it.served_at.is_some());
+        let names = BTreeSet::from_iter(working.flat_map(Progress::unserved).cloned());
+        if names.is_empty() || self.shards.are_named_in_responses() {
+            names
         } else {
-            progress.failing.insert(variant, shard);
+            BTreeSet::from([UNNAMED.to_owned()])
         }
     }
 
-    /// Returns the shards that did not serve, although a key that may be theirs was tried.
-    pub(super) fn unserved(&self) -> BTreeSet<String> {
-        let progress = self.progress.lock();
-        let has_failed = |name: &&String| {
-            let mut homes = progress.failing.values();
-            homes.any(|home| home.as_ref().is_none_or(|home| home == *name))
-        };
-        progress
-            .pending
-            .iter()
-            .filter(has_failed)
-            .cloned()
-            .collect()
+    /// Returns the shards in use whose recovery neither the workers nor any probe has shown.
+    pub(super) fn unproven(&self) -> Vec<String> {
+        let results = self.results.lock();
+        let mut names = self.unproven.clone();
+        names.retain(|name| results.iter().all(|it| it.pending.contains(name)));
+        names
     }
 }

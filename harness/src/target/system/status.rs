@@ -47,6 +47,9 @@ impl StatusFormat {
             _ if !self.reports_leader => "up",
             Some(true) => "leader",
             Some(false) => "follower",
+            None if self.has_details && fields.contains_key("groups") => {
+                return Err("it has `groups`; add a [groups] table to the target".to_owned());
+            }
             None if self.has_details => {
                 // A missing or null `is_leader` means "not serving". Any other type is an error.
                 return field::<bool>(fields, "is_leader").map(|_| None);
@@ -87,7 +90,7 @@ impl StatusFormat {
             leads,
             term: field(fields, "term")?.unwrap_or(0),
             applied: field(fields, "applied")?,
-            members: self.nodes(fields, "members")?,
+            members: self.nodes(fields, "members")?.filter(|it| !it.is_empty()),
             can_lead: field(fields, "can_lead")?.unwrap_or(true) || leads,
         })
     }
