@@ -135,16 +135,16 @@ class Measurements(Repository):
             return replace(VALID, exit=exits.get(job.name, 0))
 
         _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
-        self.assertEqual(len(results.finished), 170)
+        self.assertEqual(len(results.finished), 180)
         self.assert_says(
             "results/benchmark/README.md",
             "| Consul 1.2.3 | 7 of 10 | 900 s | seeds 1 and 3: [a power loss leaves an empty node "
             "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
         )
-        self.assert_says(README, "<!-- false-alarms -->0 of 120<")
-        self.assert_says(TRACK_RECORD, "| 50 | 0 | 0 | 0 | 0 |", "| 120 | 0 | 0 | 2 | 1 |")
+        self.assert_says(README, "<!-- false-alarms -->0 of 130<")
+        self.assert_says(TRACK_RECORD, "| 50 | 0 | 0 | 0 | 0 |", "| 130 | 0 | 0 | 2 | 1 |")
         self.measure("false-alarms", outcome, "false-alarm")
-        self.assert_says(README, "<!-- false-alarms -->2 of 120<")
+        self.assert_says(README, "<!-- false-alarms -->2 of 130<")
 
     def test_false_passes_list_each_unreported_sabotage(self) -> None:
         special = {
