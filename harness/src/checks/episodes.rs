@@ -34,6 +34,7 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
         let faults = faults.filter(|report| outage.faults.contains(&report.planned.id));
         EpisodeOutage {
             theme: episode.theme.clone(),
+            group: episode.shard.clone(),
             time: Time(outage.start_ns),
             duration_ms: outage.end_ns.saturating_sub(outage.start_ns) / 1_000_000,
             faults: faults.map(FaultRef::from).collect(),

@@ -93,6 +93,9 @@ pub(crate) struct Outages {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EpisodeOutage {
     pub(crate) theme: String,
+    /// The episode's group, if the target has several. The others may have served.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) group: Option<String>,
     pub(crate) time: Time,
     pub(crate) duration_ms: u64,
     pub(crate) faults: Vec<FaultRef>,

@@ -73,9 +73,13 @@ impl Display for EpisodeOutage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let length = duration(self.duration_ms);
         let time = timestamp(self.time);
+        f.write_str("no write ")?;
+        if let Some(group) = &self.group {
+            write!(f, "to group {group} ")?;
+        }
         write!(
             f,
-            "no write was answered for {length} from {time}, in {}",
+            "was answered for {length} from {time}, in {}",
             self.theme
         )?;
         if !self.faults.is_empty() {

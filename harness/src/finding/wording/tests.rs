@@ -167,6 +167,7 @@ fn episode_findings() {
     for (count, is_promised) in [(1, true), (0, false)] {
         let first = EpisodeOutage {
             theme: "leader-churn".into(),
+            group: (!is_promised).then(|| "b".into()),
             time: TIME,
             duration_ms: 15_000,
             faults: faults(count),
