@@ -435,8 +435,10 @@ class JetStream:
             for account in details.get("account_details") or []:
                 for stream in account.get("stream_detail") or []:
                     self.raft_groups[stream.get("stream_raft_group")] = stream["name"]
-                    leader = stream.get("cluster", {}).get("leader")
-                    groups[stream["name"]] = {"is_leader": self.nodes == 1 or leader == self.name}
+                    cluster = stream.get("cluster", {})
+                    # A server that has yet to start the Raft node names itself, without replicas.
+                    leads = cluster.get("leader") == self.name and "replicas" in cluster
+                    groups[stream["name"]] = {"is_leader": self.nodes == 1 or leads}
 
         for name in rafts.keys() & self.raft_groups.keys():
             state, term = rafts[name]["state"], rafts[name]["term"]
