@@ -9,6 +9,7 @@ tests! {
     admin_commands_take_effect_on_the_nodes: Cluster(10),
     member_that_left_without_being_removed_is_restarted: Cluster(7) => assert_restarted(0),
     member_that_leaves_during_the_recovery_is_restarted: Cluster(14) => assert_restarted(10),
+    removed_members_return_without_their_data: Cluster(7),
     panic_of_a_leaving_member_is_a_crash: Cluster(7),
     panic_of_a_joining_member_is_a_crash: Cluster(7),
 }
@@ -141,6 +142,25 @@ fn assert_restarted(seconds: u32) {
     results.assert_validity("progress", "valid");
     let log = results.read("nodes/n3/log.txt");
     assert_eq!(words_after(&log, "has_data="), ["False", "True"], "{log}");
+}
+
+fn removed_members_return_without_their_data() {
+    prerequisite::python();
+    let results = Results::new();
+    let target = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leaving");
+    // The pause delays the first command of the heal.
+    let steps = "['inject shrink n2 n3 as out', 'await out', 'inject pause n1', 'wait 2s', \
+                 'heal all', 'wait ok 5']";
+    let episode = format!("[[episode]]\ntheme = 'shrink'\nround = [{{ steps = {steps} }}]");
+    let plan = results.plan(&format!("{LIGHT}\nnodes = 3\n{episode}"));
+
+    let output = results.run(&[&plan, "--target", target, "--option=removals=committed"]);
+
+    assert_exit(&output, 0);
+    for node in ["n2", "n3"] {
+        let log = results.read(&format!("nodes/{node}/log.txt"));
+        assert_eq!(words_after(&log, "has_data="), ["False", "False"], "{log}");
+    }
 }
 
 /// Runs `fault` on a copy of `tests/leaving` with `changes`, and asserts that `node` has crashed.

@@ -4,7 +4,7 @@ import json
 import socket
 import sys
 
-own_ip, first_ip = sys.argv[1:]
+own_ip, first_ip, removals = sys.argv[1:]
 
 
 def send(ip, line):
@@ -17,7 +17,9 @@ def perform(request, line):
     # Every request fails while the client's own node is down.
     send(own_ip, "{}\n")
     if request["f"] == "status":
-        return {"is_leader": own_ip == first_ip, "members": ["n1", "n2", "n3"]}
+        return {"is_leader": own_ip == first_ip, "members": send(first_ip, line)}
+    if request["f"].endswith("-member") and removals == "committed":
+        send(first_ip, json.dumps({"f": "toggle", "name": request["value"]["name"]}) + "\n")
     return send(request["value"]["ip"] if request["f"] == "remove-member" else first_ip, line)
 
 

@@ -215,6 +215,9 @@ impl Admin for Administration {
         let status = queried
             .unwrap_or_else(|| self.polled(node))
             .and_then(|mut status| {
+                if status.leads && status.is_settled {
+                    self.roster.note_voters(&status.voters);
+                }
                 if status.leads {
                     self.start_new_members(&mut status)?;
                 }
@@ -230,7 +233,7 @@ impl Admin for Administration {
         let State::Died(exit) = self.nodes.state(member) else {
             return false;
         };
-        if !has_left(self.roster.get(member), Ending::of(&exit)) {
+        if self.roster.is_removed(member) || !has_left(self.roster.get(member), Ending::of(&exit)) {
             return false;
         }
         // It is still a voter, so it keeps its data.

@@ -32,6 +32,8 @@ pub(super) enum Standing {
 pub(super) struct Roster {
     cluster: Arc<ClusterView>,
     nodes: Mutex<BTreeMap<Node, Standing>>,
+    /// The committed voters, as a leader last reported them.
+    voters: Mutex<Option<BTreeSet<Node>>>,
 }
 
 impl Roster {
@@ -39,6 +41,7 @@ impl Roster {
         Roster {
             cluster,
             nodes: Mutex::default(),
+            voters: Mutex::default(),
         }
     }
 
@@ -63,6 +66,17 @@ impl Roster {
             Standing::Kept => Transition::Kept,
             Standing::Added | Standing::Starting(_) => Transition::Joining,
         })
+    }
+
+    pub(super) fn note_voters(&self, voters: &BTreeSet<Node>) {
+        *self.voters.lock() = Some(voters.clone());
+    }
+
+    /// Returns true if the removal of `node` has been committed, so that it must return empty.
+    pub(super) fn is_removed(&self, node: Node) -> bool {
+        let omits_node = |voters: &BTreeSet<Node>| !voters.contains(&node);
+        self.get(node) == Some(Standing::Outside)
+            && self.voters.lock().as_ref().is_some_and(omits_node)
     }
 
     /// Makes `node` a member again if it was to be removed.
@@ -131,6 +145,20 @@ mod tests {
             assert_eq!(from(Some(Standing::Starting(Instant::now()))), []);
             assert_eq!(from(None), []);
         }
+    }
+
+    #[test]
+    fn node_is_removed_only_while_the_leader_omits_it() {
+        let roster = Roster::new(Arc::new(ClusterView::new(3)));
+        roster.set(Node(1), Some(Standing::Outside));
+        assert!(!roster.is_removed(Node(1)));
+
+        roster.note_voters(&BTreeSet::from([Node(3)]));
+        assert!(roster.is_removed(Node(1)));
+        assert!(!roster.is_removed(Node(2)));
+
+        roster.note_voters(&Node::first(3).collect());
+        assert!(!roster.is_removed(Node(1)));
     }
 
     #[test]

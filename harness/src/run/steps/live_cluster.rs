@@ -262,7 +262,11 @@ impl Cluster for LiveCluster<'_, '_> {
 
     fn revive(&mut self) -> bool {
         self.collect_finished();
-        Node::first(self.context.plan.cluster.nodes).all(|node| self.revive_node(node))
+        let mut are_all_up = true;
+        for node in Node::first(self.context.plan.cluster.nodes) {
+            are_all_up &= self.revive_node(node);
+        }
+        are_all_up
     }
 
     fn stepped_back(&mut self, time_ns: u64) -> Vec<Node> {
