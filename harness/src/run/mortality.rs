@@ -1,7 +1,7 @@
 //! Decides during a run whether crashed nodes will stay down, so that the run can end early.
 
 use crate::checks::{Circumstances, Symptom};
-use crate::evidence::NodeDeath;
+use crate::evidence::{NodeDeath, Transition};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::FaultPhase;
@@ -67,12 +67,16 @@ impl Mortality {
         })
     }
 
-    /// Records an exit. Returns true if no fault can excuse it, in which case it is a violation and
-    /// nothing will restart the node.
+    /// Records an exit. Returns true if no fault can excuse it, in which case it is a violation.
     pub(super) fn record_exit(&mut self, exit: &NodeDeath) -> bool {
         let UnexpectedExit { node, pid, .. } = exit.death;
         self.exits.insert((node, pid), exit.time);
-        !self.may_excuse(Symptom::Exit(exit)) && self.dead.insert(node)
+        if self.may_excuse(Symptom::Exit(exit)) {
+            return false;
+        }
+
+        // The cluster does not need a removed node, and the heal starts it anew.
+        exit.transition == Some(Transition::Leaving) || self.dead.insert(node)
     }
 
     /// Records that the crashed `node` will be restarted after all.
@@ -97,6 +101,22 @@ impl Mortality {
 mod tests {
     use super::*;
     use serde_json::{from_value, json};
+
+    #[test]
+    fn crashes_end_a_run_only_if_they_are_those_of_members() {
+        let topology = crate::tests::plan("nodes = 3").unwrap().topology();
+        for (transition, is_fatal) in [("leaving", false), ("kept", true)] {
+            let mut mortality = Mortality::default();
+            for node in ["n1", "n2"] {
+                let death = json!({
+                    "time": 1, "node": node, "pid": 7, "status": "signal: 11 (SIGSEGV)",
+                    "log_tail": [], "transition": transition,
+                });
+                assert!(mortality.record_exit(&from_value(death).unwrap()));
+            }
+            assert_eq!(mortality.is_fatal(&topology, 0), is_fatal, "{transition}");
+        }
+    }
 
     #[test]
     fn only_a_plausible_exit_near_its_fault_is_not_final() {
