@@ -2,6 +2,7 @@
 
 use super::{Draft, Plan, PlanError};
 use crate::config::guarantees::Guarantees;
+use crate::config::span::Span;
 use ordeal_workloads::check::{HistoryCheck, Monitor};
 use ordeal_workloads::internal::{checks_at, monitor_at};
 use ordeal_workloads::workload::Workload;
@@ -68,6 +69,25 @@ impl Plan {
         components(self.clients.workload, self.clients.mix.as_ref())
     }
 
+    /// Extends the warm-up, up to `limit`, so that some writes must survive. Episodes leave no
+    /// pause between faults, so a window around every fault covers all that follows.
+    pub(super) fn warm_up_beyond_loss_window(&mut self, limit: Span) {
+        let guarantees = &self.checks.guarantees;
+        if let Some(window) = guarantees.loss_window
+            && guarantees.loss_faults.is_empty()
+            && !self.faults.episodes().is_empty()
+            && !self.phases.crash_first_start
+        {
+            // One window follows the first election, and one precedes the first fault.
+            let extended = self
+                .phases
+                .warm_up
+                .0
+                .saturating_add(window.0.saturating_mul(2));
+            self.phases.warm_up = Span(extended).min(limit);
+        }
+    }
+
     /// Returns the checks of `workload` at the plan's levels.
     pub(crate) fn checks(&self, workload: &dyn Workload) -> Vec<HistoryCheck> {
         checks_at(workload, &self.checks.guarantees.levels)
@@ -114,6 +134,19 @@ mod tests {
         assert_eq!(level(option, &edited).unwrap(), "read-committed");
         let requested = plan("level = 'read-atomic'", RUN).unwrap().to_toml();
         assert_eq!(level(option, &requested).unwrap(), "read-atomic");
+    }
+
+    #[test]
+    fn default_warm_up_outlasts_a_window_that_covers_every_fault() {
+        for (file, seconds) in [
+            ("target = 'valkey-cluster'", 7),
+            ("target = 'valkey-cluster'\nwarm_up = '2s'", 2),
+            ("target = 'valkey-cluster'\noptions.wait = 'replica'", 1),
+            ("target = 'nats'", 1),
+        ] {
+            let warm_up = plan("", file).unwrap().phases.warm_up;
+            assert_eq!(warm_up.0.as_secs(), seconds, "{file}");
+        }
     }
 
     #[test]

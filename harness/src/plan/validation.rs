@@ -66,6 +66,7 @@ impl Draft {
         };
         let closing = draft.closing_keys();
         let has_recovery_bound = draft.recovery_bound.is_some();
+        let has_warm_up = draft.warm_up.is_some();
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
         if is_generated {
             plan.follow_target(&*target, waits);
@@ -73,6 +74,9 @@ impl Draft {
         plan.set_closing_steps(closing, is_generated);
         if !has_recovery_bound {
             plan.allow_for_tcp_backoff(*RECOVERY.end());
+        }
+        if is_generated && !has_warm_up {
+            plan.warm_up_beyond_loss_window(*WARM_UP.end());
         }
         if has_random_flags && favors_memory_faults(&plan) {
             plan.cluster
