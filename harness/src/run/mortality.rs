@@ -75,7 +75,7 @@ impl Mortality {
             return false;
         }
 
-        // The cluster does not need a removed node, and the heal starts it anew.
+        // The cluster does not need a removed node, and the heal starts it again.
         exit.transition == Some(Transition::Leaving) || self.dead.insert(node)
     }
 
