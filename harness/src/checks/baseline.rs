@@ -13,6 +13,14 @@ use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// A part of the service that recovers from a fault as a whole.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Route {
+    node: Option<String>,
+    /// Set only if the target has shards, each of which recovers on its own.
+    key: Option<u64>,
+}
+
 pub(super) struct BaselineObserver {
     disturbances: Disturbances,
     /// The timeout of each worker.
@@ -20,8 +28,9 @@ pub(super) struct BaselineObserver {
     stride: u64,
     kinds: OperationKinds,
     first_write: Time,
-    /// The time at which each node was sent its latest acknowledged write.
-    served: BTreeMap<Option<String>, Time>,
+    has_shards: bool,
+    /// The time at which the latest acknowledged write was sent on each route.
+    served: BTreeMap<Route, Time>,
     counts: Baseline,
 }
 
@@ -37,6 +46,7 @@ impl BaselineObserver {
             stride: evidence.plan.process_stride(),
             kinds: evidence.plan.kinds(),
             first_write: evidence.record.phases.first_write,
+            has_shards: !evidence.shards.is_empty(),
             served: BTreeMap::new(),
             counts: Baseline::default(),
         }
@@ -56,8 +66,12 @@ impl BaselineObserver {
             return;
         }
 
-        // A fault affects a node until that has acknowledged a write again.
-        let served = self.served.entry(invocation.node.clone()).or_default();
+        // A fault affects a route until that has acknowledged a write again.
+        let route = Route {
+            node: invocation.node.clone(),
+            key: key.filter(|_| self.has_shards),
+        };
+        let served = self.served.entry(route).or_default();
         let is_disturbed = self
             .disturbances
             .overlap(invocation.time.min(*served), completion.time);

@@ -1,6 +1,7 @@
 //! Tests the list of checks on constructed evidence. Each test changes a run that passes, and
 //! asserts the exit code and every finding that differs.
 
+mod baseline;
 mod clock_doubt;
 mod coverage;
 mod episodes;
