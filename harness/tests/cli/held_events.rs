@@ -38,6 +38,9 @@ report("members", voters=[me], note="x" * 3_000_000)
 threading.Thread(target=take_steps, daemon=True).start()
 is_primary ="#;
 
+/// The first step of a run that must be valid. Without a write, its durability would be unknown.
+const FIRST_WRITES: &str = "wait = 'ok 30'";
+
 /// Returns a target with [`REPORTER`], which also reports `members` for each write of a client.
 fn reporting_target() -> StarterTarget {
     let starter = StarterTarget::new();
@@ -59,7 +62,8 @@ fn command(results: &Results, target: &StarterTarget, steps: &str) -> Command {
 fn run(steps: &str) -> Results {
     prerequisite::fuse();
     let results = Results::new();
-    let output = command(&results, &reporting_target(), steps).finish();
+    let steps = format!("{FIRST_WRITES}\n{steps}");
+    let output = command(&results, &reporting_target(), &steps).finish();
     results.assert_survived(&output);
     results
 }
@@ -86,8 +90,8 @@ fn only_the_node_gets_the_file_of_the_run() {
     let refusal = "\nimport os, re\nassert 'ORDEAL_EVENTS' not in os.environ";
     target.change("client.py", "\nimport re", refusal);
 
-    let steps = "inject = 'kill n1'\nheal = 'all'\nwait = 'ok 5'";
-    let mut command = command(&results, &target, steps);
+    let steps = format!("{FIRST_WRITES}\ninject = 'kill n1'\nheal = 'all'\nwait = 'ok 5'");
+    let mut command = command(&results, &target, &steps);
     results.assert_survived(&command.env("ORDEAL_EVENTS", &diverted).finish());
 
     let recorded = results.read("nodes/n1/trace/events.jsonl");
