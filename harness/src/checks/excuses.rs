@@ -429,6 +429,8 @@ fn no_promise_of_availability(symptom: Symptom<'_>, _: Circumstances<'_>) -> Opt
     matches!(symptom, Symptom::Outage { is_promised, .. } if !is_promised).then_some(Ground::Plain)
 }
 
+/// Following each member's votes takes all events, so the protocol checker supplies the fact that a
+/// violation depends on destroyed data (`checker/src/protocol/breach.rs`).
 fn destroyed_data(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     matches!(symptom, Symptom::ViolationAfterDamage { is_in_doubt } if !is_in_doubt)
         .then_some(Ground::Plain)

@@ -29,7 +29,7 @@ use super::stack_trace::Line;
 
 /// The number of characters after which a quoted message is truncated.
 const MESSAGE_MAX: usize = 600;
-/// The further messages with which a server may shut down after a failed assertion.
+/// The further messages with which a server may shut down after a programming error.
 const SHUTDOWN_MESSAGES_MAX: usize = 20;
 
 /// A function that returns the report that a line starts or states, if it has that format.
@@ -153,7 +153,7 @@ fn find_crash(log: &Log<'_>) -> Option<Report> {
     let last = reports.find(|report| match report.fatality {
         Fatality::Certain | Fatality::Abort => true,
         Fatality::IfLast { from, messages_max } => {
-            let shutdown = if report.is_defect() {
+            let shutdown = if report.is_programming_error() {
                 SHUTDOWN_MESSAGES_MAX
             } else {
                 0
@@ -299,20 +299,24 @@ mod tests {
     }
 
     #[test]
-    fn failed_assertion_is_a_defect_unlike_other_exceptions() {
+    fn programming_error_is_a_defect_unlike_other_exceptions() {
         let uncaught =
             |class| format!("Exception in thread \"a\" java.lang.{class}\n\tat A.b(A.java:1)\n");
         assert!(reports_defect(&uncaught("AssertionError")));
+        assert!(reports_defect(&uncaught("NullPointerException")));
         assert!(!reports_defect(&uncaught("InterruptedException")));
 
         let log = |exception: &str| {
             let traceback = "Traceback (most recent call last):\n  File \"a.py\", line 1, in stop";
             format!("{traceback}\n{exception}\n{}", "closing\n".repeat(5))
         };
-        for (exception, is_defect) in [("AssertionError: corrupt", true), ("OSError: gone", false)]
-        {
-            assert_eq!(reports_defect(&log(exception)), is_defect);
-            assert_eq!(last_panic(&log(exception)).is_some(), is_defect);
+        for (exception, spoils_a_stop, explains_an_exit) in [
+            ("AssertionError: corrupt", true, true),
+            ("KeyError: 'peer'", false, true),
+            ("OSError: gone", false, false),
+        ] {
+            assert_eq!(reports_defect(&log(exception)), spoils_a_stop);
+            assert_eq!(last_panic(&log(exception)).is_some(), explains_an_exit);
         }
     }
 

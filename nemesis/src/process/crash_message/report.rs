@@ -8,6 +8,25 @@ use crate::process::stack_trace::{Line, classify};
 /// exit. If more follow, the server is assumed to have handled the exception.
 pub(super) const TRAILING_MESSAGES_MAX: usize = 3;
 
+/// The exceptions by which Python and Java report a mistake of the program, and not a condition of
+/// its environment.
+const PROGRAMMING_ERRORS: [&str; 14] = [
+    "AssertionError",
+    "AttributeError",
+    "IndexError",
+    "KeyError",
+    "NameError",
+    "RecursionError",
+    "TypeError",
+    "UnboundLocalError",
+    "ZeroDivisionError",
+    "ArithmeticException",
+    "ClassCastException",
+    "ConcurrentModificationException",
+    "OutOfBoundsException",
+    "NullPointerException",
+];
+
 /// What a runtime, a library or a sanitizer printed about one failure.
 pub(super) struct Report {
     /// What failed, on one line.
@@ -22,12 +41,19 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Returns true if it shows a bug, unlike an exception that a server may expect and handle.
+    /// Returns true if it shows a bug even during a shutdown, in which a server may log any
+    /// exception that it has caught.
     pub(super) fn is_defect(&self) -> bool {
         // An uncaught exception ends only its own Java thread, as an interrupt does at a shutdown.
-        let is_of_one_thread = self.statement.starts_with("Exception in thread");
+        if self.statement.starts_with("Exception in thread") {
+            return self.is_programming_error();
+        }
         let is_fatal = matches!(self.fatality, Fatality::Certain | Fatality::Abort);
-        (is_fatal && !is_of_one_thread) || self.statement.contains("AssertionError")
+        is_fatal || self.statement.contains("AssertionError")
+    }
+
+    pub(super) fn is_programming_error(&self) -> bool {
+        (PROGRAMMING_ERRORS.iter()).any(|class| self.statement.contains(class))
     }
 
     /// Returns the complete report of a failure that always ends the process.
