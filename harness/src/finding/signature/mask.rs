@@ -12,16 +12,29 @@ const DATE_WORDS: [&str; 19] = [
 /// The form of a UUID, in which `x` is a hexadecimal digit.
 const UUID: &str = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 
-/// Returns the start of the [`masked`] `message`, and the function that it names. A function keeps
-/// all but its digits, with which compilers number closures.
+/// Returns the start of the [`masked`] `message`, and the function that it names.
 pub(crate) fn identifying_part(message: &str) -> String {
     let (statement, function) = split_function(message);
-    let function = function.map(|name| {
-        let mut name = Vec::from_iter(name.replace(|c: char| c.is_ascii_digit(), "#").chars());
-        name.dedup_by(|one, other| (*one, *other) == ('#', '#'));
-        String::from_iter(name)
-    });
+    let function = function.map(without_closure_numbers);
     with_function(&start(&masked(&statement)), function.as_deref())
+}
+
+/// Replaces the numbers that compilers give to closures, which change with unrelated edits:
+/// `apply.func2.1` or `lambda$apply$0`. The digits in a name such as `applyV2` stay.
+fn without_closure_numbers(function: &str) -> String {
+    const CLOSURE_PREFIXES: [&str; 4] = ["", "func", "gowrap", "deferwrap"];
+
+    let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
+    let mask = |part: &str| {
+        let name = part.trim_end_matches(is_separator);
+        let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
+        if prefix != name && CLOSURE_PREFIXES.contains(&prefix) {
+            format!("{prefix}#{}", &part[name.len()..])
+        } else {
+            part.to_owned()
+        }
+    };
+    function.split_inclusive(is_separator).map(mask).collect()
 }
 
 /// Like [`identifying_part`], by the rules of version 0.1.1.
@@ -123,7 +136,19 @@ mod tests {
     #[test]
     fn function_survives_masking_and_a_long_message() {
         let part = identifying_part(&format!("{} [in sha256.Sum.func12]", "long ".repeat(99)));
-        assert!(part.ends_with("long [in sha#.Sum.func#]"), "{part}");
+        assert!(part.ends_with("long [in sha256.Sum.func#]"), "{part}");
         assert_eq!(identifying_part(&part), part);
+    }
+
+    #[test]
+    fn only_the_numbers_of_closures_are_masked_in_a_function() {
+        for (function, expected) in [
+            ("main.applyV2", "main.applyV2"),
+            ("kv::v2::apply_3", "kv::v2::apply_3"),
+            ("main.apply.func2.1", "main.apply.func#.#"),
+            ("kv.Log$3.lambda$sync$0", "kv.Log$#.lambda$sync$#"),
+        ] {
+            assert_eq!(without_closure_numbers(function), expected);
+        }
     }
 }
