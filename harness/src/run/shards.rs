@@ -97,7 +97,7 @@ impl Shards {
     pub(super) fn take_turn(&self, turn: u64) -> Option<String> {
         let mut state = self.0.lock();
         let mut names = state.layout.names();
-        let with_objects = &names & &state.routes.names();
+        let with_objects = &names & &state.routes.reached();
         if !with_objects.is_empty() {
             names = with_objects;
         }

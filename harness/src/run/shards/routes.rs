@@ -41,6 +41,8 @@ struct Service {
     unwritten_since: Time,
     /// The time at which the latest acknowledged write was sent.
     served: Time,
+    /// Whether the workers have searched for the shard in vain since its last write.
+    was_missed: bool,
 }
 
 /// A shard is *in use* while writes go to it, whether or not they succeed. One that has lost its
@@ -49,6 +51,9 @@ struct Service {
 pub(super) struct Routes {
     homes: BTreeMap<Object, String>,
     services: BTreeMap<String, Service>,
+    /// The nodes through which a write has failed without naming its shard, and none has succeeded
+    /// since.
+    failing_nodes: BTreeSet<Node>,
     /// The time at which the latest write to any shard ended.
     latest_write: Time,
     unused_after: Duration,
@@ -73,11 +78,19 @@ impl Routes {
             return shard;
         }
 
+        if completion.is_ok {
+            self.failing_nodes.remove(&completion.node);
+        } else if shard.is_none() && !self.failing_nodes.insert(completion.node) {
+            // A node that serves nothing has failed itself, which says nothing about any shard.
+            return None;
+        }
+
         self.latest_write = completion.ended;
         match &shard {
             Some(shard) => {
                 let service = self.services.entry(shard.clone()).or_default();
                 service.unwritten_since = completion.ended;
+                service.was_missed = false;
                 if completion.is_ok {
                     service.served = service.served.max(completion.sent);
                 }
@@ -91,7 +104,9 @@ impl Routes {
 
     /// Counts every shard as in use again, until the workers have had time to reach it.
     pub(super) fn restart_search(&mut self, now: Time) {
-        for service in self.services.values_mut() {
+        let reached = self.reached();
+        for (name, service) in &mut self.services {
+            service.was_missed = !reached.contains(name);
             service.unwritten_since = now;
         }
     }
@@ -103,6 +118,13 @@ impl Routes {
     /// Returns the shards to which any write has gone.
     pub(super) fn names(&self) -> BTreeSet<String> {
         self.services.keys().cloned().collect()
+    }
+
+    /// Returns the shards that still hold objects of the workers, as far as is known.
+    pub(super) fn reached(&self) -> BTreeSet<String> {
+        let all = self.services.iter();
+        let reached = all.filter(|(name, service)| !service.was_missed && self.is_in_use(name));
+        reached.map(|(name, _)| name.clone()).collect()
     }
 
     pub(super) fn is_in_use(&self, shard: &str) -> bool {

@@ -67,6 +67,38 @@ fn shard_that_has_lost_its_objects_owes_no_answer() {
 }
 
 #[test]
+fn node_that_is_down_does_not_keep_an_empty_shard_in_use() {
+    let shards = two_shards();
+    for second in 1..8 {
+        shards.note_operation(&Completion {
+            request: &request(100 + second),
+            shard: None,
+            node: Node(2),
+            sent: Time(second * SECOND),
+            ended: Time(second * SECOND),
+            is_write: true,
+            is_ok: false,
+        });
+        write(&shards, second, 2, Some("b"), true);
+    }
+    assert!(shards.unserved_since(Time(SECOND)).is_empty());
+}
+
+#[test]
+fn shard_without_objects_gets_no_turn_until_it_is_written_again() {
+    let shards = two_shards();
+    let turns = || [0, 1].map(|turn| shards.take_turn(turn).unwrap());
+    assert_eq!(turns(), ["a", "b"]);
+
+    write(&shards, 6, 2, Some("b"), true);
+    shards.set_interest(Interest::All, Time(6 * SECOND));
+    assert_eq!(turns(), ["b", "b"]);
+
+    write(&shards, 7, 3, Some("a"), false);
+    assert_eq!(turns(), ["a", "b"]);
+}
+
+#[test]
 fn workers_seek_the_focus_and_then_the_unserved_shards() {
     let shards = two_shards();
     let are_elsewhere = || [1, 2, 3].map(|key| shards.is_elsewhere(&request(key)));
