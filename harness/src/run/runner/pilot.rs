@@ -54,9 +54,9 @@ impl Pilot {
         pilots.collect()
     }
 
-    /// Sends up to `count` requests. Returns the latency of each that succeeded or timed out.
-    async fn send_batch(&mut self, count: u32) -> Result<Vec<Duration>, ClientError> {
-        let mut latencies = Vec::new();
+    /// Sends up to `count` requests.
+    async fn send_batch(&mut self, count: u32) -> Result<Timings, ClientError> {
+        let mut timings = Timings::default();
         let end = Instant::now() + BATCH_TIME;
 
         for _ in 0..count {
@@ -67,15 +67,43 @@ impl Pilot {
             let start = Instant::now();
             let outcome = self.session.invoke(&request, RunPhase::WarmUp).await?;
             let latency = start.elapsed();
+            timings.busy += latency;
             if outcome.ok().is_some() || is_timeout(latency, self.timeout) {
-                latencies.push(latency);
+                timings.latencies.push(latency);
             }
             self.requests.learn(&request, &outcome);
             if Instant::now() >= end {
                 break;
             }
         }
-        Ok(latencies)
+        Ok(timings)
+    }
+}
+
+/// The times of some requests.
+#[derive(Default)]
+struct Timings {
+    /// The latency of each that succeeded or timed out.
+    latencies: Vec<Duration>,
+    /// The total latency, including that of the requests that were refused.
+    busy: Duration,
+}
+
+impl Timings {
+    /// Returns the speed of a system to which `workers` sent these requests concurrently.
+    fn measurement(&self, workers: usize) -> Option<Measurement> {
+        let mut latencies = Latencies::default();
+        for latency in &self.latencies {
+            latencies.add(nanos(*latency));
+        }
+
+        // By Little's law. The time that clients take to start is thus left out.
+        let busy_us = self.busy.as_micros().max(1);
+        let throughput = (workers * self.latencies.len()) as u128 * 1_000_000 / busy_us;
+        Some(Measurement {
+            latency: Duration::from_nanos(latencies.percentile(90)?),
+            throughput: throughput.try_into().unwrap_or(u32::MAX),
+        })
     }
 }
 
@@ -112,26 +140,35 @@ async fn batch(pilots: &mut Vec<Pilot>, count: u32) -> Result<Option<Measurement
             .map(|mut pilot| tokio::spawn(async move { (pilot.send_batch(count).await, pilot) })),
     );
 
-    let mut all = Vec::new();
+    let mut all = Timings::default();
     for task in tasks {
-        let (latencies, pilot) = task.await?;
+        let (timings, pilot) = task.await?;
         pilots.push(pilot);
-        all.extend(latencies?);
+        let timings = timings?;
+        all.latencies.extend(timings.latencies);
+        all.busy += timings.busy;
     }
 
     // A cluster that answers nothing has stalled, which says nothing about its speed.
     if pilots.iter().all(|pilot| pilot.session.latency.is_none()) {
         return Ok(None);
     }
+    Ok(all.measurement(pilots.len()))
+}
 
-    let mut latencies = Latencies::default();
-    all.iter()
-        .for_each(|latency| latencies.add(nanos(*latency)));
-    // By Little's law. The time that clients take to start is thus left out.
-    let busy_us = all.iter().sum::<Duration>().as_micros().max(1);
-    let throughput = (pilots.len() * all.len()) as u128 * 1_000_000 / busy_us;
-    Ok(latencies.percentile(90).map(|ns| Measurement {
-        latency: Duration::from_nanos(ns),
-        throughput: throughput.try_into().unwrap_or(u32::MAX),
-    }))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_requests_take_time_but_are_no_throughput() {
+        let throughput = |busy_ms| {
+            let timings = Timings {
+                latencies: vec![Duration::from_millis(100); 10],
+                busy: Duration::from_millis(busy_ms),
+            };
+            timings.measurement(2).unwrap().throughput
+        };
+        assert_eq!([throughput(1000), throughput(4000)], [20, 5]);
+    }
 }
