@@ -29,8 +29,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The timeout of a request to a cluster without faults.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a request to a cluster without faults, unless the target sets a longer one.
+const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// The number of workers for which example requests are generated.
 const WORKERS: u32 = 1;
 
@@ -40,6 +40,15 @@ pub(crate) struct InspectionResult {
     pub(crate) name: String,
     /// The observed behavior, or a description of the error.
     pub(crate) result: Result<String, String>,
+}
+
+/// The node to which the tests send their requests, and the form of those.
+#[derive(Clone, Copy)]
+struct Recipient {
+    node: SocketAddr,
+    has_cas: bool,
+    settings: RequestSettings,
+    timeout: Duration,
 }
 
 /// Starts the cluster and tests its client, passing each result to `report` as soon as it is known.
@@ -56,6 +65,7 @@ pub(crate) async fn inspect(
     let has_cas = plan.capabilities().has_cas;
     let has_leader = plan.topology().has_leader;
     let request_settings = plan.request_settings();
+    let timeout = TIMEOUT_MIN.max(plan.clients.op_timeout.0);
     let has_declared_faults = !plan.faults.scheduled().is_empty();
     let reports_events = !plan.reporting_nodes().is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
@@ -63,20 +73,18 @@ pub(crate) async fn inspect(
         return Err(runner.abandon(error).await);
     }
     let ms = setting.clock.now().0.saturating_sub(start.0) / 1_000_000;
-    let node = runner.deployed().client_addresses[0];
+    let recipient = Recipient {
+        node: runner.deployed().client_addresses[0],
+        has_cas,
+        settings: request_settings,
+        timeout,
+    };
     let network = runner.deployed().network.clone();
     report(InspectionResult {
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
-    run_examples(
-        &*setting.parts.target,
-        node,
-        has_cas,
-        request_settings,
-        report,
-    )
-    .await?;
+    run_examples(&*setting.parts.target, recipient, report).await?;
     let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
     report(status_result(
         &*setting.parts.target,
@@ -85,7 +93,7 @@ pub(crate) async fn inspect(
     ));
     if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
-        broken::inspect(target, node, has_cas, request_settings, &*network, report).await?;
+        broken::inspect(target, recipient, &*network, report).await?;
     } else {
         let (name, reason) = if setting.site.has_local_nodes() {
             ("broken connections", "that needs namespaces")
@@ -122,17 +130,15 @@ pub(crate) async fn inspect(
 /// Runs the example requests of every workload that the target supports.
 async fn run_examples(
     target: &dyn Target,
-    node: SocketAddr,
-    has_cas: bool,
-    settings: RequestSettings,
+    recipient: Recipient,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let served = target.serves().into_iter();
-    let examples = served.flat_map(|name| examples(name, settings));
+    let examples = served.flat_map(|name| examples(name, recipient.settings));
     for (request, context, expected) in
-        examples.filter(|(request, ..)| has_cas || request.f != "cas")
+        examples.filter(|(request, ..)| recipient.has_cas || request.f != "cas")
     {
-        let result = run_example(target, node, &request, context, &expected).await?;
+        let result = run_example(target, recipient, &request, context, &expected).await?;
         let name = request.to_string();
         report(InspectionResult { name, result });
     }
@@ -191,18 +197,16 @@ fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
 /// The outer error means that a client could not be created.
 async fn run_example(
     target: &dyn Target,
-    node: SocketAddr,
+    Recipient { node, timeout, .. }: Recipient,
     request: &Request,
     context: RequestContext,
     expected: &Value,
 ) -> Result<Result<String, String>, ClientError> {
-    let mut client = target.connect(node, REQUEST_TIMEOUT).await?;
+    let mut client = target.connect(node, timeout).await?;
     client.set_context(context);
-    let outcome = invoke_within(&mut *client, request, REQUEST_TIMEOUT)
-        .await
-        .outcome;
+    let outcome = invoke_within(&mut *client, request, timeout).await.outcome;
     // If this client violated the protocol, creating the next one fails.
-    target.connect(node, REQUEST_TIMEOUT).await?;
+    target.connect(node, timeout).await?;
     Ok(if is_correct(request, &outcome, expected) {
         Ok(match outcome {
             Outcome::Ok(Value::Null) if !request.is_read() => "ok".to_owned(),

@@ -14,7 +14,7 @@ use super::attempt::{Attempt, DisruptedWrite};
 use super::relay::{
     BrokenConnection, Direction, Disruption, Relay, listeners, listening_addresses,
 };
-use super::{InspectionResult, REQUEST_TIMEOUT, WORKERS, context_of, invoke_within};
+use super::{InspectionResult, Recipient, WORKERS, context_of, invoke_within};
 use crate::run::namespace::spawn_inside;
 use crate::target::{ClientError, RequestContext, Target};
 use ordeal_checker::history::Outcome;
@@ -35,36 +35,31 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 /// The client timeouts to try while a response is withheld. A longer one is used if the client had
-/// not even sent its request in time, as can happen on a busy machine.
-const HOLD_TIMEOUTS: [Duration; 3] = [
-    Duration::from_millis(300),
-    Duration::from_secs(1),
-    REQUEST_TIMEOUT,
-];
+/// not even sent its request in time, as can happen on a busy machine. The usual one is last.
+const SHORT_TIMEOUTS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(1)];
 /// An upper bound on the number of parts in the request or the response of one operation.
 const PARTS_MAX: usize = 32;
 /// The pause before another write, if one has failed before its disruption.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Breaks the connections of clients of `node`, and passes the results to `report`.
+/// Breaks the connections of clients of `recipient`, and passes the results to `report`.
 ///
 /// # Errors
 /// If a client or the relay cannot be created.
 pub(super) async fn inspect(
     target: Arc<dyn Target>,
-    node: SocketAddr,
-    has_cas: bool,
-    settings: RequestSettings,
+    recipient: Recipient,
     network: &dyn Network,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let client_namespace = Namespace::with_all_addresses()?;
     let nodes = listening_addresses(network)?;
     let (sender, mut results) = mpsc::unbounded_channel();
-    let operations = DisruptedOperation::all(&*target, has_cas, settings);
+    let operations = DisruptedOperation::all(&*target, recipient.has_cas, recipient.settings);
     let clients = DisruptedClients {
         target,
-        node,
+        node: recipient.node,
+        timeout: recipient.timeout,
         outside: Handle::current(),
         writes: 0,
         context: RequestContext::default(),
@@ -124,6 +119,7 @@ impl DisruptedOperation {
 struct DisruptedClients {
     target: Arc<dyn Target>,
     node: SocketAddr,
+    timeout: Duration,
     /// A runtime outside that namespace, from which the nodes are reachable directly.
     outside: Handle,
     /// The number of writes so far. It gives each write its own keys and values.
@@ -170,11 +166,11 @@ impl DisruptedClients {
     ) -> Result<Result<String, String>, ClientError> {
         let mut summary = "fail, because nothing was sent".to_owned();
         for operation in operations {
-            let mut client = self.target.connect(self.node, REQUEST_TIMEOUT).await?;
+            let mut client = self.target.connect(self.node, self.timeout).await?;
             client.set_context(operation.context);
             let write = self.next_write(operation);
             let before = self.undisturbed(&write.before).await?;
-            let reply = invoke_within(&mut *client, &write.request, REQUEST_TIMEOUT).await;
+            let reply = invoke_within(&mut *client, &write.request, self.timeout).await;
             let disrupted = DisruptedWrite {
                 has_happened: self.has_happened(&write, before).await?,
                 // The client may have received a response by another route than the relay.
@@ -248,7 +244,7 @@ impl DisruptedClients {
         }
         // Withhold the last part but keep the connection open, so that the client must time out.
         let hold = Disruption::Hold(points - 1);
-        for timeout in HOLD_TIMEOUTS {
+        for timeout in SHORT_TIMEOUTS.into_iter().chain([self.timeout]) {
             let held = self.send_disrupted(relay, operation, timeout, hold);
             let Attempt::Disrupted(disrupted) = held.await? else {
                 continue;
@@ -272,9 +268,9 @@ impl DisruptedClients {
         operation: &DisruptedOperation,
         disruption: Disruption,
     ) -> Result<Attempt, ClientError> {
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let deadline = Instant::now() + self.timeout;
         loop {
-            let attempt = self.send_disrupted(relay, operation, REQUEST_TIMEOUT, disruption);
+            let attempt = self.send_disrupted(relay, operation, self.timeout, disruption);
             match attempt.await? {
                 Attempt::Failed(_) if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
                 attempt => return Ok(attempt),
@@ -356,18 +352,15 @@ impl DisruptedClients {
     /// succeed.
     async fn undisturbed(&self, requests: &[Request]) -> Result<Option<Vec<Value>>, ClientError> {
         let target = self.target.clone();
-        let node = self.node;
+        let (node, timeout) = (self.node, self.timeout);
         let requests = requests.to_vec();
         let context = self.context;
         let task = self.outside.spawn(async move {
-            let mut client = target.connect(node, REQUEST_TIMEOUT).await?;
+            let mut client = target.connect(node, timeout).await?;
             client.set_context(context);
             let mut results = Vec::new();
             for request in &requests {
-                match invoke_within(&mut *client, request, REQUEST_TIMEOUT)
-                    .await
-                    .outcome
-                {
+                match invoke_within(&mut *client, request, timeout).await.outcome {
                     Outcome::Ok(result) => results.push(result),
                     Outcome::Fail(_) | Outcome::Info(_) => return Ok(None),
                 }
