@@ -13,6 +13,7 @@ tests! {
     dead_group_that_no_probe_reaches_is_undecided: Cluster(5),
     contradictory_declarations_are_rejected,
     plans_without_a_leader_never_name_one,
+    quorum_may_be_as_large_as_the_smallest_cluster,
     partial_writes_need_a_read_repair: Slow("two clusters for 20 s each"),
 }
 
@@ -121,6 +122,17 @@ fn plans_without_a_leader_never_name_one() {
             "{faults}"
         );
         assert_eq!(faults.contains("partial-writes"), nemesis == "mixed");
+    }
+}
+
+fn quorum_may_be_as_large_as_the_smallest_cluster() {
+    for (available, code) in [(4, 0), (6, 64)] {
+        let results = Results::new();
+        results.description(&format!(
+            "name = 'kv'\nport = 1\ncommand = ['true']\nworkloads = ['register']\n\
+             has_leader = false\nmin_nodes = 5\navailable = {available}\nclient.command = ['cat']"
+        ));
+        results.exits("run --target ./described --dry-run", code);
     }
 }
 

@@ -118,6 +118,15 @@ const WITH_NODES: [(&str, Constructor); 9] = [
 const ALL: &str = "$all";
 
 impl Condition {
+    /// Returns true if the condition has a meaning only for a target that has a leader.
+    pub(crate) fn is_about_leader(&self) -> bool {
+        use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
+        matches!(
+            self,
+            Leader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | NoLeader
+        )
+    }
+
     /// Returns the condition's node list, if it has one.
     pub(crate) fn nodes(&self) -> Option<&Template> {
         match self {

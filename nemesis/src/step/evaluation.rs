@@ -51,6 +51,13 @@ impl Condition {
             Some(worst) if topology.roles.len() > 1 || topology.sharding.is_some() => worst,
             _ => self.holds(now, then, nodes),
         };
+
+        let state = match now.leader() {
+            Some(node) if !topology.has_leader && self.is_about_leader() => {
+                format!("the target has no leader, so {node} takes that place")
+            }
+            _ => state,
+        };
         Evaluation { holds, state }
     }
 

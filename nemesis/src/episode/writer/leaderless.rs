@@ -9,7 +9,7 @@ const ONE_ELECTION: StepTime = StepTime::Elections(10);
 
 /// Adapts `step` to a group that does not report its leader.
 pub(super) fn without_leader_reports(step: Step, serves_clients: bool) -> Result<Step, String> {
-    use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
+    use Condition::{Leader, LeaderIs, LeaderIsNot};
     match step {
         // Writes may not depend on this group, and would then end its faults at once.
         Step::Wait {
@@ -24,10 +24,9 @@ pub(super) fn without_leader_reports(step: Step, serves_clients: bool) -> Result
             let until = "ok 1".parse().expect("the condition is valid");
             Ok(Step::Wait { until, limit })
         }
-        Step::Expect {
-            that: Leader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | NoLeader,
-            ..
-        } => Err(format!("`{step}` needs a target that reports its leader")),
+        Step::Expect { ref that, .. } if that.is_about_leader() => {
+            Err(format!("`{step}` needs a target that reports its leader"))
+        }
         _ => Ok(step),
     }
 }
@@ -48,11 +47,8 @@ pub(super) fn among_equals(text: &str) -> String {
 
 /// Fails if `step` makes sense only for a target that has a leader.
 pub(super) fn require_no_election(step: &Step) -> Result<(), String> {
-    use Condition::{Leader, LeaderIs, LeaderIsNot, Leads, NoLeader};
     match step.condition() {
-        Some(Leader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | NoLeader) => {
-            Err(NO_LEADER.to_owned())
-        }
+        Some(condition) if condition.is_about_leader() => Err(NO_LEADER.to_owned()),
         _ => Ok(()),
     }
 }

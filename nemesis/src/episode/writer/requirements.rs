@@ -14,7 +14,9 @@ impl Writer<'_> {
     pub(super) fn require(&self, requirement: Requirement) -> Result<(), String> {
         let subject = self.subject;
         let topology = &subject.model.topology;
-        let no_failover = if subject.has_failover && topology.size(self.group) < 3 {
+        let no_failover = if !topology.has_leader {
+            "the cluster cannot serve without one of its nodes"
+        } else if subject.has_failover && topology.size(self.group) < 3 {
             "with fewer than three nodes, the cluster cannot serve without its leader"
         } else {
             "the cluster cannot serve without its leader"

@@ -330,7 +330,13 @@ impl Description {
 
     fn check_role(&self, role: &Role) -> Result<(), SystemError> {
         let prefix = &role.prefix;
-        let count = role.count();
+        // Without [roles], the only role has all nodes of the smallest cluster.
+        let count = if self.has_roles() {
+            role.count()
+        } else {
+            role.count()
+                .max(self.min_nodes.try_into().unwrap_or(u16::MAX))
+        };
         check_name(prefix.trim_end_matches('.'), &role.name)?;
         role.check_container()?;
         self.check_volumes_from(role)?;
@@ -347,7 +353,12 @@ impl Description {
         match role.availability() {
             _ if count == 0 => bail!("{prefix}count: must be at least 1, got 0"),
             Availability::AtLeast(needed) if needed > count => {
-                bail!("{prefix}available: {needed} exceeds the role's count of {count}")
+                let key = if self.has_roles() {
+                    "count"
+                } else {
+                    "min_nodes"
+                };
+                bail!("{prefix}available: {needed} exceeds {count} nodes; raise `{key}`")
             }
             _ if role.port == 0 && self.needs_port(role) => {
                 bail!("{prefix}port: set it to a TCP port between 1 and 65535")
