@@ -427,7 +427,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn themes_of_raft() -> impl Iterator<Item = &'static str> {
-        let others = ["partial-writes", "stale-replicas", "interrupted-moves"];
+        let others = [
+            "partial-writes",
+            "refused-writes",
+            "stale-replicas",
+            "interrupted-moves",
+        ];
         THEMES
             .iter()
             .map(|(name, _)| *name)

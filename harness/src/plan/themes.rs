@@ -4,6 +4,7 @@ use super::draft::read_text;
 use super::error::PlanError;
 use super::library::embedded;
 use crate::config::names;
+use crate::config::toml_file;
 use ordeal_nemesis::internal::{ClusterModel, Theme};
 use std::path::Path;
 
@@ -13,6 +14,7 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "leader-churn",
     "deposed-leader",
     "partial-writes",
+    "refused-writes",
     "stale-replicas",
     "blackout",
     "interrupted-moves",
@@ -54,7 +56,7 @@ pub(super) fn with_built_in_themes(own: &[Theme]) -> Vec<Theme> {
 
 /// Reads a theme file.
 pub(super) fn read(path: &Path) -> Result<Theme, PlanError> {
-    toml::from_str(&read_text(path)?).map_err(|error| {
+    toml_file::parse(&read_text(path)?).map_err(|error| {
         PlanError::Invalid(format!(
             "invalid theme {} (`ordeal list blackout` prints an example): {error}",
             path.display()
