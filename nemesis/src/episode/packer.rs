@@ -16,7 +16,9 @@ use crate::{
     step::{Condition, Control, Step, WaitLimit},
 };
 
-/// The estimate above which a run without a set time gets fewer rounds of each theme.
+/// The estimate above which a theme of a default run gets fewer rounds.
+const THEME_ESTIMATE_MAX: Duration = Duration::from_secs(20);
+/// The same for a theme for protocol events, and for all the themes that the user named.
 const ESTIMATE_MAX: Duration = Duration::from_secs(300);
 /// The estimate to which themes that the user named are repeated.
 const NAMED_ESTIMATE: Duration = Duration::from_secs(60);
@@ -131,26 +133,23 @@ impl Packer<'_> {
         estimate(episodes, self.budget.election, self.budget.restart)
     }
 
-    /// Rewrites the `episodes` of a run without a set time, with fewer rounds if they are too long.
-    /// Each theme for protocol events has its own allowance, so that a target that reports events
-    /// loses no rounds of the others. Some of their situations need five nodes, so a larger cluster
-    /// keeps all their rounds.
+    /// Rewrites the `episodes` of a run without a set time, with fewer rounds of those that are too
+    /// long. Cheap rounds thus stay, however slow the system's elections are. Some situations of the
+    /// themes for protocol events need five nodes, so a larger cluster keeps all their rounds.
     fn shorten_default_run(&self, episodes: &[Episode]) -> Packed {
         let estimate_of = |theme: &Theme| {
             let own = episodes.iter().find(|episode| episode.theme == theme.name);
             self.estimate(own.map_or(&[], std::slice::from_ref))
         };
-        let general = self.themes.iter().filter(|theme| !theme.for_events);
-        let general_estimate = general.map(estimate_of).sum();
-
         let nodes = self.subject.model.topology.count();
         let share_max = ratio(USUAL_NODES, nodes.into()).powi(2);
+
         self.write_pass(0, |theme| {
             if theme.for_events {
                 ESTIMATE_MAX.div_duration_f64(estimate_of(theme))
             } else {
-                ESTIMATE_MAX
-                    .div_duration_f64(general_estimate)
+                THEME_ESTIMATE_MAX
+                    .div_duration_f64(estimate_of(theme))
                     .min(share_max)
             }
         })
