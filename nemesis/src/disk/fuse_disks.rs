@@ -139,7 +139,7 @@ impl FuseDisks {
             return Ok(());
         };
         let mut interceptors = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
-        interceptors.push(Box::new(Arc::clone(&disk.sync_calls)));
+        interceptors.push(disk.sync_calls.interceptor());
         let is_required = false;
         crate::intercept::filter(interceptors, is_required)
             .map(|filter| filter.install_before_exec(command))
@@ -185,7 +185,10 @@ impl Disks for FuseDisks {
     }
 
     fn honors_sync(&self) -> bool {
-        self.disks.values().all(|disk| disk.sync_calls.is_served())
+        !self
+            .disks
+            .values()
+            .any(|disk| disk.sync_calls.are_ignored())
     }
 
     fn crash_points(&self) -> Option<&Arc<CrashPoints>> {

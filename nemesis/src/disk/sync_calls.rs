@@ -23,23 +23,30 @@ pub(super) struct SyncCalls {
     /// The canonical path of the mount point.
     path: PathBuf,
     state: Arc<Mutex<DiskState>>,
+    is_needed: AtomicBool,
     is_served: AtomicBool,
 }
 
 impl SyncCalls {
     pub(super) fn new(path: PathBuf, state: Arc<Mutex<DiskState>>) -> Self {
-        let is_served = AtomicBool::new(false);
         Self {
             path,
             state,
-            is_served,
+            is_needed: AtomicBool::new(false),
+            is_served: AtomicBool::new(false),
         }
     }
 
-    /// Returns true if a process has installed the filter. That fails if a container runtime has
-    /// already installed a listener.
-    pub(super) fn is_served(&self) -> bool {
-        self.is_served.load(Relaxed)
+    /// Returns the interceptor for a process that is about to start.
+    pub(super) fn interceptor(self: &Arc<Self>) -> Box<dyn Interceptor> {
+        self.is_needed.store(true, Relaxed);
+        Box::new(Arc::clone(self))
+    }
+
+    /// Returns true if the node has been started, but could not install the filter. That happens if
+    /// a container runtime has already installed a listener.
+    pub(super) fn are_ignored(&self) -> bool {
+        self.is_needed.load(Relaxed) && !self.is_served.load(Relaxed)
     }
 
     /// Makes the kernel send the dirty pages of memory-mapped files to the volume.

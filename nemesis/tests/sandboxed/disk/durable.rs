@@ -60,6 +60,7 @@ pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
 
 pub(crate) fn node_sync_calls_make_data_durable(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
+    assert!(fixture.disks.honors_sync(), "a spare has made no calls");
     for (script, is_durable) in [
         ("sync", true),
         ("sync -f .", true),
