@@ -140,7 +140,8 @@ impl GateTable {
         self.last_order += 1;
         if let Some((header, payload)) = TcpHeader::of(packet) {
             self.update_opposite_stream(edge.reversed(), header);
-            return self.withholds_segment(edge, header, payload);
+            return self.withholds_segment(edge, header, payload)
+                || self.replaces_segment(edge, header, payload);
         }
         if !self.is_closed(edge) {
             return false;
@@ -175,6 +176,20 @@ impl GateTable {
         }
     }
 
+    /// Keeps the open direction of a connection flowing: sends its data with the acknowledgment of
+    /// the gate on the opposite one, if necessary. Returns true in that case.
+    fn replaces_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
+        let opposite = self.streams.get(&(edge.reversed(), header.ends.reversed()));
+        let Some(updated) = opposite.and_then(|stream| stream.updated(header)) else {
+            return false;
+        };
+        if payload.is_empty() || header.has(SYN) {
+            return false;
+        }
+        self.send(edge, [updated.packet(payload)]);
+        true
+    }
+
     fn withholds_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
         let key = (edge, header.ends);
         let is_closed = self.is_closed(edge);
@@ -198,6 +213,10 @@ impl GateTable {
         let is_bare = payload.is_empty() && !header.has(FIN);
         let holds_data = stream.waiting_messages() > 0 || !payload.is_empty();
         if is_bare {
+            if stream.is_keep_alive(header) {
+                let acknowledgment = stream.acknowledgment();
+                self.send(edge.reversed(), acknowledgment);
+            }
             return false;
         }
         if !is_closed || !holds_data {
@@ -220,17 +239,68 @@ mod tests {
     use super::*;
     use crate::{network::tap::PSH, node::Node};
 
-    #[test]
-    fn reset_waits_only_behind_data_that_can_be_delivered() {
-        let edge = Edge::new(Node(1), Node(2));
-        let ends = Ends([10, 77, 0, 1, 10, 77, 0, 2, 0, 1, 0, 2]);
-        let header = |ends, sequence, acknowledged, flags| TcpHeader {
+    const ENDS: Ends = Ends([10, 77, 0, 1, 10, 77, 0, 2, 0, 1, 0, 2]);
+
+    fn edge() -> Edge {
+        Edge::new(Node(1), Node(2))
+    }
+
+    fn header(ends: Ends, sequence: u32, acknowledged: u32, flags: u8) -> TcpHeader {
+        TcpHeader {
             ends,
             sequence,
             acknowledged,
             flags,
             window: 100,
-        };
+        }
+    }
+
+    /// Returns gates that have acknowledged `length` bytes from position 0 on.
+    fn holding(length: usize) -> GateTable {
+        let mut gates = GateTable::default();
+        gates.close(1, &[edge()].into());
+        gates.withholds(
+            edge(),
+            &header(ENDS, 0, 7, ACK | PSH).packet(&vec![0; length]),
+        );
+        gates.withholds(
+            edge().reversed(),
+            &header(ENDS.reversed(), 7, 0, ACK).packet(&[]),
+        );
+        gates.outbox.clear();
+        gates
+    }
+
+    fn sent(gates: &GateTable) -> Vec<&[u8]> {
+        Vec::from_iter(gates.outbox.iter().map(|sent| &*sent.bytes))
+    }
+
+    #[test]
+    fn only_a_keep_alive_probe_is_answered() {
+        let mut gates = holding(3);
+        gates.withholds(edge(), &header(ENDS, 3, 7, ACK).packet(&[]));
+        assert!(gates.outbox.is_empty());
+
+        gates.withholds(edge(), &header(ENDS, 2, 7, ACK).packet(&[]));
+        assert_eq!(
+            sent(&gates),
+            [header(ENDS.reversed(), 7, 3, ACK).packet(&[])]
+        );
+    }
+
+    #[test]
+    fn open_direction_never_acknowledges_more_than_a_window_behind() {
+        let data = |acknowledged| header(ENDS.reversed(), 7, acknowledged, ACK).packet(b"abc");
+        assert!(!holding(100).withholds(edge().reversed(), &data(0)));
+
+        let mut gates = holding(101);
+        assert!(gates.withholds(edge().reversed(), &data(0)));
+        assert_eq!(sent(&gates), [data(101)]);
+    }
+
+    #[test]
+    fn reset_waits_only_behind_data_that_can_be_delivered() {
+        let (edge, ends) = (edge(), ENDS);
         for (receiver_position, is_held) in [(u32::MAX, true), (u32::MAX - 5, false)] {
             let mut gates = GateTable::default();
             gates.close(1, &[edge].into());

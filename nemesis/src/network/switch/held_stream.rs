@@ -141,6 +141,22 @@ impl HeldStream {
         Some(header.packet(&[]))
     }
 
+    /// Returns true if `header` is a keep-alive probe, which repeats an acknowledged position. The
+    /// receiver would ignore it, because that position is inside of its window.
+    pub(super) fn is_keep_alive(&self, header: TcpHeader) -> bool {
+        !self.may_have_gap() && precedes(header.sequence, self.end)
+    }
+
+    /// Returns the receiver's `header` with the gate's acknowledgment, if the sender might ignore
+    /// the receiver's own for being more than a window behind. The window's scale is unknown.
+    pub(super) fn updated(&self, header: TcpHeader) -> Option<TcpHeader> {
+        let position = header.acknowledged.wrapping_add(header.window.into());
+        (!self.may_have_gap() && precedes(position, self.end)).then_some(TcpHeader {
+            acknowledged: self.end,
+            ..header
+        })
+    }
+
     /// Returns a packet that the receiver discards, and answers with its position and its window.
     pub(super) fn probe(&self) -> Vec<u8> {
         self.for_receiver(self.start().wrapping_sub(OUT_OF_WINDOW), ACK, &[0])
