@@ -136,8 +136,10 @@ impl Format {
             } else {
                 Format::Json
             })
+        } else if begins_edn(inner) {
+            Some(Format::Edn)
         } else {
-            begins_edn(inner).then_some(Format::Edn)
+            console::has_jepsen_line(text).then_some(Format::Console)
         }
     }
 }

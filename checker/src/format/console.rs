@@ -208,6 +208,14 @@ pub(super) fn is_console(beginning: &str) -> bool {
         || line.starts_with('{') && line.contains("\"logger_name\"")
 }
 
+/// Returns true if one of Jepsen's loggers wrote any line of `text`. The output of Leiningen or of
+/// the JVM may come first.
+pub(super) fn has_jepsen_line(text: &str) -> bool {
+    let is_logged = |line: &str| is_console(line) && line.contains("jepsen.");
+    text.lines()
+        .any(|line| is_logged(line) || log_message(line).is_some())
+}
+
 /// Splits an operation into its process, type and function, and the remaining text.
 fn fields(text: &str) -> ([&str; 3], &str) {
     let mut rest = text;

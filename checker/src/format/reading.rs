@@ -1,6 +1,6 @@
 //! Opens a history file, detecting its encoding and format.
 
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Read as _};
 
 use serde_json::Value;
 
@@ -44,10 +44,10 @@ impl EventReader {
     }
 
     fn of(input: Box<dyn BufRead>, format: Option<Format>) -> io::Result<Option<EventReader>> {
-        let mut input = decoded(input)?;
-        let guess = match format {
-            Some(_) => format,
-            None => guess(input.fill_buf()?),
+        let input = decoded(input)?;
+        let (input, guess) = match format {
+            Some(_) => (input, format),
+            None => detect(input)?,
         };
         let Some(guess) = guess else {
             return Ok(None);
@@ -173,6 +173,23 @@ impl std::fmt::Debug for EventReader {
     }
 }
 
+/// Returns all of `input`, and its format if that is recognized.
+fn detect(mut input: Box<dyn BufRead>) -> io::Result<(Box<dyn BufRead>, Option<Format>)> {
+    /// The most bytes of other output that may precede a log.
+    const PREAMBLE_MAX: u64 = 1 << 20;
+
+    if let Some(format) = guess(input.fill_buf()?) {
+        return Ok((input, Some(format)));
+    }
+
+    let mut beginning = Vec::new();
+    (&mut input)
+        .take(PREAMBLE_MAX)
+        .read_to_end(&mut beginning)?;
+    let format = Format::guess(&String::from_utf8_lossy(&beginning));
+    Ok((Box::new(io::Cursor::new(beginning).chain(input)), format))
+}
+
 fn guess(ahead: &[u8]) -> Option<Format> {
     let blank = ahead.iter().take_while(|byte| byte.is_ascii_whitespace());
     let blank = blank.count();
@@ -208,6 +225,24 @@ mod tests {
             let mut reader = EventReader::open(text, None).unwrap().unwrap();
             let (_, event) = reader.next().unwrap().unwrap();
             assert_eq!(event.phase.as_deref(), phase, "{fields}");
+        }
+    }
+
+    #[test]
+    fn log_is_detected_after_other_output() {
+        let open = |text: String| {
+            let input = io::BufReader::with_capacity(16, io::Cursor::new(text));
+            EventReader::open(input, None).unwrap()
+        };
+        let downloads = "Retrieving jepsen/jepsen/0.3.5/jepsen-0.3.5.jar\n".repeat(2000);
+        for preamble in ["\nlein test a.b-test\n", "SLF4J: Failed\n", &downloads] {
+            let events = open(format!(
+                "{preamble}INFO  jepsen.util - 0 :invoke :write 1\n"
+            ));
+            let (line, event) = events.unwrap().next().unwrap().unwrap();
+            assert_eq!((line, &*event.f), (preamble.lines().count() + 1, "write"));
+
+            assert!(open(format!("{preamble}INFO  example.db - started\n")).is_none());
         }
     }
 }

@@ -236,10 +236,13 @@ impl LogAnomaly {
                     shown(read)
                 ),
             ),
-            LogViolation::UnexpectedCommit { read } => (
-                "Unexpected committed offset",
-                format!("{one} returned {read}, which no client had committed"),
-            ),
+            LogViolation::UnexpectedCommit { read } => {
+                let mut text = format!("{one} returned {read}, which no client had committed");
+                if *read < 0 {
+                    text += "; if that stands for no offset, record nil instead";
+                }
+                ("Unexpected committed offset", text)
+            }
             _ => return None,
         })
     }
