@@ -207,6 +207,7 @@ fn fit_to_plan(mut script: StepList, plan: &Plan) -> Result<StepList, Problem> {
     let model = plan.model();
     script.fix_nodes(&model.topology)?;
     script.check_in(&model)?;
+    script.check_workload_runs()?;
     if !plan.injection.unsurvivable {
         for group in model.topology.groups() {
             check_destroyed_disks(&script, &model, group)?;

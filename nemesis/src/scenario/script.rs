@@ -9,7 +9,10 @@ use crate::{
     engine::ACTION_TIMEOUT,
     fault::{ActionSpec, ClusterModel, DiskFaultKind, FaultSpec, Targets},
     schedule::FaultPlan,
-    step::{BoundNames, Heal, Step, StepDraft, StepError, StepTime, WaitLimit},
+    step::{
+        BoundNames, Condition, Control, Heal, Step, StepDraft, StepError, StepTime, WaitLimit,
+        Workload,
+    },
     topology::Topology,
 };
 
@@ -162,6 +165,46 @@ impl StepList {
             timeline.pass(step);
         }
         Ok(timeline)
+    }
+
+    /// Fails at the first step that needs successful operations while no client sends any.
+    ///
+    /// # Errors
+    ///
+    /// Returns that step's error.
+    pub fn check_workload_runs(&self) -> Result<(), ScriptError> {
+        let mut idle_since = None;
+        for (number, step) in (1..).zip(&self.steps) {
+            let (key, needed) = match step {
+                Step::Workload(Workload::Hold) => {
+                    idle_since = Some(number);
+                    continue;
+                }
+                // Aimed operations may succeed during any later step.
+                Step::Workload(Workload::Resume) | Step::Control(Control::Aim { .. }) => {
+                    idle_since = None;
+                    continue;
+                }
+                Step::Expect { that, .. } => ("expect", that),
+                Step::Wait {
+                    until,
+                    limit: WaitLimit::Within(_),
+                } => ("wait", until),
+                _ => continue,
+            };
+
+            if let (Some(hold), Condition::Ok(..) | Condition::Serves(_)) = (idle_since, needed) {
+                return Err(ScriptError {
+                    step: number,
+                    key,
+                    why: format!(
+                        "`{needed}` needs operations, but step {hold} holds the workload; add \
+                         `resume the workload` before this step"
+                    ),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Returns two steps whose faults are too close by the [atlas](crate::planner::atlas). The
@@ -327,5 +370,21 @@ mod tests {
         assert_eq!(possible.faults.len(), 2);
         assert_eq!(script.destroys(5), [(4, 2)]);
         assert_eq!(script.longest(), Duration::from_secs(5));
+    }
+
+    #[test]
+    fn step_that_needs_operations_is_rejected_while_the_workload_is_held() {
+        for (steps, rejected) in [
+            ("wait 1s; expect ok 5 within 1s", Some(3)),
+            ("wait serves n1", Some(2)),
+            ("resume the workload; wait ok 5", None),
+            ("write 1 at n1; wait ok 1", None),
+            ("wait ok 1 or 1s; expect no ok for 1s; wait leader", None),
+        ] {
+            let lines = ["hold the workload"].into_iter().chain(steps.split("; "));
+            let list = StepList::new(lines.map(|line| line.parse().unwrap()).collect());
+            let error = list.check_workload_runs().err();
+            assert_eq!(error.map(|error| error.step), rejected, "{steps}");
+        }
     }
 }

@@ -160,6 +160,9 @@ fn count(word: &str) -> Result<usize, StepError> {
 }
 
 fn links(words: &[&str]) -> Result<Template, StepError> {
+    let text = spaced(words).replace("->", " -> ").replace(',', ", ");
+    let words = Vec::from_iter(text.split_whitespace());
+
     let is_valid = |word: &str| {
         let bare = word.trim_end_matches(',');
         matches!(bare, "->" | "clients" | "all")
@@ -172,7 +175,7 @@ fn links(words: &[&str]) -> Result<Template, StepError> {
     }
     match words.iter().find(|word| !is_valid(word)) {
         Some(word) => Err(expected(&format!("{form}, got `{word}`"))),
-        None => Ok(spaced(words).parse()?),
+        None => Ok(spaced(&words).parse()?),
     }
 }
 

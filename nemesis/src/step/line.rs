@@ -208,6 +208,14 @@ mod tests {
     }
 
     #[test]
+    fn links_need_no_spaces() {
+        for verb in ["gate", "release", "release 2", "drop"] {
+            let step: Step = format!("{verb} $a->n2,n3").parse().unwrap();
+            assert_eq!(step.to_string(), format!("{verb} $a -> n2, n3"));
+        }
+    }
+
+    #[test]
     fn errors_point_at_the_word() {
         let errors = [
             "",
