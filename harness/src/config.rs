@@ -9,5 +9,6 @@ pub(crate) mod level;
 pub(crate) mod names;
 pub(crate) mod notation;
 pub(crate) mod span;
+pub(crate) mod toml_file;
 pub(crate) mod unreadable;
 pub(crate) mod version;

@@ -2,6 +2,7 @@
 
 use crate::config::names;
 use crate::config::span::Span;
+use crate::config::toml_file;
 use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::output::printable;
@@ -146,7 +147,7 @@ impl Campaign {
             return Err(Failure::in_file(path, message));
         }
         let malformed = |error| Failure::usage(format!("invalid campaign file {shown}: {error}"));
-        let mut campaign: Campaign = toml::from_str(&text).map_err(malformed)?;
+        let mut campaign: Campaign = toml_file::parse(&text).map_err(malformed)?;
         let directory = path.parent().unwrap_or(Path::new(""));
         let paths = [
             &mut campaign.plan,

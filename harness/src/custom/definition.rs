@@ -2,6 +2,7 @@
 
 use crate::config::names;
 use crate::config::span::Span;
+use crate::config::toml_file;
 use crate::target::system::{embeddable, prepare_path, stays_inside, template};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +66,7 @@ impl Definition {
     /// If the definition is invalid, or one of its files is unreadable.
     pub(crate) fn parse(text: &str, path: &Path) -> Result<Self, String> {
         let parse = || {
-            let mut definition: Self = toml::from_str(text).map_err(|error| error.to_string())?;
+            let mut definition: Self = toml_file::parse(text)?;
             definition.validate()?;
             definition.load_files(path.parent().unwrap_or(path))?;
             Ok(definition)

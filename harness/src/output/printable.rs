@@ -5,7 +5,12 @@
 //! parses to its original value.
 
 use std::borrow::Cow;
+use std::fmt::Display;
 use std::path::Path;
+
+/// The numbers of characters that a message shows of one word, and of one line.
+const WORD_CHARS_MAX: usize = 300;
+const LINE_CHARS_MAX: usize = 2000;
 
 /// Returns true if `text` can be printed without escaping.
 pub(crate) fn is_printable(text: &str) -> bool {
@@ -76,6 +81,21 @@ pub(crate) fn excerpt(text: &str, limit: usize) -> Cow<'_, str> {
         (Some(head), Some(tail)) if head < tail => [&text[..head], &text[tail..]].join("…").into(),
         _ => text.into(),
     }
+}
+
+/// Shortens the words and lines of `message`, which may quote input of any length.
+pub(crate) fn abridged(message: &impl Display) -> String {
+    let shorten = |line: &str| {
+        let words = line
+            .split_inclusive(' ')
+            .map(|word| excerpt(word, WORD_CHARS_MAX));
+        excerpt(&String::from_iter(words), LINE_CHARS_MAX).into_owned()
+    };
+    message
+        .to_string()
+        .split_inclusive('\n')
+        .map(shorten)
+        .collect()
 }
 
 /// Formats `path` as one escaped line. A file name can contain control characters.

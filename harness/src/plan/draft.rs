@@ -13,6 +13,7 @@ use crate::config::file_kind::FileKind;
 use crate::config::guarantees::Guarantees;
 use crate::config::level::{LevelParser, RequestedLevels};
 use crate::config::span::Span;
+use crate::config::toml_file;
 use crate::custom::Definition;
 use crate::maelstrom;
 use crate::output::printable;
@@ -359,10 +360,9 @@ pub(super) fn read_text(path: &Path) -> Result<String, PlanError> {
 /// # Errors
 /// If `text` is not a plan.
 pub(super) fn parse(text: &str, path: &Path) -> Result<Draft, PlanError> {
-    let draft: Result<Draft, _> = toml::from_str(text);
-    let mut draft = draft.map_err(|source| PlanError::Malformed {
+    let mut draft: Draft = toml_file::parse(text).map_err(|reason| PlanError::Malformed {
         path: path.to_owned(),
-        source: Box::new(source),
+        reason,
     })?;
     if let Some(scenario) = &mut draft.scenario {
         scenario.locate(&path.display().to_string(), text);

@@ -4,7 +4,7 @@ use super::FORMAT;
 use crate::config::file_kind::{FileKind, misplaced};
 use crate::config::names::UnknownName;
 use crate::config::unreadable::with_fix;
-use crate::output::printable::excerpt;
+use crate::output::printable::abridged;
 use crate::target::SystemError;
 use ordeal_nemesis::network::NetworkNameError;
 use ordeal_nemesis::planner::{self, Nemesis};
@@ -14,10 +14,6 @@ use std::fmt::Display;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-
-/// The numbers of characters that a message shows of one word, and of one line.
-const WORD_CHARS_MAX: usize = 300;
-const LINE_CHARS_MAX: usize = 2000;
 
 /// The reason why a name cannot be in a list of nemeses.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,11 +67,8 @@ pub(crate) enum PlanError {
     #[error("cannot read {}: {}", path.display(), with_fix(path, source))]
     Unreadable { path: PathBuf, source: io::Error },
     /// The file does not parse as a plan. The message shows the line and the key.
-    #[error("invalid plan {path}: {why}", path = path.display(), why = abridged(.source))]
-    Malformed {
-        path: PathBuf,
-        source: Box<toml::de::Error>,
-    },
+    #[error("invalid plan {path}: {reason}", path = path.display())]
+    Malformed { path: PathBuf, reason: String },
     /// The file has an unsupported format version.
     #[error("the plan has format version {0}, but this ordeal supports only version {FORMAT}")]
     Format(u32),
@@ -121,21 +114,6 @@ impl PlanError {
     pub(super) fn or_misplaced(self, path: &Path, accepted: &[FileKind]) -> Self {
         misplaced(path, accepted).map_or(self, PlanError::Invalid)
     }
-}
-
-/// Shortens the words and lines of `message`, which may quote input of any length.
-fn abridged(message: &impl Display) -> String {
-    let shorten = |line: &str| {
-        let words = line
-            .split_inclusive(' ')
-            .map(|word| excerpt(word, WORD_CHARS_MAX));
-        excerpt(&String::from_iter(words), LINE_CHARS_MAX).into_owned()
-    };
-    message
-        .to_string()
-        .split_inclusive('\n')
-        .map(shorten)
-        .collect()
 }
 
 /// Returns `value` if it is within `bounds`, and otherwise an error that names `key`.

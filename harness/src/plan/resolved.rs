@@ -2,6 +2,7 @@
 
 use super::draft::read_text;
 use super::{Plan, PlanError};
+use crate::config::toml_file;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::path::Path;
@@ -30,9 +31,9 @@ impl BackendChoices {
     /// # Errors
     /// If the file is unreadable or malformed.
     pub(crate) fn stored(path: &Path) -> Result<Self, PlanError> {
-        toml::from_str(&read_text(path)?).map_err(|source| PlanError::Malformed {
+        toml_file::parse(&read_text(path)?).map_err(|reason| PlanError::Malformed {
             path: path.to_owned(),
-            source: Box::new(source),
+            reason,
         })
     }
 }

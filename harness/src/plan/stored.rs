@@ -9,6 +9,7 @@ use super::nemeses::Nemeses;
 use super::workload::check_custom;
 use super::{FORMAT, Plan, PlanError};
 use crate::config::span::Span;
+use crate::config::toml_file;
 use crate::store::confined;
 use crate::target::system::Protocol;
 use ordeal_nemesis::backend::AdminCommandKind;
@@ -61,16 +62,16 @@ impl Plan {
     /// # Errors
     /// If the file is unreadable, or is not a plan that a run could have written.
     pub(crate) fn stored(path: &Path) -> Result<Self, PlanError> {
-        let malformed = |source| PlanError::Malformed {
+        let malformed = |reason| PlanError::Malformed {
             path: path.to_owned(),
-            source: Box::new(source),
+            reason,
         };
         confined::entry(path).map_err(|error| PlanError::Invalid(error.to_string()))?;
-        let mut plan: Plan = toml::from_str(&read_text(path)?).map_err(malformed)?;
+        let mut plan: Plan = toml_file::parse(&read_text(path)?).map_err(malformed)?;
         if plan.format != FORMAT {
             return Err(PlanError::Format(plan.format));
         }
-        let invalid = |message: String| Err(malformed(serde::de::Error::custom(message)));
+        let invalid = |message: String| Err(malformed(message));
         if plan.cluster.nodes == 0 {
             return invalid("nodes must be at least 1, got 0".to_owned());
         }
@@ -168,10 +169,10 @@ mod tests {
         let plan = plan("").unwrap();
         let text = plan.to_toml();
         let no_nodes = read(&text.replace(&format!("nodes = {}", plan.cluster.nodes), "nodes = 0"));
-        let Err(PlanError::Malformed { source, .. }) = no_nodes else {
+        let Err(PlanError::Malformed { reason, .. }) = no_nodes else {
             panic!("{no_nodes:?}");
         };
-        insta::assert_snapshot!(source.message());
+        insta::assert_snapshot!(reason);
         let later = read(&text.replace("format = 1", "format = 9"));
         assert!(matches!(later, Err(PlanError::Format(9))), "{later:?}");
         let other = read("target = 1");

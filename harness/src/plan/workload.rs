@@ -7,6 +7,7 @@ use super::nemeses::theme_file_in;
 use super::{Draft, PlanError};
 use crate::config::file_kind::FileKind;
 use crate::config::names;
+use crate::config::toml_file;
 use crate::custom::{self, Definition};
 use crate::maelstrom;
 use crate::target::Target;
@@ -255,7 +256,7 @@ impl Draft {
             self.workload = Some(WorkloadName::CUSTOM.to_string());
             return Ok(());
         }
-        let mix = toml::from_str(&text).map_err(|source| {
+        let mix = toml_file::parse(&text).map_err(|source| {
             PlanError::Invalid(format!(
                 "invalid workload mix {} (example: `shares = {{ register = 3, queue = 1 }}`): \
                  {source}",

@@ -1,6 +1,7 @@
 //! Reads a `known.toml`, and appends entries to its text without changing the rest.
 
 use super::{Date, KnownEntry, NO_CAUSE};
+use crate::config::toml_file;
 use crate::config::unreadable::with_fix;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::output::printable;
@@ -51,7 +52,7 @@ impl KnownFile {
     }
 
     fn parse(text: String) -> Result<Self, String> {
-        let tables: Tables = toml::from_str(&text).map_err(|error| error.to_string())?;
+        let tables: Tables = toml_file::parse(&text)?;
         for (number, entry) in (1..).zip(&tables.finding) {
             entry
                 .check()

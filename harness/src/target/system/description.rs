@@ -27,6 +27,7 @@ use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use crate::config::capacity::Capacity;
 use crate::config::guarantees::Guarantees;
 use crate::config::span::Span;
+use crate::config::toml_file;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use external::{External, key_prefix};
 pub(crate) use files::{build_command, embeddable};
@@ -397,7 +398,7 @@ impl Description {
     /// Deserializes `text` without validating it. `file` is used in error messages only.
     fn from_toml(text: &str, file: &Path) -> Result<Self, SystemError> {
         let file = file.display();
-        toml::from_str(text)
+        toml_file::parse(text)
             .map_err(|error| SystemError(format!("invalid target description {file}: {error}")))
     }
 

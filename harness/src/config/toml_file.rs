@@ -1,0 +1,88 @@
+//! Parses the TOML files that people write, and explains the mistakes that the parser's message
+//! does not reveal.
+
+use crate::output::printable::abridged;
+use serde::de::DeserializeOwned;
+
+/// Characters that word processors and web pages substitute for ASCII, each with its name and the
+/// character that it resembles.
+const LOOKALIKES: [(char, &str, &str); 9] = [
+    ('\u{a0}', "a no-break space", "a space"),
+    ('\u{202f}', "a narrow no-break space", "a space"),
+    ('\u{3000}', "an ideographic space", "a space"),
+    ('\u{200b}', "a zero-width space", "nothing"),
+    ('\u{feff}', "a byte order mark", "nothing"),
+    ('\u{201c}', "a curly quote", "`\"`"),
+    ('\u{201d}', "a curly quote", "`\"`"),
+    ('\u{2018}', "a curly quote", "`'`"),
+    ('\u{2019}', "a curly quote", "`'`"),
+];
+
+/// Deserializes `text`.
+///
+/// # Errors
+/// If it is no valid `T`. The message shows the line, within a bounded length.
+pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    toml::from_str(text).map_err(|error| {
+        let message = abridged(&error);
+        match advice(text, &error) {
+            Some(advice) => format!("{}; {advice}\n", message.trim_end()),
+            None => message,
+        }
+    })
+}
+
+fn advice(text: &str, error: &toml::de::Error) -> Option<String> {
+    let before = text.get(..error.span()?.start)?;
+    let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+    let line = text[line_start..]
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .next()?;
+
+    // In a file with valid syntax, these characters are inside of strings or comments.
+    if text.parse::<toml::Table>().is_err() {
+        return lookalike_in(line);
+    }
+    let table = line.trim().strip_prefix('[')?.split(']').next()?;
+    let expects_list = error.message().ends_with("expected a sequence");
+    (expects_list && !table.starts_with('[')).then(|| format!("write [[{table}]] for each entry"))
+}
+
+fn lookalike_in(line: &str) -> Option<String> {
+    let mut lookalikes = LOOKALIKES.iter();
+    let (character, name, meant) = lookalikes.find(|(character, ..)| line.contains(*character))?;
+    let code = u32::from(*character);
+    Some(format!(
+        "the line has {name} (U+{code:04X}); replace it with {meant}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    fn error(text: &str) -> String {
+        parse::<BTreeMap<String, Vec<toml::Table>>>(text).unwrap_err()
+    }
+
+    #[test]
+    fn pasted_character_is_named_only_if_it_can_be_the_cause() {
+        assert!(error("a = []\nb =\u{a0}[]").contains("U+00A0"));
+        assert!(error("a = \u{201c}b\u{201d}").contains("U+201C"));
+        assert!(!error("a = '\u{a0}'").contains("U+"));
+        assert!(!error("\u{feff}a = b").contains("U+"));
+    }
+
+    #[test]
+    fn table_in_place_of_a_list_gets_double_brackets() {
+        assert!(error("[finding]\nkind = 'crash'").contains("[[finding]]"));
+        assert!(!error("finding = { kind = 'crash' }").contains("[["));
+    }
+
+    #[test]
+    fn long_line_is_abridged() {
+        assert!(error(&format!("a = {}", "b".repeat(200_000))).len() < 10_000);
+    }
+}
