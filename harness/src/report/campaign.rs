@@ -11,7 +11,7 @@ pub(crate) use markdown::markdown;
 pub(crate) use page::page;
 pub(crate) use text::{line, text};
 
-use super::findings::listed;
+use super::findings::listed_briefly;
 use super::sentence::title;
 use crate::campaign::{CaseOutcome, Group, SettingCoverage, State, StoredCampaign, Summary, Trend};
 use crate::finding::known::{Date, KnownEntry};
@@ -279,7 +279,7 @@ fn tally(exits: &[Exit]) -> String {
     all.unwrap_or_else(|| "none yet".to_owned())
 }
 
-/// Describes all findings of `run`, new ones first, or else the reason for its status.
+/// Describes the findings of `run`, new ones first, or else the reason for its status.
 fn result_of(run: &CaseOutcome) -> String {
     let (known, new): (Vec<_>, Vec<_>) = run
         .findings
@@ -287,10 +287,14 @@ fn result_of(run: &CaseOutcome) -> String {
         .partition(|finding| finding.known.is_some());
     match run.ended() {
         _ if run.findings.is_empty() => run.summary.clone(),
-        Exit::Known => listed(&known),
-        Exit::Undecided => format!("{}; known: {}", run.summary, listed(&known)),
-        _ if known.is_empty() => listed(&new),
-        _ => format!("{}; known: {}", listed(&new), listed(&known)),
+        Exit::Known => listed_briefly(&known),
+        Exit::Undecided => format!("{}; known: {}", run.summary, listed_briefly(&known)),
+        _ if known.is_empty() => listed_briefly(&new),
+        _ => format!(
+            "{}; known: {}",
+            listed_briefly(&new),
+            listed_briefly(&known)
+        ),
     }
 }
 

@@ -4,6 +4,9 @@ use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The number of symptoms that [`listed_briefly`] names.
+const BRIEF_SYMPTOMS_MAX: usize = 3;
+
 /// Returns the labeled remarks on the findings of `verdict`, and on its limit.
 pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let (known, new): (Vec<_>, Vec<_>) =
@@ -40,7 +43,21 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
 
 /// Lists each symptom once, with its workloads: `stale read in append, register; lost write in
 /// set`.
-pub(super) fn listed(findings: &[&DistinctFinding]) -> String {
+fn listed(findings: &[&DistinctFinding]) -> String {
+    symptoms(findings).join("; ")
+}
+
+/// Lists the first symptoms like [`listed`], and counts the others.
+pub(super) fn listed_briefly(findings: &[&DistinctFinding]) -> String {
+    let mut symptoms = symptoms(findings);
+    if symptoms.len() > BRIEF_SYMPTOMS_MAX {
+        let others = symptoms.split_off(BRIEF_SYMPTOMS_MAX);
+        symptoms.push(format!("and {} more", others.len()));
+    }
+    symptoms.join("; ")
+}
+
+fn symptoms(findings: &[&DistinctFinding]) -> Vec<String> {
     let mut symptoms: Vec<(Signature, Vec<&str>)> = Vec::new();
     for DistinctFinding { signature, .. } in findings {
         let symptom = signature.symptom();
@@ -60,5 +77,5 @@ pub(super) fn listed(findings: &[&DistinctFinding]) -> String {
             format!("{symptom} in {}", workloads.join(", "))
         }
     });
-    Vec::from_iter(each).join("; ")
+    each.collect()
 }

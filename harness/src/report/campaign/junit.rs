@@ -21,13 +21,15 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
         let time = seconds(run.took_ms);
         let case = format!("classname=\"ordeal.{name}\" name=\"{case}\" time=\"{time}\"");
         let exit = run.ended();
-        let report = report_of(run).unwrap_or_default();
-        out += &testcase(&case, exit.into(), [word(exit), &result_of(run), &report]);
+        let message = result_of(run);
+        // GitLab shows only the body of a failure.
+        let body = format!("{message}\n{}", report_of(run).unwrap_or_default());
+        out += &testcase(&case, exit.into(), [word(exit), &message, body.trim_end()]);
     }
     if let Some(result) = missing {
         let case = format!("classname=\"ordeal.{name}\" name=\"missing runs\"");
         let reason = view.incomplete_reason.as_deref().unwrap_or_default();
-        out += &testcase(&case, result, ["missing", reason, ""]);
+        out += &testcase(&case, result, ["missing", reason, reason]);
     }
     document(&totals, &format!("name=\"ordeal {name}\" {totals}"), &out)
 }

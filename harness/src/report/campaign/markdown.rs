@@ -9,9 +9,26 @@ use std::fmt::Write as _;
 
 /// The maximum number of runs listed per group.
 const RUNS_MAX: usize = 5;
+/// The size at which the text is cut. GitHub drops a job's summary of more than 1 MiB.
+const BYTES_MAX: usize = 1_000_000;
 
 /// Renders the campaign's `summary.md`.
 pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
+    cut_to_size(whole_text(view))
+}
+
+/// Removes the last lines of a `text` that is too long, and says so.
+fn cut_to_size(mut text: String) -> String {
+    if text.len() <= BYTES_MAX {
+        return text;
+    }
+
+    let kept = &text.as_bytes()[..BYTES_MAX];
+    text.truncate(kept.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+    text + "\n\nThis summary is cut short. The campaign's index.html is complete.\n"
+}
+
+fn whole_text(view: &CampaignView<'_>) -> String {
     let (overall_status, sentence) = view.headline();
     let name = escaped(view.name);
     let mut out = format!("## ordeal {name}: {overall_status}\n\n{sentence}.\n");
@@ -76,4 +93,21 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
         let _ = writeln!(out, "| {} | {share} |", escaped(name));
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_summary_is_cut_between_lines_below_the_limit_of_github() {
+        let line = "- naïve\n";
+        assert_eq!(cut_to_size(line.to_owned()), line);
+
+        let cut = cut_to_size(line.repeat(200_000));
+        assert!(cut.len() < 1 << 20);
+        let (kept, notice) = cut.split_once("\n\n").unwrap();
+        assert!(kept.lines().all(|kept| kept == line.trim_end()));
+        assert!(notice.contains("index.html"));
+    }
 }
