@@ -7,6 +7,7 @@ use crate::evidence::StoredRun;
 use crate::external::UndoLog;
 use crate::failure::Failure;
 use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::store::{confined, lock_directory};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::internal::log_excerpt;
@@ -77,7 +78,7 @@ pub(crate) fn run(
     if UndoLog::is_needed(&earlier) {
         return Err(Failure::usage(format!(
             "an earlier attempt may have left faults active; first run `ordeal heal {}`",
-            printable::path(&earlier)
+            quoted_path(&earlier)
         )));
     }
     let prepare_directory = || {

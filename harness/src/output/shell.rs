@@ -1,6 +1,12 @@
 //! Quotes the words of commands that a user will paste into a shell.
 
 use super::printable;
+use std::path::Path;
+
+/// Quotes `path` like [`shell_quote`].
+pub(crate) fn quoted_path(path: &Path) -> String {
+    shell_quote(&path.to_string_lossy())
+}
 
 /// Quotes `word` as a single shell argument that is safe to print on a terminal.
 pub(crate) fn shell_quote(word: &str) -> String {

@@ -8,6 +8,7 @@ use super::sentence::{outcomes, title};
 use super::summary::{Row, StatusLine, Summary, status};
 use super::{Report, RunView};
 use crate::output::printable;
+use crate::output::shell::shell_quote;
 use crate::verdict::Exit;
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
@@ -144,6 +145,7 @@ fn footer(report: &Report<'_>) -> String {
         && report.run.logs.has_times()
     {
         let time = at(time).replace(' ', "");
+        let directory = shell_quote(directory);
         lines.push((
             "logs",
             format!("{program} logs {directory} --around {time}"),

@@ -6,6 +6,7 @@ use crate::evidence::is_finished;
 use crate::external::UndoLog;
 use crate::output::console::print_error_line;
 use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::store::{RunProcesses, files, link_latest, lock_directory, size};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
@@ -108,7 +109,7 @@ fn state(run: &Path) -> RunState {
         return RunState::Running;
     }
     if UndoLog::is_needed(run) {
-        let run = printable::path(run);
+        let run = quoted_path(run);
         print_error_line(format_args!("kept until `ordeal heal {run}` has run"));
         return RunState::Running;
     }

@@ -13,6 +13,7 @@ use crate::finding::axis::Axis;
 use crate::finding::facts::Group;
 use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::plan::Plan;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -219,11 +220,11 @@ fn result(
     };
     text += &conclusion.map(ToString::to_string).unwrap_or_default();
     if let Some(run) = example {
-        let run = printable::path(run);
-        text += &format!("report  {run}/report.html\nreplay  ordeal replay {run}\n");
+        text += &format!("report  {}/report.html\n", printable::path(run));
+        text += &format!("replay  ordeal replay {}\n", quoted_path(run));
     }
     let flag = original.has_external_faults().then_some(" --allow-faults");
-    let path = printable::path(&search.path);
+    let path = quoted_path(&search.path);
     let flag = flag.unwrap_or_default();
     text + &format!("run     ordeal run {path}{flag}\n")
 }

@@ -1,7 +1,7 @@
 //! Ends a run at its limit, if a phase that cannot be shortened is still in progress.
 
 use crate::output::console::print_error_line;
-use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::run::RunSetting;
 use crate::verdict::Exit;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -17,7 +17,7 @@ impl Deadline {
         let (cancel, canceled) = channel();
         if let Some(limit) = setting.limit {
             let left = limit.total.0.saturating_sub(setting.clock.elapsed());
-            let directory = printable::path(setting.directory.path());
+            let directory = quoted_path(setting.directory.path());
             std::thread::spawn(move || {
                 if canceled.recv_timeout(left) == Err(RecvTimeoutError::Timeout) {
                     print_error_line(format_args!(

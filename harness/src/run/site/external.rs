@@ -4,7 +4,7 @@ use crate::external::{
     Commands, ExternalNetwork, ExternalProcesses, Leases, Reservation, UndoLog, Warn,
 };
 use crate::output::console::print_error_line;
-use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::plan::Plan;
 use crate::run::cluster_view::ClusterView;
 use crate::run::deployment::{Backends, Deployment, Fact, UndoRecorder};
@@ -89,7 +89,7 @@ impl Attachment {
         let log = UndoLog::open(directory.path());
         let log = log.map_err(directory.error_context("create a log in", directory.path()))?;
         let prefix = key_prefix(directory.path());
-        let heal_command = format!("ordeal heal {}", printable::path(directory.path()));
+        let heal_command = format!("ordeal heal {}", quoted_path(directory.path()));
         live.log("keys", format!("all start with {prefix}"));
         if plan.has_external_faults() {
             live.log("undo", format!("if this run is killed: {heal_command}"));
