@@ -43,5 +43,6 @@ use target::Targets;
 /// Call this first in `main`, because the process must enter its sandbox before it starts any
 /// thread.
 pub fn main_with(targets: &Targets) -> ExitCode {
+    ordeal_nemesis::internal::use_built_in_name_services();
     command::main(&Vec::from_iter(std::env::args_os()), targets, None)
 }

@@ -62,7 +62,10 @@ pub use crate::{
     schedule::fault_plan::FaultPlan,
     shard::{Electorate, Shard, Sharding},
     step::{Control, Goal, Heal, Operations, Step, StepTime, Vocabulary, WaitLimit, WrittenStep},
-    sys::{Machine, control_terminal_before_exec, copy_window_size, show_boot_id},
+    sys::{
+        Machine, control_terminal_before_exec, copy_window_size, show_boot_id,
+        use_built_in_name_services,
+    },
     terms::{TermSettings, TermSource},
     topology::{Availability, Role, Topology, majority, minority},
     trigger::{

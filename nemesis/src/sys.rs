@@ -11,6 +11,7 @@ mod call_listener;
 mod call_rule;
 #[cfg(target_arch = "x86_64")]
 mod kernel_clock;
+mod name_service;
 mod packet_socket;
 mod priority;
 #[cfg(target_arch = "x86_64")]
@@ -43,6 +44,7 @@ pub(crate) use call_listener::{Syscall, SyscallReply, reply_to_syscall};
 pub(crate) use call_rule::CallRule;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use kernel_clock::KernelClock;
+pub use name_service::use_built_in_name_services;
 pub(crate) use packet_socket::{open_packet_socket, overrun};
 pub(crate) use priority::raise_priority;
 #[cfg(target_arch = "x86_64")]
