@@ -16,6 +16,7 @@ mod maelstrom;
 mod manual;
 mod merge;
 mod mutants;
+mod private_directories;
 mod replay;
 mod report;
 mod run;

@@ -97,7 +97,8 @@ impl Prompt {
                 Some(Input::End) => break Ending::Closed,
                 Some(Input::Interrupt) => break Ending::Interrupted,
                 Some(Input::Error(error)) => {
-                    print_error_line(format_args!("ordeal: cannot read the next line: {error}"));
+                    let message = format!("cannot read the line: {error}");
+                    self.show(&Reply::error(Mistake::Invalid, message), line_number);
                     break Ending::Failed(Exit::Usage);
                 }
                 Some(Input::Line(line)) => Request::parse(&line),

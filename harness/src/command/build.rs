@@ -2,14 +2,17 @@
 
 mod repository;
 
+use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::target::Targets;
 use crate::target::build::{Build, Checksum, Checksums, Digest};
 use crate::target::parts::Parts;
 use crate::target::system::installed_file;
+use crate::verdict::Exit;
 use parking_lot::Mutex;
 use repository::Repository;
+use std::time::Instant;
 
 /// The environment variables that name the commit under test, in order of precedence: set by the
 /// user, by GitHub Actions and by GitLab.
@@ -19,18 +22,25 @@ const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_S
 /// command, so the plan must have been admitted.
 ///
 /// # Errors
-/// If an image of the target is unavailable.
-pub(super) fn of_plan(plan: &Plan, targets: &Targets) -> Result<Build, Failure> {
+/// If an image of the target is unavailable, or that command uses up the `limit`.
+pub(super) fn of_plan(
+    plan: &Plan,
+    targets: &Targets,
+    limit: Option<Span>,
+) -> Result<Build, Failure> {
     let mut plan = plan.clone();
     if let Some(system) = &mut plan.cluster.system {
         system.fetch_images().map_err(Failure::usage)?;
     }
-    Ok(identify(&plan, &plan.resolve_target(targets)))
+    identify(&plan, &plan.resolve_target(targets), limit)
 }
 
 /// Returns the build of `parts`, which are the target of `plan`. Its images must have been fetched.
-pub(super) fn identify(plan: &Plan, parts: &Parts) -> Build {
-    let version = parts.programs.installed_version();
+///
+/// # Errors
+/// If the target's `version` command uses up the `limit`.
+pub(super) fn identify(plan: &Plan, parts: &Parts, limit: Option<Span>) -> Result<Build, Failure> {
+    let version = installed_version(parts, limit)?;
     let (digest, files) = identify_files(plan);
 
     let file = plan.target_file().or(plan.cluster.node_binary.as_deref());
@@ -38,13 +48,29 @@ pub(super) fn identify(plan: &Plan, parts: &Parts) -> Build {
     let variables = COMMIT_VARIABLES.iter().map(std::env::var);
     let named_commit = variables.flatten().find(|commit| !commit.is_empty());
 
-    Build {
+    Ok(Build {
         version: version.or_else(|| parts.target.version()),
         commit: named_commit.or_else(|| repository.as_ref()?.commit()),
         uncommitted: repository.as_ref().and_then(Repository::uncommitted),
         digest: digest.finish(),
         files,
         loaded: Checksums::default(),
+    })
+}
+
+fn installed_version(parts: &Parts, limit: Option<Span>) -> Result<Option<String>, Failure> {
+    let start = Instant::now();
+    let version = parts.programs.installed_version(limit.map(|limit| limit.0));
+
+    match limit {
+        Some(limit) if start.elapsed() >= limit.0 => Err(Failure::new(
+            Exit::Undecided,
+            format!(
+                "undecided: the target's `version` command did not end within the limit of \
+                 {limit}; correct that command, or raise --limit"
+            ),
+        )),
+        _ => Ok(version),
     }
 }
 

@@ -160,8 +160,8 @@ impl Request<'_> {
         let cases = self.admitted_cases(targets)?;
         let baseline = options.baseline.as_deref().map(StoredCampaign::read);
         let baseline = baseline.transpose()?;
-        let (current, known) =
-            start::current_state(&cases, self.campaign.known.as_deref(), targets)?;
+        let known_file = self.campaign.known.as_deref();
+        let (current, known) = start::current_state(&cases, known_file, options.limit, targets)?;
         let _lock = campaign::claim(self.directory)?;
         let directory = &(self.directory.canonicalize()).map_err(writing(self.directory))?;
         let resume = self.resume_command(directory, &cases);

@@ -4,13 +4,14 @@ mod deadline;
 mod dry_run;
 mod requested_plan;
 mod session;
+mod suspension;
 
 pub(super) use session::check_pause;
 
 use super::approval::{self, Origin};
 use super::known;
 use super::run_report::{publish, rerun};
-use super::set_up::set_up;
+use super::set_up::{RunOptions, set_up};
 use crate::args::{RunArgs, ScenarioArgs, SessionArgs};
 use crate::custom::{self, CustomError};
 use crate::evaluate::check_run;
@@ -42,6 +43,7 @@ use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 use std::io;
 use std::sync::Arc;
+use suspension::BlockedSuspension;
 use tokio::runtime::{Builder, Runtime};
 
 impl From<RunError> for Failure {
@@ -183,15 +185,17 @@ fn try_run(
         Some(_) => approval::is_approved(&plan),
         None => approval::admit(&plan, origin, args.yes)?,
     };
-    let (plan, mut setting) = set_up(
-        plan,
+
+    let options = RunOptions {
         is_generated,
-        &args.results,
+        results: &args.results,
         clock,
-        targets,
-        provider,
-        restore_terminal,
-    )?;
+        limit: args.campaign.limit,
+    };
+    let suspension = interaction.is_some().then(BlockedSuspension::new);
+    let (plan, mut setting) = set_up(plan, options, targets, provider, restore_terminal)?;
+    drop(suspension);
+
     if is_approved {
         approval::approve_stored(setting.directory.path());
     }
@@ -200,8 +204,6 @@ fn try_run(
     }
     setting.rerun = rerun(args, &plan.plan);
     setting.is_verbose = args.verbose;
-    let recovery_bound = plan.plan.phases.recovery_bound;
-    setting.limit = (args.campaign.limit).map(|total| Limit::new(total, recovery_bound));
     setting.known = known;
     setting.interaction = interaction;
     print_error_line(header(&plan, &setting));

@@ -1,14 +1,15 @@
 //! Binds a plan to the place in which it runs.
 
-use super::build;
 use super::doctor::row_text;
+use super::{build, private_directories};
+use crate::config::span::Span;
 use crate::evidence::Rerun;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::plan::{BackendChoices, DiskSetting, Plan, ResolvedPlan, SandboxSetting};
 use crate::run::{
-    DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, LocalSite,
-    ProvidedSite, Provider, RunSetting, Site,
+    DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, Limit,
+    LocalSite, ProvidedSite, Provider, RunSetting, Site,
 };
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Target;
@@ -24,16 +25,24 @@ use ordeal_nemesis::sandbox::{Sandbox, enter_with_cleanup};
 use std::path::Path;
 use std::sync::Arc;
 
+/// What a command decides about a run, besides its plan.
+#[derive(Clone, Copy)]
+pub(super) struct RunOptions<'a> {
+    /// Whether the plan's faults may be replaced by ones that this machine supports. The functions
+    /// below then receive the target as `generated_for`.
+    pub(super) is_generated: bool,
+    /// The directory that gets the run directory.
+    pub(super) results: &'a Path,
+    pub(super) clock: RunClock,
+    /// The time that the whole command may take.
+    pub(super) limit: Option<Span>,
+}
+
 /// Selects the site and its fault backends, and creates the run directory. Starts no node. If the
 /// nodes run on this machine, it returns in a new process, and `cleanup` runs after they all exit.
-///
-/// If the plan `is_generated`, its faults may be replaced by ones that this machine supports. The
-/// functions below then receive the target as `generated_for`.
 pub(super) fn set_up(
     mut plan: Plan,
-    is_generated: bool,
-    results: &Path,
-    clock: RunClock,
+    options: RunOptions<'_>,
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
     cleanup: impl FnOnce(),
@@ -60,9 +69,12 @@ pub(super) fn set_up(
         // Clients and commands need the user's own network and identity.
         Box::new(ExternalSite)
     } else {
+        if plan.cluster.system.is_some() {
+            private_directories::join_groups(options.results);
+        }
         // Processes outside the sandbox are not visible from inside it.
         let outer = ProcessIdentity::of(std::process::id());
-        let generated_for = is_generated.then_some(&*parts.target);
+        let generated_for = options.is_generated.then_some(&*parts.target);
         let site;
         (site, backends) = if lacks_namespaces(&mut plan, generated_for)? {
             set_up_unprivileged(&mut plan, generated_for, cleanup)?
@@ -72,8 +84,9 @@ pub(super) fn set_up(
         processes = outer.map(|outer| RunProcesses::inside(outer, site.mark()));
         Box::new(site)
     };
-    let build = build::identify(&plan, &parts);
-    let directory = create_directory(results, &mut plan, processes)?;
+    let build = build::identify(&plan, &parts, options.limit)?;
+    let directory = create_directory(options.results, &mut plan, processes)?;
+    let recovery_bound = plan.phases.recovery_bound;
     let resolved = ResolvedPlan { plan, backends };
     directory.write("plan.toml", resolved.to_toml().as_bytes())?;
     let setting = RunSetting {
@@ -81,13 +94,13 @@ pub(super) fn set_up(
         declaration_error: DeclarationError::default(),
         workload: resolved.plan.load().into(),
         directory,
-        clock,
+        clock: options.clock,
         site,
         interrupt: Interrupt::default(),
         violation: FirstViolation::default(),
         build,
         known: Vec::new(),
-        limit: None,
+        limit: options.limit.map(|total| Limit::new(total, recovery_bound)),
         rerun: Rerun::default(),
         is_verbose: false,
         interaction: None,

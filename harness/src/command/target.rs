@@ -5,7 +5,7 @@ mod conversion;
 mod placeholders;
 
 use super::run::runtime_failure;
-use super::set_up::set_up;
+use super::set_up::{RunOptions, set_up};
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::config::names;
 use crate::failure::Failure;
@@ -229,16 +229,13 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let results = results.expect("the results directory is either temporary or given");
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || temporary.iter().for_each(TemporaryDirectory::remove);
-    let is_generated = false;
-    let (plan, setting) = set_up(
-        plan,
-        is_generated,
+    let options = RunOptions {
+        is_generated: false,
         results,
-        RunClock::start(),
-        targets,
-        None,
-        remove,
-    )?;
+        clock: RunClock::start(),
+        limit: None,
+    };
+    let (plan, setting) = set_up(plan, options, targets, None, remove)?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let (mut tests, mut failures) = (0_usize, 0_usize);
     let mut print_result = |inspection: InspectionResult| {

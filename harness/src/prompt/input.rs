@@ -105,7 +105,11 @@ fn read_plain() -> Input {
     match limited.read_until(b'\n', &mut line) {
         Ok(0) => Input::End,
         Ok(LINE_BYTES_MAX) => Input::Error(format!("it must have under {LINE_BYTES_MAX} bytes")),
-        Ok(_) => Input::Line(String::from_utf8_lossy(&line).into_owned()),
+        Ok(_) => {
+            // Some editors begin a file with a byte order mark, and scripts may be concatenated.
+            let line = String::from_utf8_lossy(&line);
+            Input::Line(line.trim_start_matches('\u{feff}').to_owned())
+        }
         Err(error) => Input::Error(error.to_string()),
     }
 }

@@ -29,7 +29,8 @@ pub(super) struct LoadedFiles {
     start: SystemTime,
     /// The run directory, which has the nodes' data, and copies of files that are in the digest.
     directory: PathBuf,
-    /// The files that the target's commands name. A process may overwrite its command line.
+    /// The files that the target's commands and scripts name. A process may overwrite its command
+    /// line, or execute another program.
     named: Vec<PathBuf>,
     /// The files that were older than the run when they were first seen.
     seen: BTreeMap<String, Inode>,
@@ -40,13 +41,16 @@ pub(super) struct LoadedFiles {
 
 impl LoadedFiles {
     pub(super) fn new(plan: &Plan, setting: &RunSetting) -> Self {
-        let system = plan.cluster.system.iter();
-        let named = system.flat_map(|system| system.installed_files(&plan.cluster.options));
-        let is_in_digest = |name: &String| setting.build.files.contains(name);
-        let named = named.filter_map(|(name, path)| (!is_in_digest(&name)).then_some(path));
+        let mut named = Vec::new();
+        if let Some(system) = &plan.cluster.system {
+            let mut installed = system.installed_files(&plan.cluster.options);
+            installed.retain(|name, _| !setting.build.files.contains(name));
+            named.extend(installed.into_values());
+            named.extend(system.programs_in_scripts());
+        }
 
         let start = SystemTime::now() - setting.clock.elapsed();
-        LoadedFiles::since(start, setting.directory.path(), named.collect())
+        LoadedFiles::since(start, setting.directory.path(), named)
     }
 
     fn since(start: SystemTime, directory: &Path, named: Vec<PathBuf>) -> Self {

@@ -34,8 +34,8 @@ pub(crate) trait NodePrograms: Send + Sync {
         members: u16,
     ) -> Result<(), ClientError>;
 
-    /// Asks the programs for their version, before the run begins.
-    fn installed_version(&self) -> Option<String> {
+    /// Asks the programs for their version, before the run begins. Gives up after `limit`.
+    fn installed_version(&self, _limit: Option<Duration>) -> Option<String> {
         None
     }
 

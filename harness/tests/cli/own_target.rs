@@ -1,8 +1,10 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::leaks::processes_of;
+use crate::script::{LIGHT, assert_contains, assert_error, script};
 use crate::{Finish, Results, copy_files, edit, ordeal, prerequisite, read, stderr, stdout};
 use std::fs;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -10,6 +12,8 @@ tests! {
     invalid_description_is_rejected_before_anything_starts,
     plan_names_a_target_relative_to_itself,
     missing_installation_is_one_line_and_leaves_no_run,
+    limit_ends_a_version_command_that_hangs,
+    server_with_its_own_user_works_below_a_private_directory: Cluster(3),
     check_of_several_services_leaves_nothing_behind,
     check_detects_faulty_clients_and_leaves_nothing_behind: SlowAlone("takes 30 s"),
 }
@@ -279,4 +283,30 @@ fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option
     let words = failure.split_whitespace();
     let words = words.map(|word| word.replace(|c: char| c.is_ascii_digit(), ""));
     Some(format!("{to} => {}", words.collect::<Vec<_>>().join(" ")))
+}
+
+fn limit_ends_a_version_command_that_hangs() {
+    let starter = StarterTarget::new();
+    starter.declare("version = ['sleep', '600']");
+
+    let output = starter.0.exits("run --target ./kv --limit 5s", 2);
+    assert_contains(&stderr(&output), &["`version`", "--limit"]);
+    assert!(!starter.0.at("results").exists());
+}
+
+fn server_with_its_own_user_works_below_a_private_directory() {
+    prerequisite::root();
+    let (home, starter) = (Results::new(), StarterTarget::new());
+    starter.declare("user = '1234'");
+    let plan = home.plan(&script(&format!("{LIGHT}\nnodes = 1"), "wait = 'ok 30'"));
+    let target = starter.path();
+    let run_with_mode = |mode| {
+        chown(home.path(), Some(1001), Some(1001)).unwrap();
+        fs::set_permissions(home.path(), fs::Permissions::from_mode(mode)).unwrap();
+        home.run(&[&plan, "--target", target.to_str().unwrap()])
+    };
+
+    home.assert_no_violation(&run_with_mode(0o750));
+    let advice = format!("chmod o+x {}", home.path().display());
+    assert_error(&run_with_mode(0o700), 70, &[&advice]);
 }

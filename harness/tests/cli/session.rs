@@ -23,6 +23,9 @@ tests! {
     flags_that_cannot_work_are_refused,
     pause_keeps_the_faults_and_the_verdict,
     person_completes_mistypes_and_cancels: Cluster(8),
+    script_may_have_a_byte_order_mark,
+    overlong_line_gets_a_json_response,
+    process_of_the_shell_job_blocks_ctrl_z: Cluster(3),
     closed_terminal_of_frozen_nodes_leaves_nothing: Cluster(6),
     python_example_works_without_namespaces: Unprivileged(5),
 }
@@ -250,6 +253,32 @@ fn person_completes_mistypes_and_cancels() {
     terminal.enter("quit", "session.toml");
     assert_eq!(terminal.exit_code(), Some(0), "{:#}", results.verdict());
     assert_eq!(results.json("course.json")["faults"].items().len(), 1);
+}
+
+fn script_may_have_a_byte_order_mark() {
+    let lines = "\u{feff}inject kill n1\r\nheal all\r\n";
+    piped(&Results::new(), SIMULATED, lines, 0);
+}
+
+fn overlong_line_gets_a_json_response() {
+    let flags = format!("{SIMULATED} --json");
+    let output = piped(&Results::new(), &flags, &"x".repeat(65 << 10), 64);
+    let is_refusal = |response: &Value| response.to_string().contains("65536 bytes");
+    assert!(responses(&output).iter().any(is_refusal), "{output:?}");
+}
+
+/// The kernel would discard the signal here, because the test is no shell with job control.
+fn process_of_the_shell_job_blocks_ctrl_z() {
+    let results = Results::new();
+    let terminal = on_terminal(&results, "");
+
+    let blocks_ctrl_z = |pid: &u32| {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigBlk:"));
+        let mask = mask.map_or(0, |mask| u64::from_str_radix(mask.trim(), 16).unwrap());
+        mask >> (nix::libc::SIGTSTP - 1) & 1 == 1
+    };
+    assert!(blocks_ctrl_z(&terminal.pid()));
 }
 
 fn closed_terminal_of_frozen_nodes_leaves_nothing() {

@@ -38,6 +38,10 @@ impl Terminal {
         }
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     pub(crate) fn press(&mut self, keys: &str) {
         let master = self.master.as_mut().unwrap();
         master.write_all(keys.as_bytes()).unwrap();

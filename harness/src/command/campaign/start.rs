@@ -5,10 +5,12 @@ use super::super::{build, known};
 use super::rejudge::{self, KnownByTarget};
 use super::schedule::Schedule;
 use crate::campaign::{self, CASES, Campaign, Case, FILE, SKIPPED, STATE, State, StoredCampaign};
+use crate::config::span::Span;
 use crate::external::UndoLog;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::store::confined;
 use crate::target::Targets;
 use crate::target::build::Build;
@@ -23,6 +25,7 @@ use std::time::SystemTime;
 pub(super) fn current_state(
     cases: &[Case],
     known_file: Option<&Path>,
+    limit: Option<Span>,
     targets: &Targets,
 ) -> Result<(State, KnownByTarget), Failure> {
     let mut by_target = KnownByTarget::new();
@@ -41,7 +44,7 @@ pub(super) fn current_state(
                 plan.cluster.target.clone(),
                 known::listed(plan, &plans, known_file)?,
             );
-            let build = build::of_plan(plan, targets)?;
+            let build = build::of_plan(plan, targets, limit)?;
             state.builds.insert(plan.cluster.target.clone(), build);
         }
     }
@@ -133,7 +136,7 @@ fn require_healed(directory: &Path) -> Result<(), Failure> {
         None => Ok(()),
         Some(run) => Err(Failure::usage(format!(
             "an earlier run may have left faults active; first run `ordeal heal {}`",
-            printable::path(&run)
+            quoted_path(&run)
         ))),
     }
 }

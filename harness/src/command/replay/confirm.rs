@@ -63,7 +63,7 @@ impl<'a> Replay<'a> {
         targets: &Targets,
     ) -> Result<Self, Failure> {
         let original = subject.run.evidence.record.tested_build();
-        let mut build = build::of_plan(&plan, targets)?;
+        let mut build = build::of_plan(&plan, targets, None)?;
         build::add_loaded_files(&mut build, &original);
         if let Some(options) = changed_options(args, subject.plan()) {
             // Another configuration counts as another build, so that their rates stay apart.
@@ -278,7 +278,7 @@ impl<'a> Replay<'a> {
             Some(disk) => self.subject.plan().clone().move_to(disk)?.0,
             None => self.subject.plan().clone(),
         };
-        let mut stored_build = build::of_plan(&stored, targets)?;
+        let mut stored_build = build::of_plan(&stored, targets, None)?;
         build::add_loaded_files(&mut stored_build, original);
 
         // If the tested build has the same files as the stored plan, a fix can lie only in

@@ -125,7 +125,9 @@ impl NodePrograms for System {
         })?;
         let version = match self.version.get() {
             Some(version) => Some(version.clone()),
-            None => self.query_version(self.dir()).map_err(ClientError::new)?,
+            None => self
+                .query_version(self.dir(), None)
+                .map_err(ClientError::new)?,
         };
         if let Some(version) = version {
             self.check_version(&version).map_err(ClientError::new)?;
@@ -134,8 +136,8 @@ impl NodePrograms for System {
         Ok(())
     }
 
-    fn installed_version(&self) -> Option<String> {
-        self.probe_version()
+    fn installed_version(&self, limit: Option<Duration>) -> Option<String> {
+        self.probe_version(limit)
     }
 
     fn command(&self, spec: &NodeSpec<'_>) -> NodeProgram {

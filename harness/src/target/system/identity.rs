@@ -5,7 +5,9 @@ use super::{Description, System};
 use crate::store::TemporaryDirectory;
 use crate::target::build::{Checksum, Checksums, Digest};
 use std::collections::{BTreeMap, BTreeSet};
+use std::env;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The characters other than white space that separate a path from the rest of an argument.
 const SEPARATORS: &str = "\"'`=:,;|&()<>";
@@ -72,6 +74,30 @@ impl Description {
         let locate = |word: &str| Some((word.to_owned(), installed_file(word)?));
         words.into_iter().filter_map(locate).collect()
     }
+
+    /// Returns the programs that the target's own scripts name by an absolute path, which may begin
+    /// with a variable. A launcher among them is gone by the time that a run looks at its processes.
+    pub(crate) fn programs_in_scripts(&self) -> BTreeSet<PathBuf> {
+        if self.has_images() {
+            return BTreeSet::new();
+        }
+
+        let variable = |name: &str| self.env.get(name).cloned().or_else(|| env::var(name).ok());
+        let scripts = self.embedded_files.values();
+        let scripts = Vec::from_iter(scripts.map(|text| text.replace(['"', '{', '}'], "")));
+        let words = BTreeSet::from_iter(scripts.iter().flat_map(|text| words_of(text)));
+
+        let expand = |word: &str| match word.strip_prefix('$') {
+            None => Some(word.to_owned()),
+            Some(rest) => {
+                let (name, tail) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+                Some(variable(name)? + tail)
+            }
+        };
+        let paths = words.into_iter().filter_map(expand);
+        let absolute = paths.filter(|path| path.starts_with('/'));
+        absolute.filter_map(|path| find_executable(&path)).collect()
+    }
 }
 
 fn add_file(digest: &mut Digest, files: &mut Checksums, name: &str, path: &Path) {
@@ -110,13 +136,13 @@ pub(crate) fn installed_file(name: &str) -> Option<PathBuf> {
 impl System {
     /// Returns the version before the run has a directory. Returns `None` if the `version` command
     /// fails, which the start of the run then reports.
-    pub(super) fn probe_version(&self) -> Option<String> {
+    pub(super) fn probe_version(&self, limit: Option<Duration>) -> Option<String> {
         if self.description.version.is_empty() {
             return self.description.describe_images();
         }
         let scratch = TemporaryDirectory::create().ok()?;
         let files = self.install_files(scratch.path()).ok()?;
-        let version = self.query_version(&files).ok()??;
+        let version = self.query_version(&files, limit).ok()??;
         Some(self.version.get_or_init(|| version).clone())
     }
 }
@@ -125,6 +151,7 @@ impl System {
 mod tests {
     use super::*;
     use std::fs;
+    use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn commands_name_files_but_only_programs_are_in_the_digest() {
@@ -148,5 +175,27 @@ mod tests {
         let (_, files) = description.identify(&options);
         let covered = Vec::from_iter(files.names());
         assert_eq!(covered, ["cat", "sh", "start.sh", "target.toml"]);
+    }
+
+    #[test]
+    fn scripts_name_programs_directly_or_through_a_variable() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        for (name, mode) in [("a", 0o755), ("b", 0o755), ("c", 0o755), ("log", 0o644)] {
+            fs::write(root.join(name), name).unwrap();
+            fs::set_permissions(root.join(name), fs::Permissions::from_mode(mode)).unwrap();
+        }
+        let script = format!(
+            "{}/a && \"${{ROOT}}\"/b\nexec \"$ROOT/c\" $ABSENT/a > $ROOT/log",
+            root.display()
+        );
+        fs::write(root.join("start.sh"), script).unwrap();
+        let text = format!(
+            "name = 'kv'\nport = 80\ncommand = ['sh', '{{dir}}/start.sh']\nenv.ROOT = {root:?}"
+        );
+        fs::write(root.join("target.toml"), text).unwrap();
+
+        let programs = Description::read(root).unwrap().programs_in_scripts();
+        assert_eq!(programs, ["a", "b", "c"].map(|name| root.join(name)).into());
     }
 }

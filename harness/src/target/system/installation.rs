@@ -66,12 +66,16 @@ impl System {
     }
 
     /// Runs the `version` command, if there is one, and returns its first non-empty line of output.
-    /// The target's own files are in `dir`.
+    /// The target's own files are in `dir`. A `limit` can shorten the command's timeout.
     ///
     /// # Errors
     /// If the command fails. This usually means that the system is not installed, even though the
     /// executables that start it, such as a shell or a JVM, are.
-    pub(super) fn query_version(&self, dir: &Path) -> Result<Option<String>, String> {
+    pub(super) fn query_version(
+        &self,
+        dir: &Path,
+        limit: Option<Duration>,
+    ) -> Result<Option<String>, String> {
         let command = self.description.version.iter();
         let command: Vec<String> = command.map(|arg| self.expand_in(dir, arg)).collect();
         let Some((program, args)) = command.split_first() else {
@@ -83,7 +87,9 @@ impl System {
             let command = command.join(" ");
             format!("{name} does not seem to be installed{install}: `{command}` failed: {cause}")
         };
-        let output = run_with_timeout(program, args).map_err(|error| failed(&error.to_string()))?;
+        let timeout = limit.map_or(VERSION_TIMEOUT, |limit| limit.min(VERSION_TIMEOUT));
+        let output =
+            run_with_timeout(program, args, timeout).map_err(|error| failed(&error.to_string()))?;
         let printed = [output.stdout, output.stderr].concat();
         let printed = String::from_utf8_lossy(&printed);
         let mut lines = printed
@@ -99,8 +105,8 @@ impl System {
     }
 }
 
-/// Runs a command and returns its output. Kills the command after [`VERSION_TIMEOUT`].
-fn run_with_timeout(program: &str, args: &[String]) -> io::Result<Output> {
+/// Runs a command and returns its output. Kills the command after `timeout`.
+fn run_with_timeout(program: &str, args: &[String], timeout: Duration) -> io::Result<Output> {
     let mut command = Command::new(program);
     command.args(args).env("PATH", search_path());
     command.stdin(Stdio::null());
@@ -111,10 +117,10 @@ fn run_with_timeout(program: &str, args: &[String]) -> io::Result<Output> {
     let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || drop(sender.send(child.wait_with_output())));
-    receiver.recv_timeout(VERSION_TIMEOUT).unwrap_or_else(|_| {
+    receiver.recv_timeout(timeout).unwrap_or_else(|_| {
         // The child has not been reaped, so its process ID cannot have been reused.
         let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        let cause = format!("timed out after {VERSION_TIMEOUT:?}");
+        let cause = format!("timed out after {timeout:?}");
         Err(io::Error::new(io::ErrorKind::TimedOut, cause))
     })
 }
@@ -157,7 +163,9 @@ mod tests {
             assert!(count.count() >= 1, "{directory} is not in {path:?}");
         }
         let args = ["-c", "echo $PATH"].map(str::to_owned);
-        let printed = run_with_timeout("sh", &args).unwrap().stdout;
+        let printed = run_with_timeout("sh", &args, VERSION_TIMEOUT)
+            .unwrap()
+            .stdout;
         assert_eq!(printed.trim_ascii_end(), path.as_encoded_bytes());
     }
 }
