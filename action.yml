@@ -45,6 +45,7 @@ runs:
       if: inputs.campaign != ''
       shell: bash
       env:
+        INPUT_ARTIFACT: ${{ inputs.artifact }}
         INPUT_CAMPAIGN: ${{ inputs.campaign }}
         INPUT_FLAGS: ${{ inputs.flags }}
         INPUT_SUDO: ${{ inputs.sudo }}

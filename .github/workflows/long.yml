@@ -33,3 +33,16 @@ jobs:
       - name: allow user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true bash .ci/${{ matrix.script }}
+
+  # A release fails as a whole if this architecture does not build.
+  arm:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - name: toolchain
+        run: |
+          rustup toolchain install 1.95 --profile minimal
+          rustup default 1.95
+      - run: packaging/build
+      - run: sudo packaging/smoke-test target/package/ordeal "$(git rev-parse HEAD)"

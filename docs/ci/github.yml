@@ -1,12 +1,7 @@
 # Tests each pull request for five minutes, and runs a campaign in eight jobs every night; see
 # docs/tutorial/5-ci.md. Copy this file to .github/workflows/, add a nightly.toml to your
-# repository, and set two variables in its settings:
-#
-#   ORDEAL_REPOSITORY   ordeal's repository, as OWNER/REPOSITORY
-#   ORDEAL_VERSION      the tag of a release, such as v0.1.1. A branch or a commit is compiled
-#
-# The known.toml next to your target applies. `uses` accepts no variable, so each job checks out the
-# action; `uses: OWNER/REPOSITORY@TAG` needs neither that step, nor the variables and their check.
+# repository, and replace OWNER/REPOSITORY with ordeal's repository, in all three jobs. The
+# known.toml next to your target applies.
 name: ordeal
 on:
   pull_request:
@@ -22,19 +17,10 @@ jobs:
     if: github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
     steps:
-      - if: vars.ORDEAL_REPOSITORY == '' || vars.ORDEAL_VERSION == ''
-        run: echo "::error::set the variables ORDEAL_REPOSITORY and ORDEAL_VERSION in the repository's settings"; exit 1
       - uses: actions/checkout@v4
       # Build or install your system here. The campaign runs its regressions first.
-      - uses: actions/checkout@v4
+      - uses: OWNER/REPOSITORY@v0.1.1
         with:
-          repository: ${{ vars.ORDEAL_REPOSITORY }}
-          ref: ${{ vars.ORDEAL_VERSION }}
-          path: .ordeal
-      - uses: ./.ordeal
-        with:
-          repository: ${{ vars.ORDEAL_REPOSITORY }}
-          version: ${{ vars.ORDEAL_VERSION }}
           campaign: nightly.toml
           flags: --limit 5m --stop-at-first
 
@@ -49,19 +35,10 @@ jobs:
       ORDEAL_JOB_INDEX: ${{ strategy.job-index }}
       ORDEAL_JOB_TOTAL: ${{ strategy.job-total }}
     steps:
-      - if: vars.ORDEAL_REPOSITORY == '' || vars.ORDEAL_VERSION == ''
-        run: echo "::error::set the variables ORDEAL_REPOSITORY and ORDEAL_VERSION in the repository's settings"; exit 1
       - uses: actions/checkout@v4
       # Build or install your system here.
-      - uses: actions/checkout@v4
+      - uses: OWNER/REPOSITORY@v0.1.1
         with:
-          repository: ${{ vars.ORDEAL_REPOSITORY }}
-          ref: ${{ vars.ORDEAL_VERSION }}
-          path: .ordeal
-      - uses: ./.ordeal
-        with:
-          repository: ${{ vars.ORDEAL_REPOSITORY }}
-          version: ${{ vars.ORDEAL_VERSION }}
           campaign: nightly.toml
           flags: --budget 1h
           artifact: part-${{ matrix.part }}
@@ -71,18 +48,8 @@ jobs:
     if: always() && github.event_name != 'pull_request'
     runs-on: ubuntu-24.04
     steps:
-      - if: vars.ORDEAL_REPOSITORY == '' || vars.ORDEAL_VERSION == ''
-        run: echo "::error::set the variables ORDEAL_REPOSITORY and ORDEAL_VERSION in the repository's settings"; exit 1
       - uses: actions/checkout@v4
-      - uses: actions/checkout@v4
-        with:
-          repository: ${{ vars.ORDEAL_REPOSITORY }}
-          ref: ${{ vars.ORDEAL_VERSION }}
-          path: .ordeal
-      - uses: ./.ordeal
-        with:
-          repository: ${{ vars.ORDEAL_REPOSITORY }}
-          version: ${{ vars.ORDEAL_VERSION }}
+      - uses: OWNER/REPOSITORY@v0.1.1
       - uses: actions/download-artifact@v4
         with:
           pattern: part-*
@@ -98,7 +65,8 @@ jobs:
           code=0 flags=()
           if [ -e baseline/cases.jsonl ]; then flags=(--baseline baseline); fi
           ordeal merge parts/*/nightly --into parts/merged "${flags[@]}" || code=$?
-          cat parts/merged/summary.md >> "$GITHUB_STEP_SUMMARY"
+          # The job's page cannot link to the reports, which are in the artifact `campaign`.
+          sed -E 's|^- \[(.*)\]\(\./[^)]*\)|- \1|' parts/merged/summary.md >> "$GITHUB_STEP_SUMMARY"
           # A night that lacks a shard would make that shard's findings look new tomorrow.
           if grep -q '"is_unfinished": false' parts/merged/state.json; then
             rm -rf baseline && cp -r parts/merged baseline
