@@ -16,8 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const WRITES_PER_WORKLOAD: usize = 15;
 /// The limit on rounds, because more requests do not help a check that needs the final reads.
 const ROUNDS_MAX: usize = 5;
-/// The largest share of the time before a run's limit that this takes from the faults.
-const LIMITED_SHARE: f64 = 0.25;
 
 impl Runner<'_> {
     /// Runs the workloads of a mix until each has a write and a conclusive consistency check.
@@ -49,10 +47,7 @@ impl Runner<'_> {
                 traffic.focus(lacking, false);
             }
         };
-        let mut allowed = plan.phases.recovery_bound.0;
-        if let Some(left) = self.setting.time_for_faults() {
-            allowed = allowed.min(left.mul_f64(LIMITED_SHARE));
-        }
+        let allowed = self.time_for_warm_up_step(plan.phases.recovery_bound.0);
         let _ = tokio::time::timeout(allowed, run_until_conclusive).await;
         traffic.focus(Vec::new(), false);
         traffic.set_awaited(false);

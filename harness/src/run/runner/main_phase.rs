@@ -26,6 +26,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// Makes the status line measure progress in episodes instead of time.
 const NO_PLANNED_LENGTH: Duration = Duration::ZERO;
 
+/// The largest share of the time before a run's limit that a step of the warm-up takes.
+const WARM_UP_STEP_SHARE: f64 = 0.25;
+
 const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
 const UNRECOVERED: &str = "the cluster did not recover from an episode";
 const ABANDONED: &str = "stopped at an outage";
@@ -92,7 +95,8 @@ impl Runner<'_> {
     async fn adapt_pace(&mut self) -> Result<(u64, Vec<Box<dyn Generator>>), RunError> {
         let latency = self.probers.iter().filter_map(|it| it.latency).min();
         let mut pilots = Pilot::all(&self.plan, &self.context, latency.unwrap_or_default());
-        let measurement = pilot::measure(&mut pilots, &self.plan).await?;
+        let time_max = self.time_for_warm_up_step(pilot::TIME_MAX);
+        let measurement = pilot::measure(&mut pilots, &self.plan, time_max).await?;
         if let Some(measurement) = measurement {
             let paced = self.plan.paced_for(measurement);
             if paced.clients != self.plan.clients {
@@ -131,6 +135,12 @@ impl Runner<'_> {
             first_process,
             pilots.into_iter().map(|pilot| pilot.requests).collect(),
         ))
+    }
+
+    /// Returns the time for a step of the warm-up that would like `wanted`. A limit shortens it.
+    pub(super) fn time_for_warm_up_step(&self, wanted: Duration) -> Duration {
+        let left = self.setting.time_for_faults();
+        left.map_or(wanted, |left| wanted.min(left.mul_f64(WARM_UP_STEP_SHARE)))
     }
 
     /// Creates a connected session for each worker. This precedes the timed phases, because

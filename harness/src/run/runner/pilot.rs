@@ -18,8 +18,13 @@ use tokio::time::Instant;
 const BATCH_REQUESTS: u32 = 10;
 /// The time after which a batch begins no further request.
 const BATCH_TIME: Duration = Duration::from_secs(1);
-/// The time after which no further batch begins. A system is slow while its caches are cold.
-const TIME_MAX: Duration = Duration::from_secs(2);
+/// The time for which batches are repeated, if none suits the plan.
+const TIME_MIN: Duration = Duration::from_secs(2);
+/// The time that a slow system gets to beat its best batch by a tenth. It may still be filling its
+/// caches or compiling its code, and its first speed would then slow down the whole run.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// The time after which no further batch begins.
+pub(super) const TIME_MAX: Duration = Duration::from_secs(20);
 
 /// A standard worker during the measurement.
 pub(super) struct Pilot {
@@ -107,13 +112,43 @@ impl Timings {
     }
 }
 
-/// Returns the measurement of the fastest batch, or `None` if no operation succeeded.
+/// The fastest batch so far. Times count from the start of the first batch.
+#[derive(Default)]
+struct Best {
+    measurement: Option<Measurement>,
+    /// The time at which the throughput last rose by a tenth.
+    improved_at: Duration,
+}
+
+impl Best {
+    fn note(&mut self, measurement: Measurement, now: Duration) {
+        let before = self.measurement.map_or(0, |best| best.throughput);
+        if measurement.throughput > before.saturating_add(before / 10) {
+            self.improved_at = now;
+        }
+        if measurement.throughput >= before {
+            self.measurement = Some(measurement);
+        }
+    }
+
+    /// Returns true if another batch may change what `plan` derives from the measurement.
+    fn is_provisional(&self, plan: &Plan, now: Duration) -> bool {
+        let needs_longer_timeout =
+            |best: Measurement| plan.timeout_for(best.latency) > plan.clients.op_timeout;
+        let is_slow = self.measurement.is_some_and(needs_longer_timeout);
+        now < TIME_MIN || is_slow && now < self.improved_at + PATIENCE
+    }
+}
+
+/// Returns the measurement of the fastest batch that begins within `time_max`, or `None` if no
+/// operation succeeded.
 ///
 /// # Errors
 /// If a client cannot be created.
 pub(super) async fn measure(
     pilots: &mut Vec<Pilot>,
     plan: &Plan,
+    time_max: Duration,
 ) -> Result<Option<Measurement>, RunError> {
     // A rate that is set may protect the system, and the latency alone needs no sustained load.
     if !plan.measures(Measurable::Rate) {
@@ -121,16 +156,19 @@ pub(super) async fn measure(
     }
 
     let start = Instant::now();
-    let mut measurements = Vec::new();
-    while start.elapsed() < TIME_MAX
-        && let Some(measurement) = batch(pilots, BATCH_REQUESTS).await?
-    {
+    let mut best = Best::default();
+    while let Some(measurement) = batch(pilots, BATCH_REQUESTS).await? {
         if plan.paced_for(measurement).clients == plan.clients {
             return Ok(Some(measurement));
         }
-        measurements.push(measurement);
+
+        let now = start.elapsed();
+        best.note(measurement, now);
+        if now >= time_max || !best.is_provisional(plan, now) {
+            break;
+        }
     }
-    Ok(measurements.into_iter().max_by_key(|it| it.throughput))
+    Ok(best.measurement)
 }
 
 async fn batch(pilots: &mut Vec<Pilot>, count: u32) -> Result<Option<Measurement>, RunError> {
@@ -170,5 +208,31 @@ mod tests {
             timings.measurement(2).unwrap().throughput
         };
         assert_eq!([throughput(1000), throughput(4000)], [20, 5]);
+    }
+
+    #[test]
+    fn slow_system_is_measured_until_it_stops_improving() {
+        let plan = crate::tests::plan("").unwrap();
+        let seconds_measured = |throughputs: [u32; 12]| {
+            let mut best = Best::default();
+            let mut batches = (1..).map(Duration::from_secs).zip(throughputs);
+            let last = batches.find(|&(now, throughput)| {
+                let latency = Duration::from_secs(10) / throughput;
+                best.note(
+                    Measurement {
+                        latency,
+                        throughput,
+                    },
+                    now,
+                );
+                !best.is_provisional(&plan, now)
+            });
+            last.map(|(now, _)| now.as_secs())
+        };
+
+        assert_eq!(seconds_measured([300; 12]), Some(2));
+        assert_eq!(seconds_measured([40; 12]), Some(5));
+        let warming = [30, 45, 42, 44, 47, 66, 110, 190, 300, 300, 300, 300];
+        assert_eq!(seconds_measured(warming), Some(8));
     }
 }
