@@ -134,7 +134,7 @@ impl Packer<'_> {
     }
 
     /// Rewrites the `episodes` of a run without a set time, with fewer rounds of those that are too
-    /// long. Cheap rounds thus stay, however slow the system's elections are. Some situations of the
+    /// long. Cheap rounds thus stay, however slow the elections are. Some situations of the
     /// themes for protocol events need five nodes, so a larger cluster keeps all their rounds.
     fn shorten_default_run(&self, episodes: &[Episode]) -> Packed {
         let estimate_of = |theme: &Theme| {

@@ -76,7 +76,7 @@ impl Description {
     }
 
     /// Returns the programs that the target's own scripts name by an absolute path, which may begin
-    /// with a variable. A launcher among them is gone by the time that a run looks at its processes.
+    /// with a variable. A launcher among them is gone before a run looks at its processes.
     pub(crate) fn programs_in_scripts(&self) -> BTreeSet<PathBuf> {
         if self.has_images() {
             return BTreeSet::new();
