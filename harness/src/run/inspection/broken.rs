@@ -35,7 +35,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 /// The client timeouts to try while a response is withheld. A longer one is used if the client had
-/// not even sent its request in time, as can happen on a busy machine. The usual one is last.
+/// not even sent its request in time, as can happen on a busy machine.
+/// The timeout of the run is tried last.
 const SHORT_TIMEOUTS: [Duration; 2] = [Duration::from_millis(300), Duration::from_secs(1)];
 /// An upper bound on the number of parts in the request or the response of one operation.
 const PARTS_MAX: usize = 32;
