@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures known findings, `replay --confirm` and `replay --bisect`; see results/team.md.
+"""Measures known findings, `replay --confirm` and `replay --bisect`; see results/README.md.
 
     results/team.py ORDEAL WORK_DIRECTORY {pairs|alike|alike_with_events|confirm|bisect}
 

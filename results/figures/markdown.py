@@ -6,6 +6,7 @@ from .errors import UsageError
 from .results import Block
 
 README, TRACK_RECORD, BENCHMARK = "README.md", "results/README.md", "results/benchmark/README.md"
+FINDINGS, LIBRARIES = "results/findings.md", "results/libraries/README.md"
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:

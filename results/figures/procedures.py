@@ -185,29 +185,8 @@ class BlackBoxRun(DefectRun):
 
 
 @dataclass(frozen=True)
-class SearchRun(BlackBoxRun):
-    """A black-box run with as many generated rounds as a run of `--budget` has."""
-
-    has_election_commands: bool
-
-    def plan(self, shell: Shell) -> str:
-        path = shell.directory / "theme.toml"
-        path.write_text("[[theme]]\nextends = true\n" + ordeal(shell, "list", "terms").stdout)
-        plan = BlackBoxRun(self.defect, f"{shlex.quote(str(path))} {self.flags}").plan(shell)
-        return plan if self.has_election_commands else without_election_commands(plan)
-
-
-def without_election_commands(plan: str) -> str:
-    """Returns a plan that sends neither `campaign` nor `transfer`. Leaders step down instead."""
-    plan = re.sub(r"\b(inject|admin) (campaign|transfer) [$\w]+(: \w+)?", r"\1 step-down", plan)
-    plan = plan.replace(', "transfer"', "")
-    plan = plan.replace("rotate_leaders = true", "rotate_leaders = false")
-    return f'{plan}\n[left_out]\nadmin = "elections are steered from outside"\n'
-
-
-@dataclass(frozen=True)
 class MutantsTable:
-    """Has `ordeal mutants` format finished runs, because only it has the notes on each defect."""
+    """Has `ordeal mutants` format finished runs, because only it knows each defect's tier."""
 
     arguments: str
     # The content of that command's own journal. It must have every run.

@@ -7,7 +7,6 @@ from ..results import Measurement
 from . import (
     costs,
     defaults,
-    defect_search,
     defects,
     events,
     false_passes,
@@ -33,11 +32,9 @@ def load(root: Path, source: Path) -> tuple[list[Measurement], list[str]]:
     measurements = [
         defects.targeted(),
         defects.black_box(seeded),
-        defect_search.measurement(seeded, has_election_commands=True),
-        defect_search.measurement(seeded, has_election_commands=False),
         defaults.built_in(causes),
         defaults.false_alarms(causes),
-        *false_passes.measurements(),
+        false_passes.measurement(),
         published.measurement(source),
         findings.measurement(found),
         levels.isolation(),
@@ -46,7 +43,6 @@ def load(root: Path, source: Path) -> tuple[list[Measurement], list[str]]:
         costs.harness(),
         costs.simulated_disk(),
         libraries.released_bugs(bugs, causes),
-        libraries.added_themes(bugs, causes),
         libraries.newest_versions(source, causes),
         *events.measurements(source, seeded, causes),
         hunt.measurement(),

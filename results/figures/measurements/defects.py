@@ -2,11 +2,12 @@
 
 import json
 import re
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from ..job import Cost, Job, Violations
-from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section, table
+from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section
 from ..procedures import TRACE, BlackBoxRun, MutantsTable
 from ..results import Block, Measurement, Results
 from .seeds import SEEDS, runs
@@ -16,17 +17,17 @@ ATTEMPTS = 3
 MUTANTS = f"mutants --trace off --until-found --seeds {ATTEMPTS}"
 # These get all ten seeds, which shows how reliably one run finds a simple bug.
 TEXTBOOK = ("read_leader_local", "ack_on_append", "fsync_never")
-# The workload and the faults that `--defect` selects; see harness/src/plan/recipe.rs.
-RECIPES = {
-    "read_leader_local": "`register`, `isolate-leader`",
-    "ack_on_append": "`set`, `isolate-leader`",
-    "no_log_check_in_vote": "`set`, `isolate`",
-    "commit_prior_term": "scenario `s08-figure-8`",
-    "confchange_no_noop": "scenario `s13-two-majorities`",
-    "conf_campaign_unapplied": "scenario `old-majority`",
-    "no_stale_term_nudge": "scenario `deadlock`",
-    "page_cache_trusted": "scenario `failed-fsync`",
-}
+# For these, `--defect` selects a workload and faults; see harness/src/plan/recipe.rs.
+TARGETED = (
+    "read_leader_local",
+    "ack_on_append",
+    "no_log_check_in_vote",
+    "commit_prior_term",
+    "confchange_no_noop",
+    "conf_campaign_unapplied",
+    "no_stale_term_nudge",
+    "page_cache_trusted",
+)
 
 
 def load(root: Path) -> list[str]:
@@ -37,22 +38,19 @@ def load(root: Path) -> list[str]:
 def targeted() -> Measurement:
     series = {
         name: runs(f"targeted/{name}", f"run --defect {name} --time 20s", Cost(6, 25))
-        for name in RECIPES
+        for name in TARGETED
     }
     jobs = [job for it in series.values() for job in it]
 
     def blocks(results: Results) -> list[Block]:
-        rows = []
-        for name, recipe in RECIPES.items():
-            outcomes = results.outcomes(series[name])
-            axes = sorted({axis for it in outcomes for axis in it.axes} - {TRACE})
-            violated = [f"{axis} {sum(axis in it.axes for it in outcomes)}" for axis in axes]
-            if traced := sum(it.is_violation and set(it.axes) <= {TRACE} for it in outcomes):
-                violated.append(f"only an invariant of the traces {traced}")
-            found = fraction(it.is_violation for it in outcomes)
-            rows.append([f"`{name}`", recipe, found, ", ".join(violated) or "–"])
-        text = table(["defect", "workload and faults", "seeds", "violated"], rows)
-        return [section(TRACK_RECORD, "targeted", text, results.provenance(jobs))]
+        by_rate = defaultdict(list)
+        for name, seeds in series.items():
+            by_rate[fraction(it.is_violation for it in results.outcomes(seeds))].append(f"`{name}`")
+        rates = [f"{rate} seeds find each of {enumeration(it)}." for rate, it in by_rate.items()]
+
+        traced = sum(it.is_violation and set(it.axes) <= {TRACE} for it in results.outcomes(jobs))
+        text = " ".join([*rates, f"In {traced} of these runs, only an invariant was violated."])
+        return [section(TRACK_RECORD, "targeted", f"{text} {results.provenance(jobs)}")]
 
     return Measurement("targeted", lambda _: jobs, blocks)
 
@@ -82,6 +80,12 @@ def attempts(results: Results, run: Callable[[int, str], Job]) -> list[Job]:
 
 def is_found(results: Results, jobs: Sequence[Job]) -> bool:
     return jobs[-1] in results and results[jobs[-1]].outcome.is_violation
+
+
+def misses(results: Results, series: dict[str, list[Job]]) -> str:
+    """Returns a sentence that names the defects that their runs did not find, if there are any."""
+    names = [f"`{name}`" for name, jobs in series.items() if name and not is_found(results, jobs)]
+    return f"The runs missed {enumeration(names)}." if names else ""
 
 
 def table_job(results: Results, series: dict[str, list[Job]]) -> Job:
@@ -117,11 +121,13 @@ def black_box(defects: Sequence[str]) -> Measurement:
             f"`{defect}` in {fraction(it.is_violation for it in results.outcomes(seeds))} seeds"
             for defect, seeds in textbook.items()
         )
-        tables = results[table_job(results, counted)].outcome.text.strip()
+        # The tables of single defects follow the first paragraph.
+        summary = results[table_job(results, counted)].outcome.text.strip().partition("\n\n")[0]
         single = f"A single run finds {enumeration(rates)}."
         found = sum(is_found(results, counted[defect]) for defect in defects)
+        paragraphs = summary, f"{single} {misses(results, counted)}".strip()
         return [
-            section(TRACK_RECORD, "mutants", tables, single, results.provenance(jobs(results))),
+            section(TRACK_RECORD, "mutants", *paragraphs, results.provenance(jobs(results))),
             headline("defects", found, len(defects)),
         ]
 

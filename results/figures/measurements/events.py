@@ -2,7 +2,6 @@
 
 import shlex
 import statistics
-from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -12,10 +11,9 @@ from typing import Any
 from ..attributions import FALSE_ALARM, UNKNOWN, Cause
 from ..declarations import rows
 from ..job import Cost, Job, Violations
-from ..markdown import TRACK_RECORD, enumeration, fraction, section, table
+from ..markdown import LIBRARIES, TRACK_RECORD, fraction, section, table
 from ..outcome import UNDECIDED, VALID, Outcome
 from ..procedures import (
-    TRACE,
     DefectRun,
     EventCost,
     Procedure,
@@ -26,7 +24,7 @@ from ..procedures import (
 from ..results import Block, Measurement, Results
 from .costs import Benchmark
 from .defaults import LABELS, other_seeds
-from .defects import ATTEMPTS, attempts, is_found
+from .defects import ATTEMPTS, attempts, is_found, misses
 from .libraries import FILE, Setup
 
 CONTROL_SEEDS = 30
@@ -123,12 +121,6 @@ def defect_run(defect: str, seed: int, after: str = "") -> Job:
     return Job(name, procedure, Cost(30, 90), violations=violations, after=after)
 
 
-def detector(outcome: Outcome) -> str:
-    """Names the first invariant that a run violated, or else the axes of its violations."""
-    invariants = [kind.split()[1] for kind in outcome.kinds if kind.split()[0] == TRACE]
-    return f"`{invariants[0]}`" if invariants else f"no invariant, but {enumeration(outcome.axes)}"
-
-
 def seeded_defects(defects: Sequence[str]) -> Measurement:
     without_defect = [defect_run("", seed) for seed in range(1, ATTEMPTS + 1)]
 
@@ -139,27 +131,20 @@ def seeded_defects(defects: Sequence[str]) -> Measurement:
         return [*without_defect, *(job for runs in series(results).values() for job in runs)]
 
     def blocks(results: Results) -> list[Block]:
-        found, missed, at_once = defaultdict(list), [], 0
-        for defect, runs in series(results).items():
-            if is_found(results, runs):
-                found[detector(results[runs[-1]].outcome)].append(f"`{defect}`")
-                at_once += len(runs) == 1
-            else:
-                missed.append(f"`{defect}`")
+        counted = series(results)
+        found = [runs for runs in counted.values() if is_found(results, runs)]
+        at_once = sum(len(runs) == 1 for runs in found)
 
         outcomes = results.outcomes(without_defect)
         summary = (
-            f"{len(defects) - len(missed)} of {len(defects)} defects were found, {at_once} of them "
+            f"{len(found)} of {len(defects)} defects were found, {at_once} of them "
             f"in the first run. Of {len(outcomes)} control runs without a defect, "
             f"{sum(it.is_violation for it in outcomes)} reported a violation and "
             f"{sum(it.exit == UNDECIDED for it in outcomes)} were undecided."
         )
 
-        groups = [*sorted(found.items()), ("not found", missed)]
-        cells = ([title, ", ".join(names)] for title, names in groups if names)
-        text = table(["first violation", "defects"], cells)
-        provenance = results.provenance(jobs(results))
-        return [section(TRACK_RECORD, "events-defects", summary, text, provenance)]
+        text = f"{summary} {misses(results, counted)}".strip()
+        return [section(TRACK_RECORD, "events-defects", text, results.provenance(jobs(results)))]
 
     return Measurement("events-defects", jobs, blocks)
 
@@ -181,7 +166,7 @@ def controls(
             sum(it.exit == UNDECIDED for it in outcomes),
             sum(it.is_violation for it in outcomes),
             count(results, runs, FALSE_ALARM),
-            other_seeds(results, runs, causes) or "–",
+            other_seeds(results, runs, causes, "../") or "–",
         ]
 
     def blocks(results: Results) -> list[Block]:
@@ -195,7 +180,7 @@ def controls(
         head = ["library", "valid", "undecided", "violations", "false violations", "causes"]
         text = table(head, (row(results, *it) for it in series.items()))
         provenance = f"{results.provenance(jobs)} {LABELS}"
-        return [section(TRACK_RECORD, name, summary, text, provenance)]
+        return [section(LIBRARIES, name, summary, text, provenance)]
 
     return Measurement(name, lambda _: jobs, blocks)
 

@@ -13,7 +13,7 @@ from ..results import Block, Measurement, Results
 from ..saboteur import ABORT, ANY_FAULT, HANG, LOSS, Sabotage, Victim
 from .defaults import THIRD_PARTY
 
-RUNS, SAMPLE_RUNS = 100, 13
+RUNS = 100
 KINDS = {ABORT: "one node aborts", HANG: "one node hangs", LOSS: "all data is lost"}
 
 REPORTED, EXCUSED, SILENT = "reported", "valid, with an excuse", "valid, without one"
@@ -130,12 +130,12 @@ def unreported(results: Results, trials: Sequence[Trial]) -> str:
     return table(head, rows) if rows else ""
 
 
-def measurement(name: str, runs: int, is_optional: bool = False) -> Measurement:
-    """Measures so many sabotaged runs. A further seed replaces each run that escapes."""
+def measurement() -> Measurement:
+    """Measures `RUNS` sabotaged runs. A further seed replaces each run that escapes."""
 
     def sabotaged(results: Results) -> list[Trial]:
         trials = (it for it in map(Trial, count(1)) if not has_escaped(results, it))
-        return list(islice(trials, runs))
+        return list(islice(trials, RUNS))
 
     def jobs(results: Results) -> list[Job]:
         last = sabotaged(results)[-1]
@@ -144,18 +144,10 @@ def measurement(name: str, runs: int, is_optional: bool = False) -> Measurement:
     def blocks(results: Results) -> list[Block]:
         trials = sabotaged(results)
         provenance = results.provenance(jobs(results))
-        if escaped := trials[-1].seed - runs:
+        if escaped := trials[-1].seed - RUNS:
             provenance += f" {escaped} further runs ended before their sabotage."
 
         tables = counts(results, trials), unreported(results, trials)
-        return [section(TRACK_RECORD, name, *tables, provenance)]
+        return [section(TRACK_RECORD, "false-passes", *tables, provenance)]
 
-    return Measurement(name, jobs, blocks, is_optional)
-
-
-def measurements() -> list[Measurement]:
-    """The sample is for comparisons with an earlier release."""
-    return [
-        measurement("false-passes", RUNS),
-        measurement("false-passes-sample", SAMPLE_RUNS, is_optional=True),
-    ]
+    return Measurement("false-passes", jobs, blocks)

@@ -7,7 +7,7 @@ from pathlib import Path
 from ..attributions import Cause
 from ..declarations import rows
 from ..job import Cost, Job, Violations
-from ..markdown import TRACK_RECORD, enumeration, fraction, section, table
+from ..markdown import FINDINGS, enumeration, fraction, section, table
 from ..outcome import UNDECIDED
 from ..results import Block, Measurement, Results
 from .defaults import versioned
@@ -121,6 +121,6 @@ def measurement(findings: Sequence[Finding]) -> Measurement:
             f"are minor or violate no promise. {len(repeated)} had a stored plan at the measured "
             f"commit, and {recurred} of those recur in at least one of {SEEDS} runs."
         )
-        return [section(TRACK_RECORD, "findings", summary, text, results.provenance(jobs))]
+        return [section(FINDINGS, "findings", summary, text, results.provenance(jobs))]
 
     return Measurement("findings", lambda _: jobs, blocks)

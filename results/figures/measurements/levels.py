@@ -1,7 +1,7 @@
 """Checks at weaker levels: PostgreSQL's isolation levels, and sequential consistency."""
 
 from ..job import Cost, Job, Violations
-from ..markdown import TRACK_RECORD, fraction, section, table
+from ..markdown import BENCHMARK, fraction, section, table
 from ..outcome import VALID, VIOLATIONS
 from ..procedures import RecheckedRun
 from ..results import Block, Measurement, Results
@@ -58,7 +58,7 @@ def isolation() -> Measurement:
             f"`ordeal {ISOLATION.format('serializable', 'N')}` on {system}, and the same for the "
             f"other settings. A run has {operations:,} transactions on average."
         )
-        return [section(TRACK_RECORD, "isolation", method, text, results.provenance(jobs))]
+        return [section(BENCHMARK, "isolation", method, text, results.provenance(jobs))]
 
     return Measurement("isolation", lambda _: jobs, blocks)
 
@@ -95,6 +95,6 @@ def sequential() -> Measurement:
             f"ZooKeeper with `{STALE_READS['ZooKeeper']}`."
         )
         provenance = results.provenance(jobs.values())
-        return [section(TRACK_RECORD, "sequential", method, text, provenance)]
+        return [section(BENCHMARK, "sequential", method, text, provenance)]
 
     return Measurement("sequential", lambda _: list(jobs.values()), blocks)

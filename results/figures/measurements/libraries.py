@@ -11,7 +11,7 @@ from typing import Any
 from ..attributions import Cause
 from ..declarations import rows
 from ..job import Cost, Job, Violations
-from ..markdown import TRACK_RECORD, fraction, headline, section, table
+from ..markdown import FINDINGS, TRACK_RECORD, fraction, headline, section, table
 from ..outcome import UNDECIDED, VALID, VERDICTS
 from ..procedures import Campaign
 from ..results import Block, Measurement, Results
@@ -27,8 +27,6 @@ SEEDS_APART = 1000
 BUG_BUDGET, SEARCH_FLAGS = "--budget 15m", "--budget 10m"
 # A campaign's last runs end after its budget.
 CAMPAIGN_SECONDS = 1100
-# The plan that leaves out the themes that were added for missed bugs.
-BEFORE = "results/libraries/before.toml"
 THIS_BUG = Cause("", "this bug")
 
 
@@ -83,8 +81,6 @@ class Bug:
     library: str
     affected: Setup
     control: Setup
-    # The built-in theme that was added after default runs had missed it.
-    theme: str
 
 
 def load_bugs(root: Path) -> list[Bug]:
@@ -96,11 +92,10 @@ def load_bugs(root: Path) -> list[Bug]:
         target: str,
         affected: dict[str, Any],
         control: dict[str, Any],
-        theme: str = "",
         **_: object,
     ) -> Bug:
         setups = Setup(target, **affected), Setup(target, **control)
-        return Bug(Cause(name, title, source), library, *setups, theme)
+        return Bug(Cause(name, title, source), library, *setups)
 
     return rows(root / FILE, "bug", bug)
 
@@ -202,33 +197,6 @@ def released_bugs(bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measureme
     return Measurement("libraries", jobs, blocks)
 
 
-def added_themes(bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measurement:
-    """Compares the campaigns of each bug that led to a theme with one without such themes."""
-
-    def without(bug: Bug) -> Job:
-        series = f"before/{bug.cause.name}"
-        return bug.affected.campaign(series, 0, f"{BEFORE} {bug.affected.bug_flags}")
-
-    pairs = [(without(it), experiment(it)) for it in bugs if it.theme]
-
-    def jobs(results: Results) -> list[Job]:
-        return [job for before, after in pairs for job in (before, *after.trials(results))]
-
-    def row(results: Results, before: Job, after: Experiment) -> list[str]:
-        bug = after.bug
-        named = {**causes, bug.cause.name: THIS_BUG}
-        cells = (describe(results, it, named) for it in ([before], after.trials(results)))
-        return [f"{bug.library}: {bug.cause.link()}", f"`{bug.theme}`", *cells]
-
-    def blocks(results: Results) -> list[Block]:
-        head = ["bug", "added theme", "one campaign without the themes", "all campaigns with them"]
-        text = table(head, (row(results, *it) for it in pairs))
-        provenance = f"{results.provenance(jobs(results))} {LABELS}"
-        return [section(TRACK_RECORD, "added-themes", text, provenance)]
-
-    return Measurement("added-themes", jobs, blocks)
-
-
 @dataclass(frozen=True)
 class Search:
     name: str
@@ -257,6 +225,6 @@ def newest_versions(root: Path, causes: Mapping[str, Cause]) -> Measurement:
     def blocks(results: Results) -> list[Block]:
         text = table(["library", "CPU minutes", "runs"], (row(results, it) for it in searches))
         provenance = f"{results.provenance(jobs(results))} {LABELS}"
-        return [section(TRACK_RECORD, "searches", text, provenance)]
+        return [section(FINDINGS, "searches", text, provenance)]
 
     return Measurement("searches", jobs, blocks)

@@ -129,7 +129,7 @@ def measurement(root: Path) -> Measurement:
         rates = table(head, (it.row(results) for it in tested))
         reasons = table(["finding", "reason"], missed)
         return [
-            section(BENCHMARK, "published", text, rates, results.provenance(jobs)),
+            section(BENCHMARK, "published", rates, results.provenance(jobs)),
             section(BENCHMARK, "not-reproduced", reasons, results.provenance(jobs)),
             section(TRACK_RECORD, "published", text),
         ]

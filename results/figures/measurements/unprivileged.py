@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from ..attributions import Cause
 from ..job import Cost, Job
-from ..markdown import TRACK_RECORD, enumeration, fraction, section, table
+from ..markdown import BENCHMARK, enumeration, fraction, section, table
 from ..outcome import VALID
 from ..procedures import CostRatio
 from ..results import Block, Measurement, Results
@@ -73,7 +73,7 @@ def measurement(defects: Sequence[str], causes: Mapping[str, Cause]) -> Measurem
         rows = []
         for title, seeds in systems.items():
             valid = f"valid in {fraction(it.exit == VALID for it in results.outcomes(seeds))} seeds"
-            result = "; ".join(filter(None, [valid, other_seeds(results, seeds, causes)]))
+            result = "; ".join(filter(None, [valid, other_seeds(results, seeds, causes, "../")]))
             command = f"`ordeal run --target NAME {FLAG} --seed N`"
             rows.append([versioned(title, results, seeds), command, result])
         stale = fraction(it.is_expected for it in results.outcomes(stale_reads))
@@ -94,6 +94,6 @@ def measurement(defects: Sequence[str], causes: Mapping[str, Cause]) -> Measurem
         ]
         text = table(["measurement", "command", "result"], rows)
         provenance = f"{results.provenance(jobs(results))} {LABELS}"
-        return [section(TRACK_RECORD, SANDBOX, text, provenance)]
+        return [section(BENCHMARK, SANDBOX, text, provenance)]
 
     return Measurement(SANDBOX, jobs, blocks)

@@ -11,11 +11,12 @@ ROOT = Path(__file__).resolve().parents[3]
 COPIED = (
     "README.md",
     "results/README.md",
-    "results/steering.md",
     "results/benchmark",
     "results/figures",
     "results/findings",
+    "results/findings.md",
     "results/findings.toml",
+    "results/libraries/README.md",
     "results/measure.py",
     "results/plans",
     "target-node/src/defect/catalogue.rs",
@@ -27,7 +28,6 @@ library = "Paxlib"
 title = "a write is lost"
 source = "https://example.com/1"
 symptom = "A write is lost."
-theme = "echo"
 target = "{uses}"
 affected = { version = "1.0", uses = "paxlib-1.0", options = ["fast=on"] }
 control = { version = "1.1", uses = "paxlib-1.1" }

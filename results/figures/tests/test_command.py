@@ -17,6 +17,7 @@ from unittest import mock
 
 from .. import journal, procedures, source
 from ..command import main
+from ..markdown import FINDINGS
 from ..measurements import sample
 from ..outcome import Entry
 from ..shell import Completed, Shell
@@ -172,12 +173,12 @@ class Command(Repository):
         self.assertEqual(code, 0)
         self.assertIn(f"--target {self.root}/results/systems/paxlib-1.0 --seed 1", calls[0])
         row = "`ordeal run --target NAME` with `results/systems/paxlib-1.0` as NAME: 5 of 5 seeds"
-        self.assertIn(row, self.read("results/README.md"))
+        self.assertIn(row, self.read(FINDINGS))
         self.assertEqual(len([*(self.root / "results/campaigns/measure").glob("finding-*")]), 5)
         declared = self.read("results/findings.toml")
         self.write("results/findings.toml", declared.replace("known bug", "partly known"))
         self.assertEqual(self.call("findings"), (0, []))
-        self.assertIn("5 of 5 seeds on Paxlib 1.2.3 | partly known", self.read("results/README.md"))
+        self.assertIn("5 of 5 seeds on Paxlib 1.2.3 | partly known", self.read(FINDINGS))
 
     def test_table_lists_later_findings_and_drops_withdrawn_ones(self) -> None:
         def finding(name: str) -> str:
@@ -192,7 +193,7 @@ class Command(Repository):
         later = finding("later") + finding("unproven") + "must_repeat = true\n"
         self.write("results/findings.toml", finding("kept") + later)
         self.assertEqual(self.call("findings"), (0, []))
-        page = self.read("results/README.md")
+        page = self.read(FINDINGS)
         self.assertIn("The 2 findings that count", page)
         self.assertIn("| Paxlib 1.0 | later | known bug |", page)
         self.assertNotRegex(page, r"Paxlib 1.0 \| (withdrawn|unproven)")

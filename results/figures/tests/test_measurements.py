@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from .. import measurements, report
 from ..job import Job
-from ..markdown import README, TRACK_RECORD
+from ..markdown import BENCHMARK, FINDINGS, LIBRARIES, README, TRACK_RECORD
 from ..measurements import costs, defects, events, libraries
 from ..outcome import Entry, Outcome
 from ..procedures import MutantsTable, copy_without_events
@@ -17,9 +17,9 @@ from ..results import Measurement, Results
 from ..schedule import is_ready, remaining
 from .fixture import BUGS, ROOT, Repository
 
-DOCUMENTS = (README, TRACK_RECORD, "results/benchmark/README.md", "results/steering.md")
+DOCUMENTS = (README, TRACK_RECORD, BENCHMARK, FINDINGS, LIBRARIES)
 COMMIT = "c0ffee00"
-VALID = Outcome(0, version="1.2.3", numbers=defaultdict(float, has_struck=1), text="A table.")
+VALID = Outcome(0, version="1.2.3", numbers=defaultdict(float, has_struck=1), text="A summary.")
 VIOLATED = replace(VALID, exit=1, kinds=["durability lost"], is_expected=True)
 
 
@@ -75,10 +75,6 @@ class Measurements(Repository):
         report.write(self.root, measurement.blocks(complete))
         self.assert_says(TRACK_RECORD, f"at commit {COMMIT}", "`default/etcd` ran at f1 instead")
 
-    def test_defect_found_after_its_cpu_budget_is_missed(self) -> None:
-        self.measure("defect-search", lambda _: VIOLATED)
-        self.assert_says("results/steering.md", "<!-- defect-search --> 0 of ")
-
     def test_results_in_the_readme_have_at_most_150_words(self) -> None:
         text = self.read(README).split("\n## Results\n")[1].split("\n## ")[0]
         self.assertLessEqual(len(re.findall(r"\w\S*", re.sub(r"<!--.*?-->", "", text))), 150)
@@ -93,7 +89,7 @@ class Measurements(Repository):
 
         self.measure("published", outcome)
         self.assert_says(
-            "results/benchmark/README.md",
+            BENCHMARK,
             "--time 8s --stop-on-violation` | 7 of 10 | 30 s | NATS 2.12.1: 0 of 10 flagged |",
             "(scripted) | 6 of 10, not counted | 30 s | none |",
             "| 10 of 10, not counted | 30 s | `flush=1`: 1 of 10 flagged |",
@@ -117,16 +113,16 @@ class Measurements(Repository):
             + 'minor = true\nmust_repeat = true\nrepeat = { command = "run", expect = "lost" }\n',
         )
         self.measure("findings", lambda job: VIOLATED if job.name.endswith("/2") else VALID)
-        self.assert_says(TRACK_RECORD, "The 2 findings", "unreported (1)", "1 are minor")
-        self.assert_says(TRACK_RECORD, "1 of those recur")
+        self.assert_says(FINDINGS, "The 2 findings", "unreported (1)", "1 are minor")
+        self.assert_says(FINDINGS, "1 of those recur")
         self.measure("findings", lambda _: replace(VIOLATED, is_expected=False))
-        self.assert_says(TRACK_RECORD, "The 1 findings", "unreported (0)")
+        self.assert_says(FINDINGS, "The 1 findings", "unreported (0)")
         row = (
             "| b; `ordeal run`: 0 of 5 seeds on S 1.2.3 | apparently unreported; minor; not counted"
         )
-        self.assert_says(TRACK_RECORD, row)
+        self.assert_says(FINDINGS, row)
         self.measure("findings", lambda _: replace(VALID, exit=2))
-        self.assert_says(TRACK_RECORD, "0 of 5 seeds on S 1.2.3, and 5 undecided")
+        self.assert_says(FINDINGS, "0 of 5 seeds on S 1.2.3, and 5 undecided")
 
     def test_default_runs_are_shared_and_listed_by_cause(self) -> None:
         exits = {"default/consul/1": 1, "default/consul/3": 3, "default/consul/4": 2}
@@ -137,7 +133,7 @@ class Measurements(Repository):
         _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
         self.assertEqual(len(results.finished), 180)
         self.assert_says(
-            "results/benchmark/README.md",
+            BENCHMARK,
             "| Consul 1.2.3 | 7 of 10 | 900 s | seeds 1 and 3: [a power loss leaves an empty node "
             "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
         )
@@ -165,18 +161,20 @@ class Measurements(Repository):
 
     def test_defects_are_counted_from_their_first_three_seeds(self) -> None:
         names, tables = defects.load(self.root), []
-        listed = re.findall(r"^\| `(\w+)` \| [12] \|", self.read("results/README.md"), re.MULTILINE)
-        self.assertLessEqual(set(listed), set(names))
 
         def outcome(job: Job) -> Outcome:
             if isinstance(job.procedure, MutantsTable):
                 tables.append([json.loads(line) for line in job.procedure.runs.splitlines()])
+                return replace(VALID, text="A summary.\n\nA table.")
             hits = (f"defect/{names[4]}/2", f"defect/{names[8]}/1", "defect/fsync_never/4")
             return VIOLATED if job.name in (*hits, f"unprivileged/{names[4]}/3") else VALID
 
         self.measure("defects unprivileged", outcome)
         self.assert_says(README, f"<!-- defects -->2 of {len(names)}<")
-        self.assert_says(TRACK_RECORD, "`fsync_never` in 1 of 10 seeds", "| 1 of 2 found |")
+        self.assert_says(TRACK_RECORD, "`fsync_never` in 1 of 10 seeds")
+        self.assert_says(TRACK_RECORD, f"missed `{names[0]}`, ", f"`{names[3]}`, `{names[5]}`")
+        self.assert_says(TRACK_RECORD, "<!-- mutants --> A summary. A single run")
+        self.assert_says(BENCHMARK, "| 1 of 2 found |")
         self.assertEqual([len(runs) for runs in tables], [3 + 3 * len(names) - 1 - 2])
 
     def test_library_bug_in_the_control_is_not_found(self) -> None:
@@ -205,7 +203,7 @@ class Measurements(Repository):
             self.assertRegex(job.procedure.arguments, "--known results/k.toml .*15m --seed")
             return replace(VIOLATED, runs={"a": 0, "b": 1, "c": 1})
 
-        self.measure("libraries added-themes", outcome, "lost")
+        self.measure("libraries", outcome, "lost")
         self.assert_says(
             TRACK_RECORD,
             "`fast=on`, with [known findings](k.toml), for the whole budget |",
@@ -217,17 +215,9 @@ class Measurements(Repository):
             self.assertTrue(not bug.affected.known or (ROOT / bug.affected.known).is_file(), bug)
             self.assertFalse(bug.control.known, bug)
 
-    def test_added_theme_is_compared_with_a_campaign_without_it(self) -> None:
-        def outcome(job: Job) -> Outcome:
-            is_before = "before.toml" in str(job.procedure)
-            return replace(VALID, runs={"a": 0}) if is_before else replace(VIOLATED, runs={"a": 1})
-
-        self.measure("added-themes", outcome, "lost")
-        self.assert_says(TRACK_RECORD, "| `echo` | 1 of 1 valid | 0 of 5 valid; 5: this bug")
-
     def test_search_ends_after_one_cpu_hour(self) -> None:
         self.measure("searches", lambda _: replace(VALID, runs={"a": 0, "b": 2}))
-        self.assert_says(TRACK_RECORD, "| Paxlib 1.1 | 60 | 4 of 8 valid; 4: undecided |")
+        self.assert_says(FINDINGS, "| Paxlib 1.1 | 60 | 4 of 8 valid; 4: undecided |")
 
     def test_targeted_runs_count_invariants_only_if_nothing_else_failed(self) -> None:
         kinds = {"1": ["trace term_fell"], "2": ["durability lost", "trace term_fell"]}
@@ -237,10 +227,13 @@ class Measurements(Repository):
             return replace(VIOLATED, kinds=found) if found else VALID
 
         self.measure("targeted", outcome)
-        row = "| 2 of 10 | durability 1, only an invariant of the traces 1 |"
-        self.assert_says(TRACK_RECORD, row)
+        self.assert_says(
+            TRACK_RECORD,
+            "2 of 10 seeds find each of `read_leader_local`, `ack_on_append`, ",
+            "In 8 of these runs, only an invariant was violated.",
+        )
 
-    def test_defects_are_listed_by_their_first_invariant(self) -> None:
+    def test_defects_with_events_are_counted_and_the_missed_ones_named(self) -> None:
         names = defects.load(self.root)
         kinds = {
             f"events-defect/{names[0]}/1": ["durability lost", "trace term_fell", "trace other"],
@@ -257,9 +250,7 @@ class Measurements(Repository):
             TRACK_RECORD,
             f"3 of {len(names)} defects were found, 1 of them in the first run. Of 3 control runs "
             "without a defect, 1 reported a violation and 0 were undecided.",
-            f"| `term_fell` | `{names[0]}`, `{names[1]}` |",
-            f"| no invariant, but durability | `{names[2]}` |",
-            f"| not found | `{names[3]}`, ",
+            f"The runs missed `{names[3]}`, ",
         )
 
     def test_false_violations_of_adapters_are_counted(self) -> None:
@@ -269,14 +260,14 @@ class Measurements(Repository):
 
         self.measure("events-controls", outcome, "false-alarm")
         self.assert_says(
-            TRACK_RECORD,
+            LIBRARIES,
             "2 of 30 runs reported a false violation, and 0 a violation of unknown cause. ordeal "
             "checked 3,000 events",
             "| Paxlib 1.1 with `fast=off` | 27 of 30 | 1 | 2 | 2 | seeds 2 and 5: a false alarm; ",
         )
 
         self.measure("events-controls", outcome, "lost")
-        self.assert_says(TRACK_RECORD, "| 27 of 30 | 1 | 2 | 0 | seeds 2 and 5: [a write is lost]")
+        self.assert_says(LIBRARIES, "| 27 of 30 | 1 | 2 | 0 | seeds 2 and 5: [a write is lost]")
 
     def test_cost_of_an_adapter_is_the_median_of_its_pairs(self) -> None:
         def outcome(job: Job) -> Outcome:
