@@ -171,6 +171,12 @@ impl Shards {
         self.0.lock().routes.unserved_since(time)
     }
 
+    /// Returns the shards in use that are unserved since `time`, or whose latest write has failed.
+    /// A shard can answer a write after a heal, and then fail for good.
+    pub(super) fn unproven_since(&self, time: Time) -> Vec<String> {
+        self.0.lock().routes.unproven_since(time)
+    }
+
     /// Returns the number of operations that `node` has served for the shard in focus, if there is
     /// one.
     pub(super) fn successes_at(&self, node: Node) -> Option<u64> {

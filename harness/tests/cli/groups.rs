@@ -17,8 +17,9 @@ tests! {
     partial_writes_need_a_read_repair: Slow("two clusters for 20 s each"),
 }
 
-const RESTART: &str =
-    "time = '3s'\nfault = [{ id = 1, at_ms = 100, for_ms = 100, fault = 'kill n1' }]";
+/// A fault that has broken the fragile group by the time that it ends.
+const DAMAGE: &str =
+    "time = '3s'\nfault = [{ id = 1, at_ms = 100, for_ms = 100, fault = 'shock n1' }]";
 
 /// An episode of group b.
 const FAILOVER: &str = "
@@ -52,7 +53,7 @@ fn episode_fails_over_its_group_and_interrupts_its_move() {
     assert_contains(&results.read("report.html"), &["group a", "leads b"]);
 }
 
-/// Asserts that `faults`, which restart a node, get the fragile group reported, and only that.
+/// Asserts that `faults`, which break the fragile group, get it reported, and no other.
 fn assert_dead_group_is_reported(fragile: &str, faults: &str) {
     let results = Results::new();
     let output = run_sharded(
@@ -72,12 +73,12 @@ fn dead_group_is_reported_after_an_episode_of_another() {
 }
 
 fn group_that_one_node_cannot_reach_is_reported() {
-    assert_dead_group_is_reported("c2", RESTART);
+    assert_dead_group_is_reported("c2", DAMAGE);
 }
 
 fn dead_group_that_no_probe_reaches_is_undecided() {
     let results = Results::new();
-    let output = run_sharded(&results, "c", &format!("options.last = '999'\n{RESTART}"));
+    let output = run_sharded(&results, "c", &format!("options.last = '999'\n{DAMAGE}"));
     assert_eq!(output.status.code(), Some(2));
     let coverage = results.finding("reported_groups");
     assert!(

@@ -24,7 +24,7 @@ def answer(f, key, value):
         return {"result": {"groups": {group: {"is_leader": group in locks} for group in OWN}}}
 
     group, file = GROUPS[min(key, int(LAST_KEY)) % 3], SHARED / str(key)
-    if f == "write" and FRAGILE in (group, group + NODE) and (SHARED / "restarted").exists():
+    if f == "write" and FRAGILE in (group, group + NODE) and (SHARED / "broken").exists():
         return {"group": group}
     if f == "write":
         draft = SHARED / f"draft-{value}"
@@ -46,7 +46,7 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 if (DATA / "started").exists():
-    (SHARED / "restarted").touch()
+    (SHARED / "broken").touch()
 (DATA / "started").touch()
 for own in OWN:
     threading.Thread(target=campaign, args=[own], daemon=True).start()

@@ -27,7 +27,7 @@ pub(super) struct ShardProbe {
     probes: Arc<AtomicU64>,
     clock: RunClock,
     phase: RunPhase,
-    /// The shards that get writes, but had answered none since the last heal when the probe began.
+    /// The shards that get writes, but whose recovery no worker had shown when the probe began.
     unproven: Vec<String>,
     /// The result of each session that has ended.
     results: Mutex<Vec<Progress>>,
@@ -65,7 +65,7 @@ impl ShardProbe {
         let shards = runner.cluster.shards.clone();
         shards.focus()?;
         Some(Arc::new(ShardProbe {
-            unproven: shards.unserved_since(runner.record.phases.last_heal),
+            unproven: shards.unproven_since(runner.record.phases.last_heal),
             shards,
             workload: runner.setting.workload.clone(),
             probes: runner.probes.clone(),

@@ -41,6 +41,8 @@ struct Service {
     unwritten_since: Time,
     /// The time at which the latest acknowledged write was sent.
     served: Time,
+    /// The time at which the latest failed write was sent.
+    refused: Time,
     /// Whether the workers have searched for the shard in vain since its last write.
     was_missed: bool,
 }
@@ -93,6 +95,8 @@ impl Routes {
                 service.was_missed = false;
                 if completion.is_ok {
                     service.served = service.served.max(completion.sent);
+                } else {
+                    service.refused = service.refused.max(completion.sent);
                 }
             }
             // A dead shard may be unable to name itself.
@@ -137,8 +141,19 @@ impl Routes {
     }
 
     pub(super) fn unserved_since(&self, time: Time) -> Vec<String> {
-        let all = self.services.iter();
-        let unserved = all.filter(|(name, service)| service.served < time && self.is_in_use(name));
-        unserved.map(|(name, _)| name.clone()).collect()
+        self.in_use_where(|service| service.served < time)
+    }
+
+    pub(super) fn unproven_since(&self, time: Time) -> Vec<String> {
+        self.in_use_where(|service| service.served < time.max(service.refused))
+    }
+
+    /// Returns the shards in use whose service meets `condition`.
+    fn in_use_where(&self, condition: impl Fn(&Service) -> bool) -> Vec<String> {
+        self.services
+            .iter()
+            .filter(|(name, service)| self.is_in_use(name) && condition(service))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 }

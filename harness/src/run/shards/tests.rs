@@ -59,6 +59,20 @@ fn healthy_shard_does_not_hide_a_dead_one() {
 }
 
 #[test]
+fn shard_that_fails_after_its_recovery_is_unproven() {
+    let shards = two_shards();
+    write(&shards, 2, 1, Some("a"), true);
+    write(&shards, 2, 2, Some("b"), true);
+    assert!(shards.unproven_since(Time(SECOND)).is_empty());
+
+    write(&shards, 3, 1, Some("a"), false);
+    assert_eq!(shards.unproven_since(Time(SECOND)), ["a"]);
+
+    write(&shards, 4, 1, Some("a"), true);
+    assert!(shards.unproven_since(Time(SECOND)).is_empty());
+}
+
+#[test]
 fn shard_that_has_lost_its_objects_owes_no_answer() {
     let shards = two_shards();
     assert!(!write(&shards, 1, 1, Some("b"), true));
