@@ -94,7 +94,6 @@ pub(crate) use watch::FirstViolation;
 use crate::evidence::Evidence;
 use crate::plan::{Plan, ResolvedPlan};
 use loaded_files::LoadedFiles;
-use ordeal_nemesis::injector::Stop;
 use recording::Recordings;
 use runner::Runner;
 
@@ -108,9 +107,10 @@ pub(crate) async fn run(
 ) -> Result<Evidence, RunError> {
     let ResolvedPlan { plan, backends } = resolved;
     let is_measured = !plan.clients.measure.is_empty();
-    let mut evidence = guard::while_writable(setting, phases(plan, setting)).await?;
+    let mut evidence = guard::while_writable(setting, execute(plan, setting)).await?;
 
-    // Replaying and shrinking then use the same pace, and treat generated rounds like any others.
+    // Store the measured pace and the generated steps in the plan, so that replaying and shrinking
+    // repeat them.
     let with_steps = evidence
         .plan
         .with_generated_steps(&evidence.record.episodes);
@@ -124,38 +124,16 @@ pub(crate) async fn run(
     Ok(evidence)
 }
 
-async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
+/// Starts the cluster, runs the phases, stops the cluster, and closes the evidence files.
+async fn execute(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
-    let capabilities = plan.capabilities();
     let mut loaded = LoadedFiles::new(&plan, setting);
     let mut runner = Runner::start(plan, setting, &recordings)?;
-    let phases = async {
-        if capabilities.has_test_commands {
-            return runner.run_test_commands().await;
-        }
-        if !capabilities.has_history {
-            return runner.run_without_workload().await;
-        }
-        runner.crash_first_start().await?;
-        let started = async {
-            runner.first_write().await?;
-            runner.await_members().await
-        };
-        if let Err(error) = started.await {
-            return runner.explain_failed_start(error).await;
-        }
-        loaded.observe(setting.site.processes()).await?;
-        runner.warm_up().await?;
-        runner.main_phase().await?;
-        runner.recover().await?;
-        runner.close().await?;
-        runner.final_reads().await
-    };
-    if let Err(error) = phases.await {
+
+    if let Err(error) = runner.run_phases(&mut loaded).await {
         return Err(runner.abandon(error).await);
     }
-    // The final reads may have shown the first violation. No faults are left to stop.
-    runner.pause_if_violated(Stop::new()).await?;
+    runner.pause_if_violated().await?;
 
     loaded.observe(setting.site.processes()).await?;
     let (plan, mut record) = runner.stop().await?;

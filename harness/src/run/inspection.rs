@@ -25,7 +25,6 @@ use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -107,11 +106,11 @@ pub(crate) async fn inspect(
     }
     if has_declared_faults {
         runner.await_members().await?;
-        let run = runner.inject(Arc::default())?.finish().await?;
+        let faults = runner.inject_without_workers().await?;
         setting.declaration_error.check()?;
-        run.records
-            .iter()
-            .for_each(|fault| report(declared::result(fault)));
+        for fault in &faults {
+            report(declared::result(fault));
+        }
         // The last node that was restarted may not have reported that yet.
         if reports_events {
             runner.await_members().await?;

@@ -1,89 +1,68 @@
-//! The state of a run from the start of its first process to the exit of its last.
+//! The order of a run's phases.
 //!
-//! This file starts and stops the cluster. Each phase in between has a file of its own.
+//! [`Runner`] owns the parts that outlive a phase. Each phase borrows the parts that it needs, and
+//! returns what it recorded.
 
-mod after_heal;
+// The parts that outlive a phase, and their creation.
+mod context;
+mod injector;
+mod launch;
+mod monitors;
+mod probers;
+mod workers;
+
+// The phases.
 mod closing;
-mod convergence;
-mod deadlock;
-mod empty_keys;
-mod every_workload;
+mod final_reads;
 mod first_start;
-mod first_write;
-mod interactive;
 mod main_phase;
-mod no_workload;
-mod pilot;
-mod recovery_watch;
-mod roles;
-mod shard_probe;
-mod stall;
+mod recovery;
+mod startup;
 mod test_commands;
+mod warm_up;
+
+// Code that several phases use.
+mod deadlock;
+mod healed;
+mod prompt;
+mod shard_probe;
 
 use super::audit::Audit;
-use super::cluster_view::ClusterView;
 use super::deployed_cluster::DeployedCluster;
 use super::error::RunError;
-use super::events::{EventStream, OutputMonitor, Subscriber};
-use super::limit::Limit;
-use super::live::Live;
-use super::live_known::LiveKnown;
-use super::load_monitor::LoadMonitor;
-use super::log_times::LogTimes;
-use super::observer::ClusterObservers;
-use super::recorder::{HistoryRecorder, Recorder};
+use super::loaded_files::LoadedFiles;
 use super::recording::Recordings;
-use super::revival::Revival;
 use super::setting::RunSetting;
-use super::watch::{Watcher, watch};
-use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
-use crate::checks::Symptom;
-use crate::evidence::{FaultLine, RunRecord};
-use crate::finding::facts::{NodeEventKind, OwnCommands};
-use crate::finding::signature::Signature;
+use crate::evidence::RunRecord;
+use crate::finding::facts::OwnCommands;
 use crate::plan::Plan;
-use crate::target::ClientError;
-use ordeal_checker::history::Process;
-use ordeal_workloads::Kind;
-
-use ordeal_workloads::{Key, Request};
-use std::collections::{BTreeSet, VecDeque};
+use closing::ClosingPhase;
+use context::RunContext;
+use final_reads::FinalReads;
+use healed::HealedFaults;
+use injector::FaultInjector;
+use launch::{Launched, launch};
+use main_phase::MainPhase;
+use monitors::Monitors;
+use ordeal_nemesis::injector::Stop;
+use ordeal_nemesis::internal::FaultReport;
+use probers::Probers;
+use recovery::{Recovery, RecoveryRecord};
+use startup::Startup;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use tokio::task::JoinSet;
+use std::time::Duration;
+use test_commands::TestCommands;
+use warm_up::WarmUp;
+use workers::Workers;
 
-/// A run in progress.
+/// A run in progress. If it fails, its fields are dropped in this order, so the cluster goes first.
 pub(super) struct Runner<'a> {
-    plan: Plan,
-    setting: &'a RunSetting,
-    deployed: DeployedCluster,
-    observers: ClusterObservers,
-    /// The latest node statuses from `observers`.
-    cluster: Arc<ClusterView>,
-    audit: Audit,
-    stream: EventStream,
-    /// Whether a node has sent Antithesis's `setup_complete`.
-    is_set_up: Arc<AtomicBool>,
-    /// The reader of the nodes' output, if the target has a description or a fault waits for it.
-    output: Option<OutputMonitor>,
-    /// The recorder of when the nodes' output arrives, if they run on this machine.
-    log_times: Option<LogTimes>,
-    load_monitor: LoadMonitor,
-    live: Arc<Live>,
-    context: WorkerContext,
-    faults: Recorder<FaultLine>,
-    control: WorkerControl,
-    workers: JoinSet<Result<FinishedWorker, ClientError>>,
-    used_keys: BTreeSet<Key>,
-    /// The cleanup requests of each finished worker.
-    cleanup: VecDeque<Vec<Request>>,
-    /// The harness's own client sessions, one per node that serves clients. Their process ids
-    /// differ from the workers'.
-    probers: Vec<ClientSession>,
-    /// The number of probes so far; see [`next_probe`].
-    probes: Arc<AtomicU64>,
-    episodes: Arc<parking_lot::Mutex<Vec<ordeal_nemesis::internal::EpisodeRecord>>>,
-    /// The record of the run so far.
+    run: RunContext<'a>,
+    monitors: Monitors,
+    injector: FaultInjector,
+    workers: Workers,
+    probers: Probers,
+    /// The results of the phases so far.
     record: RunRecord,
 }
 
@@ -97,70 +76,209 @@ impl<'a> Runner<'a> {
         setting: &'a RunSetting,
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
-        let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
-        let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
-        let mut cluster = ClusterView::of(&plan, &*setting.parts.target);
-        cluster.revival = Revival::new(LiveKnown::new(&setting.known, setting.directory.path()));
-        let cluster = Arc::new(cluster);
-        let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
-        live.names = plan.node_names().into();
-        live.is_detailed = setting.is_verbose;
-        live.lists_faults = plan.faults.policy().lists_each_fault;
-        let live = Arc::new(live);
-        let (is_set_up, setup) = setup_watcher();
-        let violations = violation_watcher(&plan, setting, cluster.clone());
-        let elections = interactive::election_announcer(&plan, live.clone());
-        let subscribers = vec![recordings.subscriber(), violations, setup, elections];
-        let stream = EventStream::new(setting.clock, subscribers);
-        // The nodes' assertion files must be in place before the first process starts.
-        let output = OutputMonitor::is_needed(&plan)
-            .then(|| OutputMonitor::start(&plan, setting, stream.clone(), &cluster, &live))
-            .transpose()?;
-        let log_times = LogTimes::start(&plan, setting)?;
-        let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
-        let audit = Audit::start(setting, &plan, &stream)?;
-        let record = initial_record(&plan, setting, &deployed);
-        let observers =
-            ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
-        if plan.watches_for_violations()
-            && let Some(watched) = plan.monitor(&*setting.workload)
-        {
-            let is_built_in = plan.capabilities().has_built_in_operations;
-            let watcher = Watcher::new(watched, setting.known.clone(), is_built_in);
-            let events = watch(watcher, live.clone(), setting.violation.clone());
-            history.watch = Some(events.map_err(RunError::Watch)?);
-        }
-        let context = context(&plan, setting, &deployed, &cluster, history);
-        let control = WorkerControl::new(cluster.doorbell.clone());
+        let Launched {
+            run,
+            monitors,
+            record,
+        } = launch(plan, setting, recordings)?;
+        let workers = Workers::new(&run);
+        let probers = Probers::new(&run.plan, workers.context());
+
         Ok(Runner {
-            probers: probers(&plan, &context, 0),
-            plan,
-            setting,
-            deployed,
-            observers,
-            cluster,
-            audit,
-            stream,
-            is_set_up,
-            output,
-            log_times,
-            load_monitor,
-            live,
-            context,
-            faults: recordings.faults.recorder(),
-            control,
-            workers: JoinSet::new(),
-            used_keys: BTreeSet::new(),
-            cleanup: VecDeque::new(),
-            probes: Arc::default(),
-            episodes: Arc::default(),
+            run,
+            monitors,
+            injector: FaultInjector::new(recordings.faults.recorder()),
+            workers,
+            probers,
             record,
         })
     }
 
+    /// Runs all phases up to the stop of the cluster. Adds the files that the nodes have loaded
+    /// during their startup to `loaded`.
+    pub(super) async fn run_phases(&mut self, loaded: &mut LoadedFiles) -> Result<(), RunError> {
+        let capabilities = self.run.plan.capabilities();
+        if capabilities.has_test_commands {
+            self.run_test_commands().await
+        } else if capabilities.has_history {
+            self.run_workload(loaded).await
+        } else {
+            self.run_without_workload().await
+        }
+    }
+
+    /// Runs the phases of a target that has a client.
+    async fn run_workload(&mut self, loaded: &mut LoadedFiles) -> Result<(), RunError> {
+        let crashes = first_start::inject_crashes(&self.run, &self.injector).await?;
+        match self.start_up().await {
+            Ok(()) => {}
+            Err(error) if first_start::can_explain(&crashes, &error) => {
+                return self.record_failed_start(crashes).await;
+            }
+            Err(error) => return Err(error),
+        }
+        loaded.observe(self.run.setting.site.processes()).await?;
+
+        self.warm_up().await?;
+        let faults = self.main_phase(crashes).await?;
+        let recovery = self.recovery(RecoveryRecord::new(faults)).execute().await?;
+        let recovery = self.close(recovery).await?;
+        recovery.store(&mut self.record);
+        self.final_reads().await
+    }
+
+    /// Runs the phases for `--workload none`, in which only status polls show that nodes work.
+    async fn run_without_workload(&mut self) -> Result<(), RunError> {
+        let startup = Startup::begin(&self.run);
+        self.record.phases.first_write = startup.until_all_respond(&self.probers).await?;
+        self.probers.close_sessions();
+
+        self.warm_up().await?;
+        let faults = self.main_phase(Vec::new()).await?;
+        self.recover(faults).await
+    }
+
+    /// Runs the phases of a target that has Antithesis test commands instead of a client.
+    async fn run_test_commands(&mut self) -> Result<(), RunError> {
+        self.probers.close_sessions();
+        let containers = test_commands::containers(&self.run)?;
+        self.record.phases.first_write = Startup::begin(&self.run)
+            .until_setup_complete(&containers, &self.monitors.is_set_up)
+            .await?;
+
+        let mut commands = TestCommands::find(&self.run, &containers, &self.monitors.stream)?;
+        commands.run_first(&self.run).await?;
+        self.warm_up().await?;
+
+        // The drivers replace the workers, and must stop even if the main phase fails.
+        let drivers = commands.spawn_drivers(&self.run);
+        let main_result = self.main_phase(Vec::new()).await;
+        self.run.control.stop.cancel();
+        let commands = drivers.await??;
+
+        self.recover(main_result?).await?;
+        commands.finish(&self.run, &self.record).await
+    }
+
+    async fn start_up(&mut self) -> Result<(), RunError> {
+        self.first_write().await?;
+        self.await_members().await
+    }
+
+    /// Starts and sets up the cluster, and waits for the first acknowledged write.
+    pub(super) async fn first_write(&mut self) -> Result<(), RunError> {
+        let startup = Startup::begin(&self.run);
+        self.record.phases.first_write = startup.until_first_write(&mut self.probers).await?;
+        Ok(())
+    }
+
+    /// Waits until every node and every shard has served.
+    pub(super) async fn await_members(&mut self) -> Result<(), RunError> {
+        startup::await_members(&self.run, &mut self.probers).await
+    }
+
+    /// Ends a run whose cluster did not start after the `crashes` of its first start. That is a
+    /// finding about the target, which the recovery probe records.
+    async fn record_failed_start(&mut self, crashes: Vec<FaultReport>) -> Result<(), RunError> {
+        let reason = "the cluster did not serve after crashes during its first start";
+        self.run.live.log("warning", reason);
+        self.record.interrupted = Some(reason.to_owned());
+
+        let now = self.run.setting.clock.now();
+        self.record.phases.stopped = now;
+        self.record.phases.healed = now;
+        let faults = HealedFaults {
+            reports: crashes,
+            last_heal: now,
+            unhealed: None,
+        };
+        self.recover(faults).await
+    }
+
+    async fn warm_up(&mut self) -> Result<(), RunError> {
+        let phase = WarmUp::new(&mut self.run, &mut self.workers, &mut self.probers);
+        self.record.phases.main = phase.execute().await?;
+        Ok(())
+    }
+
+    /// Runs the main phase, and returns the `earlier` faults followed by its own.
+    async fn main_phase(&mut self, earlier: Vec<FaultReport>) -> Result<HealedFaults, RunError> {
+        let phase = MainPhase::new(&mut self.run, &self.injector, &mut self.workers);
+        let (record, faults) = phase.execute(earlier).await?;
+        record.store(&mut self.record);
+        Ok(faults)
+    }
+
+    /// Runs the recovery phase of a run that has no closing steps.
+    async fn recover(&mut self, faults: HealedFaults) -> Result<(), RunError> {
+        let recovery = self.recovery(RecoveryRecord::new(faults)).execute().await?;
+        recovery.store(&mut self.record);
+        Ok(())
+    }
+
+    /// Returns a recovery phase that continues `record`.
+    fn recovery(&mut self, record: RecoveryRecord) -> Recovery<'_> {
+        let episodes = &self.record.episodes;
+        Recovery::new(
+            &self.run,
+            &self.injector,
+            &mut self.probers,
+            episodes,
+            record,
+        )
+    }
+
+    /// Runs the plan's closing steps and another recovery, unless the run has already failed or
+    /// was interrupted. Returns the recovery that counts for the verdict.
+    async fn close(&mut self, recovery: RecoveryRecord) -> Result<RecoveryRecord, RunError> {
+        let has_steps = !self.run.plan.phases.closing.is_empty();
+        if !has_steps || !recovery.has_succeeded() || self.record.interrupted.is_some() {
+            return Ok(recovery);
+        }
+        if self.run.setting.time_for_faults() == Some(Duration::ZERO) {
+            self.record.limit = self.run.setting.total_limit();
+            return Ok(recovery);
+        }
+
+        let phase = ClosingPhase::new(
+            &self.run,
+            &self.injector,
+            &mut self.probers,
+            self.workers.used_keys(),
+            recovery.faults(),
+        );
+        let closing = phase.execute().await?;
+        self.record.closing = Some(closing.outcome);
+        self.recovery(recovery).repeat_after(closing.faults).await
+    }
+
+    async fn final_reads(&mut self) -> Result<(), RunError> {
+        let phase = FinalReads::new(&self.run, &mut self.probers, &self.record);
+        self.record.convergence = phase.execute(&mut self.workers).await?;
+        Ok(())
+    }
+
+    /// Pauses the run if the last phases have shown its first violation, and the user wants that.
+    pub(super) async fn pause_if_violated(&self) -> Result<(), RunError> {
+        // No faults are left to stop.
+        prompt::pause_if_violated(&self.run, Stop::new()).await?;
+        Ok(())
+    }
+
     /// Returns the cluster under test.
     pub(super) fn deployed(&self) -> &DeployedCluster {
-        &self.deployed
+        &self.run.deployed
+    }
+
+    /// Returns an error if a node has exited.
+    pub(super) fn check_no_exit(&self) -> Result<(), RunError> {
+        startup::check_no_exit(&self.run)
+    }
+
+    /// Injects the plan's faults without any workers, and returns their outcomes.
+    pub(super) async fn inject_without_workers(&self) -> Result<Vec<FaultReport>, RunError> {
+        let injection = self.injector.start_main(&self.run, Arc::default())?;
+        Ok(injection.finish().await?.records)
     }
 
     /// Stops every process and returns the plan and the run record. Waits for outstanding responses
@@ -168,16 +286,17 @@ impl<'a> Runner<'a> {
     ///
     /// # Errors
     /// If a process cannot be stopped, or a client violated the protocol.
-    pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
-        let setting = self.setting;
-        self.deployed.nodes.tasks.conclude();
-        let responders_known = Some(self.context.knows_responders());
+    pub(super) async fn stop(mut self) -> Result<(Plan, RunRecord), RunError> {
+        let setting = self.run.setting;
+        self.run.deployed.nodes.tasks.conclude();
+        self.record.responders_known = Some(self.workers.context().knows_responders());
+
         let (plan, mut record, audit) = self.end_processes().await?;
-        record.responders_known = responders_known;
         if let Some(interaction) = &setting.interaction {
             let first_exec = interaction.first_exec.get();
             record.own_commands = first_exec.map(|&since| OwnCommands { since });
         }
+
         setting.parts.target.finish().await?;
         setting.declaration_error.check()?;
         record.signal = setting.interrupt.signal();
@@ -188,10 +307,11 @@ impl<'a> Runner<'a> {
     /// Cleans up after `error` and returns it, or an error of the cleanup. An interrupted run stops
     /// its cluster gracefully. After any other error, the processes exit with the sandbox.
     pub(super) async fn abandon(self, error: RunError) -> RunError {
-        let directory = &self.setting.directory;
         if !matches!(error, RunError::InterruptedEarly) {
             return error;
         }
+
+        let directory = &self.run.setting.directory;
         if let Err(error) = self.end_processes().await {
             return error;
         }
@@ -202,116 +322,14 @@ impl<'a> Runner<'a> {
         error
     }
 
-    /// Stops the nodes and all clients.
+    /// Stops the nodes and their monitors, and then drops all clients.
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
-        self.live.end();
         let mut record = self.record;
-        let deployed = self.deployed;
-        let observers = self.observers;
-        record.machine_load = self.load_monitor.stop().await?;
-        record.facts.extend(deployed.irregularity());
-        record.denials = deployed.denials();
-        record.facts.extend(self.cluster.stepped_back.fact());
-        let points = deployed
-            .disks
-            .as_ref()
-            .and_then(|disks| disks.crash_points());
-        record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
-        let deaths = tokio::task::spawn_blocking(move || {
-            let digests = observers.stop();
-            let earlier_deaths = deployed.deaths().len();
-            let stopped = deployed.stop();
-            drop((self.output, self.log_times));
-            let mut deaths = deployed.deaths();
-            for late in &mut deaths[earlier_deaths..] {
-                late.death.status.push_str(", during the final shutdown");
-            }
-            stopped.map(|()| (deaths, digests))
-        });
-        (record.deaths, record.digests_compared) = deaths.await??;
-        Ok((self.plan, record, self.audit))
+        self.run.live.end();
+        let audit = self
+            .monitors
+            .stop_with(self.run.deployed, &self.run.cluster, &mut record)
+            .await?;
+        Ok((self.run.plan, record, audit))
     }
-}
-
-/// Returns the record of a run whose nodes are about to start.
-fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -> RunRecord {
-    RunRecord {
-        facts: deployed.facts(plan, setting),
-        commit: setting.build.commit.clone(),
-        build: Some(setting.build.clone()),
-        target_file: plan.target_file().map(|file| file.display().to_string()),
-        known: setting.known.clone(),
-        rerun: setting.rerun.clone(),
-        declared_workloads: setting.parts.target.serves_with(&plan.cluster.node_flags),
-        has_sessions: plan.checks.guarantees.needs_sessions(),
-        ..RunRecord::new()
-    }
-}
-
-/// Returns a subscriber that reports the first certain violation, if the plan says so.
-fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
-    let is_watching = plan.watches_for_violations();
-    let violation = setting.violation.clone();
-    let known = LiveKnown::new(&setting.known, setting.directory.path());
-    Box::new(move |event| {
-        if Signature::of_event(event).is_some_and(|error| known.covers(&error)) {
-            return;
-        }
-        let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));
-        if is_watching && event.kind.is_violation() && !may_be_excused() {
-            drop(violation.set(event.to_string()));
-        }
-    })
-}
-
-/// Returns a flag, and a subscriber that sets it at the first `setup_complete`.
-fn setup_watcher() -> (Arc<AtomicBool>, Subscriber) {
-    let flag = Arc::new(AtomicBool::new(false));
-    let subscriber: Subscriber = Box::new({
-        let flag = flag.clone();
-        move |event| _ = flag.fetch_or(event.kind == NodeEventKind::SetupComplete, Relaxed)
-    });
-    (flag, subscriber)
-}
-
-/// Creates the context that all client sessions of a run share.
-fn context(
-    plan: &Plan,
-    setting: &RunSetting,
-    deployed: &DeployedCluster,
-    cluster: &ClusterView,
-    recorder: HistoryRecorder,
-) -> WorkerContext {
-    WorkerContext {
-        has_unknown_responder: Arc::default(),
-        driver: setting.parts.driver.clone(),
-        workload: (setting.workload.clone(), plan.clients.workload.is_mix()),
-        kinds: plan.kinds(),
-        nodes: deployed.client_addresses.clone(),
-        clock: setting.clock,
-        recorder,
-        shards: cluster.shards.clone(),
-        requests_end: setting.limit.map(Limit::requests_end),
-        deadlines: Deadlines::of(plan),
-        has_sessions: plan.checks.guarantees.needs_sessions(),
-        has_writes: !plan.faults.policy().sets_pace
-            || setting.workload.kinds().contains(&Kind::Write),
-        stride: plan.process_stride(),
-    }
-}
-
-/// Creates the harness's own sessions. Their ids follow those of the workers, which begin at
-/// `first_process`.
-fn probers(plan: &Plan, context: &WorkerContext, first_process: u64) -> Vec<ClientSession> {
-    let processes = (first_process + u64::from(plan.workers())..).map(Process);
-    let nodes = 0..usize::from(plan.topology().serving_count());
-    nodes
-        .zip(processes)
-        .map(|(node, process)| ClientSession::new(context.clone(), process, node))
-        .collect()
-}
-
-/// Returns the sequence number of the next probe.
-fn next_probe(probes: &AtomicU64) -> u64 {
-    probes.fetch_add(1, Relaxed) + 1
 }

@@ -9,6 +9,7 @@ use super::limit::Limit;
 use super::live::Live;
 use super::load_monitor::CpuMeter;
 use super::watch::FirstViolation;
+use crate::config::span::Span;
 use crate::evidence::Rerun;
 use crate::finding::known::KnownEntry;
 use crate::plan::Plan;
@@ -19,6 +20,9 @@ use crate::time::clock::RunClock;
 use ordeal_workloads::workload::Workload;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The largest share of the time before a run's limit that a step of the warm-up takes.
+const WARM_UP_STEP_SHARE: f64 = 0.25;
 
 /// The resources that a run needs in addition to its plan.
 pub(crate) struct RunSetting {
@@ -58,10 +62,21 @@ impl RunSetting {
         interaction.is_some_and(|interaction| *interaction.is_pause_pending.lock())
     }
 
+    /// Returns the limit on the whole run, as the run record stores it.
+    pub(super) fn total_limit(&self) -> Option<Span> {
+        self.limit.map(|limit| limit.total)
+    }
+
     /// Returns the time that the limit leaves for faults, or `None` without a limit.
     pub(super) fn time_for_faults(&self) -> Option<Duration> {
         let end = self.limit?.faults_end();
         Some(end.saturating_sub(self.clock.elapsed()))
+    }
+
+    /// Returns the time for a step of the warm-up: `wanted`, or less if the limit requires that.
+    pub(super) fn time_for_warm_up_step(&self, wanted: Duration) -> Duration {
+        let left = self.time_for_faults();
+        left.map_or(wanted, |left| wanted.min(left.mul_f64(WARM_UP_STEP_SHARE)))
     }
 
     /// Returns a function that reports whether the limit leaves no time for another request.

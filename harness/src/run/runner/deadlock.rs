@@ -1,14 +1,17 @@
 //! Shortens the end of a run whose cluster has already had its time to recover.
 //!
-//! The last heals, the probe and the final reads share one recovery bound while the cluster is
-//! silent. The probe ends before that bound only if an outage has decided the verdict, and its
-//! failure then counts for nothing.
+//! A cluster is silent if no worker's write has succeeded for the recovery bound, although no node
+//! has crashed. While it is silent, the last heals, the recovery probe and the final reads share
+//! one bound, instead of getting one each.
+//!
+//! The probe ends before that bound only if an outage has already decided the verdict. Its failure
+//! is then not held against the cluster.
 
-use super::Runner;
+use super::context::RunContext;
+use super::injector::FaultInjector;
 use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use ordeal_checker::history::Time;
-use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{Deadline, DeadlineClock as _, Halt, PacedRun};
 use std::pin::pin;
 use std::time::Duration;
@@ -17,106 +20,111 @@ use tokio::time::sleep;
 /// The interval between checks for a successful operation during the last heals.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-impl Runner<'_> {
-    /// Heals all faults. If the cluster deadlocks, gives up the heals that need its help, and also
-    /// returns the time from which its silence counts.
-    pub(super) async fn heal_all(
-        &self,
-        injection: Injection,
-    ) -> Result<(PacedRun, Option<Time>), RunError> {
-        // An external cluster outlives the run, and without workers every cluster is silent.
-        let may_give_up = self.plan.external().is_none() && !self.control.stop.is_cancelled();
-        let mut healed = pin!(injection.heal());
-        let silent_since = tokio::select! {
-            biased;
-            run = &mut healed => return Ok((run?, None)),
-            since = self.await_deadlock(), if may_give_up => since,
-        };
-        self.cluster.abandoned.cancel();
-        Ok((healed.await?, Some(silent_since)))
-    }
+/// The result of healing the faults of the main phase.
+pub(super) struct HealResult {
+    pub(super) faults: PacedRun,
+    /// The start of the deadlock, if heals were given up because of one.
+    pub(super) deadlock_since: Option<Time>,
+}
 
-    /// Waits until the cluster has been silent for the recovery bound since all faults were asked
-    /// to heal, and returns the time from which that counts.
-    async fn await_deadlock(&self) -> Time {
-        let mut since = self.setting.clock.now();
-        let last_episode = self.episodes.lock().last().cloned();
-        match last_episode.map(|last| (last.halt, last.outage)) {
-            Some((Some(Halt::Unrecovered), _)) if self.is_silent() => return since,
+/// Heals all faults. If the cluster deadlocks, gives up the heals that need its help.
+pub(super) async fn heal_all(
+    run: &RunContext<'_>,
+    injector: &FaultInjector,
+    injection: Injection,
+) -> Result<HealResult, RunError> {
+    // An external cluster outlives the run, and without workers every cluster is silent.
+    let may_give_up = run.plan.external().is_none() && !run.control.stop.is_cancelled();
+
+    let mut healing = pin!(injection.heal());
+    let since = tokio::select! {
+        biased;
+        faults = &mut healing => return Ok(HealResult { faults: faults?, deadlock_since: None }),
+        since = await_deadlock(run, injector), if may_give_up => since,
+    };
+
+    run.cluster.abandoned.cancel();
+    Ok(HealResult {
+        faults: healing.await?,
+        deadlock_since: Some(since),
+    })
+}
+
+/// Waits until the cluster has been silent for the recovery bound since all faults were asked to
+/// heal. Returns the time from which that bound was counted.
+async fn await_deadlock(run: &RunContext<'_>, injector: &FaultInjector) -> Time {
+    let mut since = run.setting.clock.now();
+    if let Some(episode) = injector.last_episode() {
+        match (episode.halt, episode.outage) {
+            // The episode has already waited for the whole bound.
+            (Some(Halt::Unrecovered), _) if is_silent(run) => return since,
             // The episode began to heal all faults at the end of its outage.
-            Some((Some(Halt::Unhealed), Some(outage))) => {
-                since = Time(outage.end_ns).max(self.control.traffic.last_served());
+            (Some(Halt::Unhealed), Some(outage)) => {
+                since = Time(outage.end_ns).max(run.control.traffic.last_served());
             }
             _ => {}
         }
-        let counters = &self.context.recorder.counters;
-        let [mut ok_before, ..] = counters.read();
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let [ok, ..] = counters.read();
-            if ok > ok_before {
-                ok_before = ok;
-                since = self.setting.clock.now();
-            } else if self.has_bound_passed(since) && self.is_silent() {
-                return since;
-            }
+    }
+
+    let counters = &run.history.counters;
+    let [mut ok_before, ..] = counters.read();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let [ok, ..] = counters.read();
+        if ok > ok_before {
+            ok_before = ok;
+            since = run.setting.clock.now();
+        } else if has_bound_passed(run, since) && is_silent(run) {
+            return since;
         }
     }
+}
 
-    /// Returns the deadline of a recovery probe that begins at `start`.
-    pub(super) fn probe_deadline(&self, start: Time) -> Deadline {
-        let bound = self.plan.phases.recovery_bound.0;
-        let granted = if self.halt() == Some(Halt::Abandoned) {
-            // The final reads of a cluster that returns promptly may still show a loss.
-            self.plan.election_timeout().min(bound)
-        } else if self.is_deadlocked() {
-            bound
-        } else {
-            return Deadline::new(start.0, bound);
-        };
-        let last_heal = self.record.phases.last_heal;
-        let used = self.load_monitor.clock.worked_since(last_heal.0);
-        let write_and_read = 2 * self.plan.clients.op_timeout.0;
-        Deadline::new(last_heal.0, granted.max(used + write_and_read))
-    }
+/// Returns the deadline of a recovery probe that begins at `start`. `halt` is the reason why the
+/// episodes ended early, if they did.
+pub(super) fn probe_deadline(
+    run: &RunContext<'_>,
+    halt: Option<Halt>,
+    last_heal: Time,
+    start: Time,
+) -> Deadline {
+    let bound = run.plan.phases.recovery_bound.0;
+    let has_had_its_time = halt == Some(Halt::Unrecovered) || run.cluster.abandoned.is_cancelled();
 
-    /// Returns true if an outage has ended the run, and the nodes have not had their bound.
-    pub(super) fn is_abandoned_early(&self) -> bool {
-        self.halt() == Some(Halt::Abandoned) && !self.has_bound_passed(self.record.phases.last_heal)
-    }
+    let time_after_heal = if halt == Some(Halt::Abandoned) {
+        // The final reads of a cluster that returns promptly may still show a loss.
+        run.plan.election_timeout().min(bound)
+    } else if has_had_its_time && is_silent(run) {
+        bound
+    } else {
+        // Any other cluster gets the whole bound, however long ago the last heal was.
+        return Deadline::new(start.0, bound);
+    };
 
-    /// Returns, for each probed node, the time without a success after which its final reads are
-    /// given up. A node that failed the probe does not get the bound again.
-    pub(super) fn final_silence_limits(&self) -> Vec<Duration> {
-        let limit = |index: usize| match self.record.served.get(index) {
-            Some(None) => self.plan.clients.op_timeout.0,
-            _ => self.plan.phases.recovery_bound.0,
-        };
-        (0..self.probers.len()).map(limit).collect()
-    }
+    // Even a shortened probe has time for one write and one read.
+    let used = run.deadline_clock.worked_since(last_heal.0);
+    let write_and_read = 2 * run.plan.clients.op_timeout.0;
+    Deadline::new(last_heal.0, time_after_heal.max(used + write_and_read))
+}
 
-    /// Returns the reason why the recorded episodes ended early, if they did.
-    pub(super) fn halt(&self) -> Option<Halt> {
-        self.record.last_halt()
-    }
+/// Returns true if an outage has ended the run, and the bound has not passed since `last_heal`.
+pub(super) fn is_abandoned_early(
+    run: &RunContext<'_>,
+    halt: Option<Halt>,
+    last_heal: Time,
+) -> bool {
+    halt == Some(Halt::Abandoned) && !has_bound_passed(run, last_heal)
+}
 
-    fn is_deadlocked(&self) -> bool {
-        let has_had_its_time =
-            self.halt() == Some(Halt::Unrecovered) || self.cluster.abandoned.is_cancelled();
-        has_had_its_time && self.is_silent()
-    }
+/// Returns true if the cluster is silent. It is not after a crash, which ends an episode without
+/// waiting for a recovery.
+fn is_silent(run: &RunContext<'_>) -> bool {
+    run.plan.capabilities().has_history
+        && has_bound_passed(run, run.control.traffic.last_served())
+        && !run.has_dead_node()
+}
 
-    /// Returns true if no worker's write has succeeded for the recovery bound, although no node has
-    /// crashed. A crash ends an episode without any wait.
-    fn is_silent(&self) -> bool {
-        let has_died = |node| self.deployed.nodes.has_died(node);
-        self.plan.capabilities().has_history
-            && self.has_bound_passed(self.control.traffic.last_served())
-            && !Node::first(self.plan.cluster.nodes).any(has_died)
-    }
-
-    fn has_bound_passed(&self, start: Time) -> bool {
-        let deadline = Deadline::new(start.0, self.plan.phases.recovery_bound.0);
-        deadline.has_passed(&self.load_monitor.clock)
-    }
+fn has_bound_passed(run: &RunContext<'_>, start: Time) -> bool {
+    let deadline = Deadline::new(start.0, run.plan.phases.recovery_bound.0);
+    deadline.has_passed(&run.deadline_clock)
 }

@@ -1,7 +1,8 @@
 //! The probe of a cluster with shards. It tries one key after another, until every node has served
 //! a write and a read of every shard.
 
-use super::{Runner, next_probe};
+use super::context::RunContext;
+use super::probers::ProbeNumbers;
 use crate::run::shards::Shards;
 use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
@@ -11,23 +12,23 @@ use ordeal_workloads::workload::Workload;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-/// The number of keys per shard. With evenly spread keys, they miss one in 10^7 probes.
+/// The number of keys to try per shard. Evenly spread keys then miss a shard once in 10^7 probes.
 const KEYS_PER_SHARD: usize = 16;
 /// The name of a shard that has failed, if the client names none in its responses.
 const UNNAMED: &str = "(unnamed)";
+/// The delay after a key has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(25);
 
 /// One probe, which the sessions of all nodes share.
 pub(super) struct ShardProbe {
     shards: Arc<Shards>,
     workload: Arc<dyn Workload>,
-    probes: Arc<AtomicU64>,
+    numbers: ProbeNumbers,
     clock: RunClock,
     phase: RunPhase,
-    /// The shards that get writes, but had answered none since the last heal when the probe began.
+    /// The shards in use that had served no write between the last heal and the start of the probe.
     unproven: Vec<String>,
     /// The result of each session that has ended.
     results: Mutex<Vec<Progress>>,
@@ -44,6 +45,7 @@ struct Progress {
 }
 
 impl Progress {
+    /// Returns true if `shard` has yet to serve. A shard that is unknown may be any pending one.
     fn may_be_pending(&self, shard: Option<&String>) -> bool {
         shard.map_or(!self.pending.is_empty(), |shard| {
             self.pending.contains(shard)
@@ -53,23 +55,31 @@ impl Progress {
     /// Returns the pending shards that may hold a failing key.
     fn unserved(&self) -> impl Iterator<Item = &String> {
         self.pending.iter().filter(|name| {
-            let mut homes = self.failing.values();
-            homes.any(|home| home.as_ref().is_none_or(|home| home == *name))
+            let mut failing = self.failing.values();
+            failing.any(|shard| shard.as_ref().is_none_or(|shard| shard == *name))
         })
     }
 }
 
 impl ShardProbe {
-    /// Returns a new probe, unless the target has no shards.
-    pub(super) fn new(runner: &Runner<'_>, phase: RunPhase) -> Option<Arc<Self>> {
-        let shards = runner.cluster.shards.clone();
+    /// Returns a probe of whether every shard serves after `last_heal`, or `None` if the target has
+    /// no shards.
+    pub(super) fn new(
+        run: &RunContext<'_>,
+        numbers: ProbeNumbers,
+        phase: RunPhase,
+        last_heal: Time,
+    ) -> Option<Arc<Self>> {
+        let shards = run.cluster.shards.clone();
+        // A target with shards always has one in focus.
         shards.focus()?;
+
         Some(Arc::new(ShardProbe {
-            unproven: shards.unserved_since(runner.record.phases.last_heal),
+            unproven: shards.unserved_since(last_heal),
             shards,
-            workload: runner.setting.workload.clone(),
-            probes: runner.probes.clone(),
-            clock: runner.setting.clock,
+            workload: run.setting.workload.clone(),
+            numbers,
+            clock: run.setting.clock,
             phase,
             results: Mutex::default(),
         }))
@@ -89,28 +99,32 @@ impl ShardProbe {
             ..Progress::default()
         };
         let count = KEYS_PER_SHARD * progress.pending.len().max(1);
+        // Each variant of the probe uses another key.
         let mut variants = VecDeque::from_iter((0..).take(count));
 
         while !should_give_up()
             && let Some(variant) = variants.pop_front()
         {
-            let [write, read] = self
-                .workload
-                .spread_probes(next_probe(&self.probes), variant);
-            let home = self.shards.home(&write);
+            let [write, read] = self.workload.spread_probes(self.numbers.next(), variant);
+            let shard = self.shards.home(&write);
             progress.failing.remove(&variant);
-            if progress.served_at.is_some() && !progress.may_be_pending(home.as_ref()) {
+            // Once the node has served, only the keys of pending shards can show anything new.
+            if progress.served_at.is_some() && !progress.may_be_pending(shard.as_ref()) {
                 continue;
             }
 
-            let has_served = session.invoke(&write, self.phase).await?.ok().is_some()
-                && session.invoke(&read, self.phase).await?.ok().is_some();
-            let home = self.shards.home(&write);
-            if has_served {
+            let mut outcome = session.invoke(&write, self.phase).await?;
+            if outcome.ok().is_some() {
+                outcome = session.invoke(&read, self.phase).await?;
+            }
+
+            // The responses may have revealed the key's shard.
+            let shard = self.shards.home(&write);
+            if outcome.ok().is_some() {
                 progress.served_at.get_or_insert(self.clock.now());
-                progress.pending.retain(|name| Some(name) != home.as_ref());
+                progress.pending.retain(|name| Some(name) != shard.as_ref());
             } else {
-                progress.failing.insert(variant, home);
+                progress.failing.insert(variant, shard);
                 variants.push_back(variant);
                 tokio::time::sleep(RETRY_DELAY).await;
             }
@@ -125,7 +139,9 @@ impl ShardProbe {
     /// has failed itself.
     pub(super) fn unserved(&self) -> BTreeSet<String> {
         let results = self.results.lock();
-        let working = results.iter().filter(|it| it.served_at.is_some());
+        let working = results
+            .iter()
+            .filter(|progress| progress.served_at.is_some());
         let names = BTreeSet::from_iter(working.flat_map(Progress::unserved).cloned());
         if names.is_empty() || self.shards.are_named_in_responses() {
             names
@@ -138,7 +154,11 @@ impl ShardProbe {
     pub(super) fn unproven(&self) -> Vec<String> {
         let results = self.results.lock();
         let mut names = self.unproven.clone();
-        names.retain(|name| results.iter().all(|it| it.pending.contains(name)));
+        names.retain(|name| {
+            results
+                .iter()
+                .all(|progress| progress.pending.contains(name))
+        });
         names
     }
 }

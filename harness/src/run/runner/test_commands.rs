@@ -1,129 +1,129 @@
-//! The phases of a run whose target has Antithesis test commands instead of a client.
+//! Runs the Antithesis test commands that a target has instead of a client.
 //!
 //! ```text
 //!   start ─▶ setup_complete ─▶ first_ ─▶ drivers, anytime_ ─▶ recovery ─▶ eventually_ or finally_
 //!                                        └ faults, then healed ┘
 //! ```
 
-use super::Runner;
+use super::context::RunContext;
+use super::startup::check_startup;
+use crate::evidence::RunRecord;
 use crate::finding::facts::CommandKind;
 use crate::run::composer::{Composer, Template};
 use crate::run::error::RunError;
-use crate::target::image::Running;
+use crate::run::events::EventStream;
+use crate::target::ClientError;
 use ordeal_nemesis::Node;
 use ordeal_workloads::seed;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// The interval between checks of whether the set-up is complete.
+/// The interval between checks of whether the startup has failed.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Runner<'_> {
-    /// Runs all phases up to the stop of the cluster.
-    pub(in crate::run) async fn run_test_commands(&mut self) -> Result<(), RunError> {
-        let system = self
-            .plan
-            .cluster
-            .system
-            .clone()
-            .expect("the target has a description");
-        let setting = self.setting;
-        let timeout = system.command_timeout();
-        self.probers.clear();
-        let mut containers = Vec::new();
-        for (node, _) in self.plan.containers() {
-            containers.push((node, setting.directory.node(node)?));
-        }
-        self.await_setup(&containers).await?;
-        let rng = seed::derive(self.plan.seed, "test commands", 0);
-        let found = Template::find(&containers, system.test_template.as_deref(), rng);
-        let (template, unknown) = found.map_err(RunError::Declaration)?;
-        for name in unknown {
+/// Returns each node that runs in a container, with its directory.
+pub(super) fn containers(run: &RunContext<'_>) -> Result<Vec<(Node, PathBuf)>, RunError> {
+    let mut containers = Vec::new();
+    for (node, _) in run.plan.containers() {
+        containers.push((node, run.setting.directory.node(node)?));
+    }
+    Ok(containers)
+}
+
+/// The commands of one test template.
+pub(super) struct TestCommands {
+    composer: Composer,
+    /// The timeout of a command that runs before or after the faults.
+    timeout: Duration,
+}
+
+impl TestCommands {
+    /// Selects a test template in the running `containers`. Its commands publish to `stream`.
+    pub(super) fn find(
+        run: &RunContext<'_>,
+        containers: &[(Node, PathBuf)],
+        stream: &EventStream,
+    ) -> Result<Self, RunError> {
+        let system = run.plan.cluster.system.as_ref();
+        let system = system.expect("the target has a description");
+
+        let rng = seed::derive(run.plan.seed, "test commands", 0);
+        let found = Template::find(containers, system.test_template.as_deref(), rng);
+        let (template, ignored_files) = found.map_err(RunError::Declaration)?;
+        for name in ignored_files {
             let warning = format!("{name} is not executable or has no known prefix; ignoring it");
-            self.live.log("warning", warning);
+            run.live.log("warning", warning);
         }
-        let programs = setting.parts.programs.clone();
-        let log = setting.directory.file("commands.log");
-        let mut composer = Composer::new(template, programs, self.stream.clone(), log);
+
+        let programs = run.setting.parts.programs.clone();
+        let log = run.setting.directory.file("commands.log");
+        Ok(TestCommands {
+            composer: Composer::new(template, programs, stream.clone(), log),
+            timeout: system.command_timeout(),
+        })
+    }
+
+    /// Runs a `first_` command. It is part of the startup, so an exit of a node is an error.
+    pub(super) async fn run_first(&mut self, run: &RunContext<'_>) -> Result<(), RunError> {
         let startup_failure = async {
-            while self.check_startup().is_ok() {
+            while check_startup(run).is_ok() {
                 sleep(POLL_INTERVAL).await;
             }
         };
         tokio::select! {
-            result = composer.run_one(&[CommandKind::First], timeout) => {
+            result = self.composer.run_one(&[CommandKind::First], self.timeout) => {
                 result.map_err(|error| command_error(&error))?;
             }
             () = startup_failure => {}
         }
-        self.check_startup()?;
-        self.warm_up().await?;
-        let parallel = usize::try_from(self.plan.clients.concurrency).unwrap_or(usize::MAX);
-        let drivers = tokio::spawn(composer.drive(parallel, self.control.stop.clone()));
-        let main_result = self.main_phase().await;
-        self.control.stop.cancel();
-        let mut composer = drivers.await?.map_err(|error| command_error(&error))?;
-        main_result?;
-        self.recover().await?;
-        self.live.phase("final commands");
-        let record = &self.record;
+        check_startup(run)
+    }
+
+    /// Starts a task that runs the drivers until the workers' stop signal, and then returns `self`.
+    pub(super) fn spawn_drivers(self, run: &RunContext<'_>) -> JoinHandle<Result<Self, RunError>> {
+        let TestCommands { composer, timeout } = self;
+        let parallel = usize::try_from(run.plan.clients.concurrency).unwrap_or(usize::MAX);
+        let driving = composer.drive(parallel, run.control.stop.clone());
+
+        tokio::spawn(async move {
+            let composer = driving.await.map_err(|error| command_error(&error))?;
+            Ok(TestCommands { composer, timeout })
+        })
+    }
+
+    /// Runs a final command if `record` shows a healthy cluster, and then stops all commands.
+    pub(super) async fn finish(
+        mut self,
+        run: &RunContext<'_>,
+        record: &RunRecord,
+    ) -> Result<(), RunError> {
+        run.live.phase("final commands");
+        let composer = &mut self.composer;
+
         let is_healthy = record.interrupted.is_none()
             && record.probe_skip_reason.is_none()
             && record.stalled_groups.is_empty();
         if is_healthy {
-            self.unless_interrupted(async {
-                composer.finish(timeout).await?;
-                composer.run_one(composer.closing_kinds(), timeout).await
-            })
-            .await?;
-        }
-        composer
-            .finish(Duration::ZERO)
-            .await
-            .map_err(|error| command_error(&error))
-    }
-
-    /// Starts the roles, and waits until all `containers` run and one has sent `setup_complete`.
-    async fn await_setup(&mut self, containers: &[(Node, PathBuf)]) -> Result<(), RunError> {
-        let start = self.setting.clock.now();
-        self.start_roles(start).await?;
-        let are_running = || {
-            containers
-                .iter()
-                .all(|(_, home)| Running::of(home).is_some())
-        };
-        while !(self.is_set_up.load(Relaxed) && are_running()) {
-            self.check_startup()?;
-            if self.is_start_overdue(start) {
-                let last = "no container sent `setup_complete`, through an SDK or in \
-                            $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
-                let last = last.to_owned();
-                let logs = self.logs();
-                let within = self.waited_since(start);
-                return Err(RunError::NotSetUp { within, last, logs });
+            let final_command = async {
+                composer.finish(self.timeout).await?;
+                composer
+                    .run_one(composer.closing_kinds(), self.timeout)
+                    .await
+            };
+            tokio::select! {
+                result = final_command => result.map_err(|error| command_error(&error))?,
+                () = run.setting.interrupt.requested() => {}
             }
-            sleep(POLL_INTERVAL).await;
         }
-        self.record.phases.first_write = self.setting.clock.now();
-        Ok(())
-    }
 
-    async fn unless_interrupted(
-        &self,
-        commands: impl Future<Output = io::Result<()>>,
-    ) -> Result<(), RunError> {
-        tokio::select! {
-            result = commands => result.map_err(|error| command_error(&error)),
-            () = self.setting.interrupt.requested() => Ok(()),
-        }
+        let stopped = composer.finish(Duration::ZERO).await;
+        stopped.map_err(|error| command_error(&error))
     }
 }
 
 fn command_error(error: &io::Error) -> RunError {
-    RunError::Client(crate::target::ClientError::new(format!(
-        "cannot run a test command: {error}"
-    )))
+    ClientError::new(format!("cannot run a test command: {error}")).into()
 }

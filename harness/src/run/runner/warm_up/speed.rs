@@ -22,22 +22,22 @@ const BATCH_TIME: Duration = Duration::from_secs(1);
 const TIME_MIN: Duration = Duration::from_secs(2);
 /// The time that a slow system gets to beat its best batch by a tenth. It may still be filling its
 /// caches or compiling its code, and its first speed would then slow down the whole run.
-const PATIENCE: Duration = Duration::from_secs(4);
+const IMPROVEMENT_TIME: Duration = Duration::from_secs(4);
 /// The time after which no further batch begins.
 pub(super) const TIME_MAX: Duration = Duration::from_secs(20);
 
 /// A standard worker during the measurement.
-pub(super) struct Pilot {
+pub(super) struct TrialWorker {
     pub(super) session: ClientSession,
     pub(super) requests: Box<dyn Generator>,
     pub(super) used_keys: BTreeSet<Key>,
     timeout: Duration,
 }
 
-impl Pilot {
+impl TrialWorker {
     /// Returns the standard workers of `plan`, or none if it has nothing to measure. A single
-    /// request has taken `latency`, from which their timeout follows.
-    pub(super) fn all(plan: &Plan, context: &WorkerContext, latency: Duration) -> Vec<Pilot> {
+    /// request has taken `latency`, which determines their timeout.
+    pub(super) fn all(plan: &Plan, context: &WorkerContext, latency: Duration) -> Vec<TrialWorker> {
         let is_wanted = plan.measures(Measurable::OpTimeout) || plan.measures(Measurable::Rate);
         if !is_wanted || !plan.capabilities().has_history {
             return Vec::new();
@@ -45,18 +45,18 @@ impl Pilot {
 
         let timeout = plan.timeout_for(latency).0;
         let standard = plan.each_worker().take(plan.clients.concurrency as usize);
-        let pilots = standard.map(|worker| {
+        let workers = standard.map(|worker| {
             let process = Process(worker.number.into());
             let mut session = ClientSession::new(context.clone(), process, worker.node);
             session.set_timeout(timeout);
-            Pilot {
+            TrialWorker {
                 session,
                 requests: worker.requests(&*context.workload.0, plan.seed),
                 used_keys: BTreeSet::new(),
                 timeout,
             }
         });
-        pilots.collect()
+        workers.collect()
     }
 
     /// Sends up to `count` requests.
@@ -121,7 +121,7 @@ struct Best {
 }
 
 impl Best {
-    fn note(&mut self, measurement: Measurement, now: Duration) {
+    fn record(&mut self, measurement: Measurement, now: Duration) {
         let before = self.measurement.map_or(0, |best| best.throughput);
         if measurement.throughput > before.saturating_add(before / 10) {
             self.improved_at = now;
@@ -136,7 +136,7 @@ impl Best {
         let needs_longer_timeout =
             |best: Measurement| plan.timeout_for(best.latency) > plan.clients.op_timeout;
         let is_slow = self.measurement.is_some_and(needs_longer_timeout);
-        now < TIME_MIN || is_slow && now < self.improved_at + PATIENCE
+        now < TIME_MIN || (is_slow && now < self.improved_at + IMPROVEMENT_TIME)
     }
 }
 
@@ -146,24 +146,24 @@ impl Best {
 /// # Errors
 /// If a client cannot be created.
 pub(super) async fn measure(
-    pilots: &mut Vec<Pilot>,
+    workers: &mut Vec<TrialWorker>,
     plan: &Plan,
     time_max: Duration,
 ) -> Result<Option<Measurement>, RunError> {
-    // A rate that is set may protect the system, and the latency alone needs no sustained load.
+    // The user may have set the rate to protect the system, and one request shows the latency.
     if !plan.measures(Measurable::Rate) {
-        return batch(pilots, 1).await;
+        return batch(workers, 1).await;
     }
 
     let start = Instant::now();
     let mut best = Best::default();
-    while let Some(measurement) = batch(pilots, BATCH_REQUESTS).await? {
+    while let Some(measurement) = batch(workers, BATCH_REQUESTS).await? {
         if plan.paced_for(measurement).clients == plan.clients {
             return Ok(Some(measurement));
         }
 
         let now = start.elapsed();
-        best.note(measurement, now);
+        best.record(measurement, now);
         if now >= time_max || !best.is_provisional(plan, now) {
             break;
         }
@@ -171,27 +171,36 @@ pub(super) async fn measure(
     Ok(best.measurement)
 }
 
-async fn batch(pilots: &mut Vec<Pilot>, count: u32) -> Result<Option<Measurement>, RunError> {
-    let tasks = Vec::from_iter(
-        pilots
-            .drain(..)
-            .map(|mut pilot| tokio::spawn(async move { (pilot.send_batch(count).await, pilot) })),
-    );
+/// Lets all `workers` send up to `count` requests concurrently, and returns the measured speed.
+async fn batch(
+    workers: &mut Vec<TrialWorker>,
+    count: u32,
+) -> Result<Option<Measurement>, RunError> {
+    let mut tasks = Vec::new();
+    for mut worker in workers.drain(..) {
+        tasks.push(tokio::spawn(async move {
+            let timings = worker.send_batch(count).await;
+            (timings, worker)
+        }));
+    }
 
     let mut all = Timings::default();
     for task in tasks {
-        let (timings, pilot) = task.await?;
-        pilots.push(pilot);
+        let (timings, worker) = task.await?;
+        workers.push(worker);
         let timings = timings?;
         all.latencies.extend(timings.latencies);
         all.busy += timings.busy;
     }
 
-    // A cluster that answers nothing has stalled, which says nothing about its speed.
-    if pilots.iter().all(|pilot| pilot.session.latency.is_none()) {
+    // If no request has succeeded, the cluster has stalled, and its speed is unknown.
+    if workers
+        .iter()
+        .all(|worker| worker.session.latency.is_none())
+    {
         return Ok(None);
     }
-    Ok(all.measurement(pilots.len()))
+    Ok(all.measurement(workers.len()))
 }
 
 #[cfg(test)]
@@ -218,7 +227,7 @@ mod tests {
             let mut batches = (1..).map(Duration::from_secs).zip(throughputs);
             let last = batches.find(|&(now, throughput)| {
                 let latency = Duration::from_secs(10) / throughput;
-                best.note(
+                best.record(
                     Measurement {
                         latency,
                         throughput,

@@ -1,6 +1,6 @@
 //! Warns of a cluster that stalls during the warm-up, before any fault.
 
-use super::Runner;
+use crate::run::runner::context::RunContext;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -31,25 +31,29 @@ impl StallTimer {
     }
 }
 
-impl Runner<'_> {
-    /// Warns once if clients wait in vain for half of the warm-up, and never returns.
-    pub(super) async fn warn_of_a_stall(&self) {
-        let limit = (self.plan.phases.warm_up.0 / 2).clamp(LIMIT_MIN, LIMIT_MAX);
-        let counters = &self.context.recorder.counters;
-        let mut timer = StallTimer {
-            since: Instant::now(),
-            completions: counters.read(),
-        };
-        while timer.observe(Instant::now(), counters.in_flight(), counters.read()) < limit {
-            sleep(POLL_INTERVAL).await;
+/// Warns once if clients try without success for half of the warm-up. Never returns.
+pub(super) async fn warn_of_a_stall(run: &RunContext<'_>) {
+    let limit = (run.plan.phases.warm_up.0 / 2).clamp(LIMIT_MIN, LIMIT_MAX);
+    let counters = &run.history.counters;
+    let mut timer = StallTimer {
+        since: Instant::now(),
+        completions: counters.read(),
+    };
+
+    loop {
+        let stall = timer.observe(Instant::now(), counters.in_flight(), counters.read());
+        if stall >= limit {
+            break;
         }
-        let warning = format!(
-            "no operation has succeeded for {limit:?} of the warm-up, before any fault; see the \
-             nodes' logs"
-        );
-        self.live.log("warning", warning);
-        std::future::pending::<()>().await;
+        sleep(POLL_INTERVAL).await;
     }
+
+    let warning = format!(
+        "no operation has succeeded for {limit:?} of the warm-up, before any fault; see the \
+         nodes' logs"
+    );
+    run.live.log("warning", warning);
+    std::future::pending::<()>().await;
 }
 
 #[cfg(test)]

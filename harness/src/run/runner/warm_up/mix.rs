@@ -1,10 +1,10 @@
 //! Extends the warm-up until each workload of a mix has enough operations to be checked. The
 //! episodes that follow do not guarantee that.
 
-use super::Runner;
 use crate::custom::OperationKinds;
 use crate::finding::details;
-use crate::store::HistoryFile;
+use crate::run::runner::context::RunContext;
+use crate::store::{HistoryFile, RunDirectory};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::check::{Axis, DEFAULT_BUDGET};
@@ -12,52 +12,62 @@ use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Kind, Mix, WorkloadName};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The answered writes per workload in one round, after which the history is checked.
+/// The number of completed writes per workload after which the history is checked again.
 const WRITES_PER_WORKLOAD: usize = 15;
 /// The limit on rounds, because more requests do not help a check that needs the final reads.
 const ROUNDS_MAX: usize = 5;
 
-impl Runner<'_> {
-    /// Runs the workloads of a mix until each has a write and a conclusive consistency check.
-    pub(super) async fn use_each_workload(&self) {
-        let plan = &self.plan;
-        let traffic = &self.control.traffic;
-        // Each episode focuses the clients on a few workloads, whatever the rate.
-        if !plan.faults.policy().sets_pace {
-            return;
-        }
-        let parts = Vec::from_iter(plan.clients.mix.iter().flat_map(Mix::parts));
-        let mut pending_workloads = parts.len();
-        let mut answers_wanted = 0;
-        let run_until_conclusive = async {
-            for _ in 0..ROUNDS_MAX {
-                if pending_workloads == 0 {
-                    break;
-                }
-                answers_wanted += (pending_workloads * WRITES_PER_WORKLOAD) as u64;
-                traffic.await_answers(answers_wanted).await;
-                let history = self.history_so_far();
-                let inconclusive = inconclusive(&*self.setting.workload, &history);
-                let written = written(&*self.setting.workload, &history);
-                // A mix with phases assigns no operation to a component.
-                let is_unwritten = |name: &str| !written.is_empty() && !written.contains(name);
-                let mut lacking = parts.clone();
-                lacking.retain(|part| inconclusive.contains(part) || is_unwritten(part.as_str()));
-                pending_workloads = lacking.len();
-                traffic.focus(lacking, false);
-            }
-        };
-        let allowed = self.time_for_warm_up_step(plan.phases.recovery_bound.0);
-        let _ = tokio::time::timeout(allowed, run_until_conclusive).await;
-        traffic.focus(Vec::new(), false);
-        traffic.set_awaited(false);
+/// Runs the workloads of a mix until each has a write and a conclusive consistency check.
+pub(super) async fn use_each_workload(run: &RunContext<'_>) {
+    // Only episodes can leave a workload out, because each focuses the clients on a few of them.
+    if !run.plan.faults.policy().sets_pace {
+        return;
     }
 
-    /// Returns the events that have reached the file. Its last line may be incomplete.
-    fn history_so_far(&self) -> Vec<Event> {
-        let events = HistoryFile::of(&self.setting.directory, u64::MAX).events();
-        events.into_iter().flatten().map_while(Result::ok).collect()
+    let time_max = run
+        .setting
+        .time_for_warm_up_step(run.plan.phases.recovery_bound.0);
+    // The warm-up continues whether or not the rounds finish in time.
+    let _ = tokio::time::timeout(time_max, run_rounds(run)).await;
+
+    let traffic = &run.control.traffic;
+    traffic.focus(Vec::new(), false);
+    traffic.set_awaited(false);
+}
+
+/// Waits for some writes, checks the history, and focuses the clients on the workloads that still
+/// lack operations. Repeats that until none does.
+async fn run_rounds(run: &RunContext<'_>) {
+    let traffic = &run.control.traffic;
+    let mix = &*run.setting.workload;
+    let parts = Vec::from_iter(run.plan.clients.mix.iter().flat_map(Mix::parts));
+
+    let mut lacking_count = parts.len();
+    let mut writes_wanted = 0;
+    for _ in 0..ROUNDS_MAX {
+        if lacking_count == 0 {
+            break;
+        }
+        writes_wanted += (lacking_count * WRITES_PER_WORKLOAD) as u64;
+        traffic.await_answers(writes_wanted).await;
+
+        let history = history_so_far(&run.setting.directory);
+        let inconclusive = inconclusive(mix, &history);
+        let written = written(mix, &history);
+        // A mix with phases assigns no operation to a component.
+        let is_unwritten = |name: &str| !written.is_empty() && !written.contains(name);
+
+        let mut lacking = parts.clone();
+        lacking.retain(|part| inconclusive.contains(part) || is_unwritten(part.as_str()));
+        lacking_count = lacking.len();
+        traffic.focus(lacking, false);
     }
+}
+
+/// Returns the events that have reached the file. Its last line may be incomplete.
+fn history_so_far(directory: &RunDirectory) -> Vec<Event> {
+    let events = HistoryFile::of(directory, u64::MAX).events();
+    events.into_iter().flatten().map_while(Result::ok).collect()
 }
 
 /// Returns the components of `mix` whose consistency `history` neither confirms nor refutes.
@@ -76,8 +86,10 @@ fn inconclusive(mix: &dyn Workload, history: &[Event]) -> Vec<WorkloadName> {
 /// but do not test durability.
 fn written(mix: &dyn Workload, history: &[Event]) -> BTreeSet<&'static str> {
     let kinds = OperationKinds::default();
+    // The component of each process's write in flight.
     let mut pending = BTreeMap::new();
     let mut written = BTreeSet::new();
+
     for event in history {
         let part = pending.remove(&event.process.0).flatten();
         match event.kind {

@@ -1,0 +1,37 @@
+//! The state that all phases of a run share.
+
+use crate::plan::Plan;
+use crate::run::cluster_view::ClusterView;
+use crate::run::deadline_clock::LoadAwareClock;
+use crate::run::deployed_cluster::DeployedCluster;
+use crate::run::live::Live;
+use crate::run::recorder::HistoryRecorder;
+use crate::run::setting::RunSetting;
+use crate::run::worker::WorkerControl;
+use ordeal_nemesis::Node;
+use std::sync::Arc;
+
+/// The plan of a run, its cluster, and the handles through which phases observe and report.
+pub(super) struct RunContext<'a> {
+    /// The plan. The warm-up adapts its pace, and a session replaces it by the recorded scenario.
+    pub(super) plan: Plan,
+    pub(super) setting: &'a RunSetting,
+    pub(super) deployed: DeployedCluster,
+    /// The latest status of every node.
+    pub(super) cluster: Arc<ClusterView>,
+    /// The log on the terminal.
+    pub(super) live: Arc<Live>,
+    /// The clock for every timeout that counts against the cluster.
+    pub(super) deadline_clock: LoadAwareClock,
+    /// The recorder of the clients' operations, which also counts them.
+    pub(super) history: HistoryRecorder,
+    /// The signals that pause, direct and stop the workers.
+    pub(super) control: WorkerControl,
+}
+
+impl RunContext<'_> {
+    /// Returns true if one of the initial nodes has exited on its own, and is still down.
+    pub(super) fn has_dead_node(&self) -> bool {
+        Node::first(self.plan.cluster.nodes).any(|node| self.deployed.nodes.has_died(node))
+    }
+}

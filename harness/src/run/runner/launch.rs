@@ -1,0 +1,204 @@
+//! Creates the deployment of a run and its monitors, and connects them to the event stream.
+
+use super::context::RunContext;
+use super::monitors::Monitors;
+use crate::checks::Symptom;
+use crate::evidence::RunRecord;
+use crate::finding::facts::NodeEventKind;
+use crate::finding::signature::Signature;
+use crate::plan::Plan;
+use crate::run::audit::Audit;
+use crate::run::cluster_view::ClusterView;
+use crate::run::deployed_cluster::DeployedCluster;
+use crate::run::error::RunError;
+use crate::run::events::{EventStream, OutputMonitor, Subscriber};
+use crate::run::live::Live;
+use crate::run::live_known::LiveKnown;
+use crate::run::load_monitor::LoadMonitor;
+use crate::run::log_times::LogTimes;
+use crate::run::observer::ClusterObservers;
+use crate::run::recorder::HistoryRecorder;
+use crate::run::recording::Recordings;
+use crate::run::revival::Revival;
+use crate::run::setting::RunSetting;
+use crate::run::watch::{Watcher, watch};
+use crate::run::worker::WorkerControl;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// A run whose nodes are ready to be started.
+pub(super) struct Launched<'a> {
+    pub(super) run: RunContext<'a>,
+    pub(super) monitors: Monitors,
+    /// The record, which so far describes only the environment.
+    pub(super) record: RunRecord,
+}
+
+/// Creates the deployment for `plan`, and starts its monitors.
+///
+/// # Errors
+/// If any of them cannot be started.
+pub(super) fn launch<'a>(
+    plan: Plan,
+    setting: &'a RunSetting,
+    recordings: &Recordings,
+) -> Result<Launched<'a>, RunError> {
+    let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
+    let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
+
+    let mut cluster = ClusterView::of(&plan, &*setting.parts.target);
+    cluster.revival = Revival::new(LiveKnown::new(&setting.known, setting.directory.path()));
+    let cluster = Arc::new(cluster);
+
+    let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+    live.names = plan.node_names().into();
+    live.is_detailed = setting.is_verbose;
+    live.lists_faults = plan.faults.policy().lists_each_fault;
+    let live = Arc::new(live);
+
+    let is_set_up = Arc::new(AtomicBool::new(false));
+    let subscribers = vec![
+        recordings.subscriber(),
+        violation_watcher(&plan, setting, cluster.clone()),
+        setup_watcher(is_set_up.clone()),
+        election_announcer(&plan, live.clone()),
+    ];
+    let stream = EventStream::new(setting.clock, subscribers);
+
+    // The nodes' assertion files must be in place before the first process starts.
+    let mut output = None;
+    if OutputMonitor::is_needed(&plan) {
+        output = Some(OutputMonitor::start(
+            &plan,
+            setting,
+            stream.clone(),
+            &cluster,
+            &live,
+        )?);
+    }
+    let log_times = LogTimes::start(&plan, setting)?;
+
+    let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
+    let audit = Audit::start(setting, &plan, &stream)?;
+    let record = initial_record(&plan, setting, &deployed);
+    let observers =
+        ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
+    watch_history(&mut history, &plan, setting, &live)?;
+
+    let run = RunContext {
+        control: WorkerControl::new(cluster.doorbell.clone()),
+        deadline_clock: load_monitor.clock.clone(),
+        plan,
+        setting,
+        deployed,
+        cluster,
+        live,
+        history,
+    };
+    let monitors = Monitors {
+        observers,
+        audit,
+        stream,
+        is_set_up,
+        output,
+        log_times,
+        load_monitor,
+    };
+    Ok(Launched {
+        run,
+        monitors,
+        record,
+    })
+}
+
+/// Returns the record of a run whose nodes are about to start.
+fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster) -> RunRecord {
+    RunRecord {
+        facts: deployed.facts(plan, setting),
+        commit: setting.build.commit.clone(),
+        build: Some(setting.build.clone()),
+        target_file: plan.target_file().map(|file| file.display().to_string()),
+        known: setting.known.clone(),
+        rerun: setting.rerun.clone(),
+        declared_workloads: setting.parts.target.serves_with(&plan.cluster.node_flags),
+        has_sessions: plan.checks.guarantees.needs_sessions(),
+        ..RunRecord::new()
+    }
+}
+
+/// Starts checking the operations in `history` as they are recorded, if the plan asks for that.
+fn watch_history(
+    history: &mut HistoryRecorder,
+    plan: &Plan,
+    setting: &RunSetting,
+    live: &Arc<Live>,
+) -> Result<(), RunError> {
+    if plan.watches_for_violations()
+        && let Some(monitor) = plan.monitor(&*setting.workload)
+    {
+        let is_built_in = plan.capabilities().has_built_in_operations;
+        let watcher = Watcher::new(monitor, setting.known.clone(), is_built_in);
+        let events = watch(watcher, live.clone(), setting.violation.clone());
+        history.watch = Some(events.map_err(RunError::Watch)?);
+    }
+    Ok(())
+}
+
+/// Returns a subscriber that reports the first certain violation, if the plan watches for one.
+fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
+    let is_watching = plan.watches_for_violations();
+    let violation = setting.violation.clone();
+    let known = LiveKnown::new(&setting.known, setting.directory.path());
+
+    Box::new(move |event| {
+        if Signature::of_event(event).is_some_and(|error| known.covers(&error)) {
+            return;
+        }
+        let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));
+        if is_watching && event.kind.is_violation() && !may_be_excused() {
+            // Only the first violation is kept.
+            let _ = violation.set(event.to_string());
+        }
+    })
+}
+
+/// Returns a subscriber that sets `is_set_up` at the first `setup_complete`.
+fn setup_watcher(is_set_up: Arc<AtomicBool>) -> Subscriber {
+    Box::new(move |event| {
+        if event.kind == NodeEventKind::SetupComplete {
+            is_set_up.store(true, Relaxed);
+        }
+    })
+}
+
+/// Returns a subscriber that logs each node that reports itself as leader, if `plan` asks for that.
+fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
+    let is_wanted = plan.faults.policy().announces_elections;
+    let topology = plan.topology();
+    let announced = Mutex::new(BTreeSet::new());
+
+    Box::new(move |event| {
+        let node = event.node;
+        let NodeEventKind::Status { role, term, group } = &event.kind else {
+            return;
+        };
+        // A node with shards is announced for each shard that it leads, and not as a whole.
+        if !is_wanted || role != "leader" || group.is_some() != topology.has_shards(node) {
+            return;
+        }
+
+        if let Some(group) = group {
+            live.log("leader", format!("{node}, group {group}"));
+        } else if let Some(term @ 1..) = term {
+            // A deposed leader claims its old term again when it resumes.
+            let is_new = announced.lock().insert((node, *term));
+            if is_new {
+                live.log("leader", format!("{node}, term {term}"));
+            }
+        } else {
+            live.log("leader", node);
+        }
+    })
+}

@@ -1,0 +1,186 @@
+//! The startup phase, which establishes that the cluster works before any fault is injected.
+
+mod checks;
+mod empty_keys;
+mod members;
+mod roles;
+mod timer;
+
+pub(super) use checks::{check_no_exit, check_startup};
+pub(super) use members::await_members;
+
+use super::context::RunContext;
+use super::probers::Probers;
+use crate::finding::facts::DeniedCalls;
+use crate::run::cluster_view::node_at;
+use crate::run::error::RunError;
+use crate::run::worker::RunPhase;
+use crate::target::image::Running;
+use checks::check_defects;
+use empty_keys::require_empty_keys;
+use ordeal_checker::history::{Outcome, Time};
+use ordeal_nemesis::Node;
+use roles::RoleStarter;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+use timer::StartupTimer;
+use tokio::time::sleep;
+
+/// The delay between two attempts to find a leader or to write.
+const WRITE_RETRY_DELAY: Duration = Duration::from_millis(5);
+/// The delay between two attempts to set up the cluster.
+const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The interval between checks of whether a cluster without a workload is up.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+const NO_LEADER: &str = "no node reported itself as leader";
+
+/// The startup of a cluster. Each `until_` method starts the nodes, waits for the sign of life that
+/// one kind of target gives, and returns the time at which it came.
+pub(super) struct Startup<'r> {
+    run: &'r RunContext<'r>,
+    timer: StartupTimer<'r>,
+}
+
+impl<'r> Startup<'r> {
+    /// Starts the startup timeout.
+    pub(super) fn begin(run: &'r RunContext<'r>) -> Self {
+        let timer = StartupTimer::start(run);
+        Startup { run, timer }
+    }
+
+    /// Starts a target that has a workload, and waits for the first acknowledged write.
+    pub(super) async fn until_first_write(self, probers: &mut Probers) -> Result<Time, RunError> {
+        let run = self.run;
+        RoleStarter::new(run, &self.timer).start_all().await?;
+        self.set_up(probers.count()).await?;
+        require_empty_keys(run, &self.timer, probers).await?;
+
+        let has_one_leader = run.cluster.reports_leader() && run.plan.topology().roles.len() == 1;
+        let mut last_failure = None;
+        for attempt in 0.. {
+            check_startup(run)?;
+            if self.timer.is_overdue() {
+                break;
+            }
+
+            // Write to the leader if there is one to find, and otherwise to each node in turn.
+            let recipient = if has_one_leader {
+                run.cluster.leader().map(|(index, _term)| index)
+            } else {
+                Some(attempt)
+            };
+            let Some(recipient) = recipient else {
+                sleep(WRITE_RETRY_DELAY).await;
+                continue;
+            };
+            let index = recipient % probers.count();
+
+            let [write, _] = run.setting.workload.probes(probers.numbers().next());
+            probers.set_timeout(self.timer.request_timeout());
+            match probers
+                .session(index)
+                .invoke(&write, RunPhase::WarmUp)
+                .await?
+            {
+                Outcome::Ok(_) => {
+                    check_defects(run)?;
+                    return Ok(run.setting.clock.now());
+                }
+                Outcome::Fail(error) | Outcome::Info(error) => {
+                    let name = run.plan.node_names().of(node_at(index));
+                    last_failure = Some(format!("{write} failed on {name}: {}", error.0));
+                }
+            }
+            sleep(WRITE_RETRY_DELAY).await;
+        }
+
+        let mut reason = last_failure.unwrap_or_else(|| self.explain_missing_leader());
+        let denials = run.deployed.denials();
+        if !denials.is_empty() {
+            reason = format!("{reason}; {}", DeniedCalls { denials });
+        }
+        Err(self.timer.never_served(reason))
+    }
+
+    /// Explains why the startup found no leader to which it could send a write.
+    fn explain_missing_leader(&self) -> String {
+        if self.run.plan.capabilities().has_client_programs {
+            format!("{NO_LEADER}; the client's stderr is in clients.log")
+        } else {
+            NO_LEADER.to_owned()
+        }
+    }
+
+    /// Starts a target that has no workload, and waits until every node responds to status polls,
+    /// and one leads if the nodes report that.
+    pub(super) async fn until_all_respond(self, probers: &Probers) -> Result<Time, RunError> {
+        RoleStarter::new(self.run, &self.timer).start_all().await?;
+        self.set_up(probers.count()).await?;
+
+        while let Some(reason) = self.reason_to_wait() {
+            check_startup(self.run)?;
+            if self.timer.is_overdue() {
+                return Err(self.timer.not_set_up(reason));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(self.run.setting.clock.now())
+    }
+
+    /// Returns what the status polls still lack to show a working cluster.
+    fn reason_to_wait(&self) -> Option<String> {
+        let cluster = &self.run.cluster;
+        let mut nodes = Node::first(self.run.plan.cluster.nodes);
+        if let Some(silent) = nodes.find(|node| cluster.view(*node).is_none()) {
+            return Some(format!(
+                "{silent} did not respond on its port or to status requests; if the client does \
+                 not work yet, remove [client] and `workloads`"
+            ));
+        }
+
+        let lacks_leader = cluster.reports_leader() && cluster.leader().is_none();
+        lacks_leader.then(|| NO_LEADER.to_owned())
+    }
+
+    /// Starts a target that has test commands, and waits until all `containers` run and `is_set_up`
+    /// shows that one has sent `setup_complete`.
+    pub(super) async fn until_setup_complete(
+        self,
+        containers: &[(Node, PathBuf)],
+        is_set_up: &AtomicBool,
+    ) -> Result<Time, RunError> {
+        RoleStarter::new(self.run, &self.timer).start_all().await?;
+
+        let is_running = |(_, home): &(Node, PathBuf)| Running::of(home).is_some();
+        while !(is_set_up.load(Relaxed) && containers.iter().all(is_running)) {
+            check_startup(self.run)?;
+            if self.timer.is_overdue() {
+                let reason = "no container sent `setup_complete`, through an SDK or in \
+                              $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
+                return Err(self.timer.not_set_up(reason.to_owned()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(self.run.setting.clock.now())
+    }
+
+    /// Sends the setup request to each of the first `node_count` nodes in turn, until one succeeds.
+    async fn set_up(&self, node_count: usize) -> Result<(), RunError> {
+        let target = &self.run.setting.parts.target;
+        let addresses = &self.run.deployed.client_addresses[..node_count];
+
+        for address in addresses.iter().cycle() {
+            check_startup(self.run)?;
+            let Err(failure) = target.set_up(*address, self.timer.request_timeout()).await else {
+                break;
+            };
+            if self.timer.is_overdue() {
+                return Err(self.timer.not_set_up(failure));
+            }
+            sleep(SETUP_RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+}

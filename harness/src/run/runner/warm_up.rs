@@ -1,0 +1,157 @@
+//! The warm-up, in which the workers start and run without faults.
+
+mod mix;
+mod speed;
+mod stall;
+
+use super::context::RunContext;
+use super::probers::Probers;
+use super::workers::Workers;
+use crate::checks::{Circumstances, Symptom};
+use crate::evidence::NodeDeath;
+use crate::run::error::RunError;
+use crate::run::restart_requests::RestartRequests;
+use ordeal_checker::history::Time;
+use speed::TrialWorker;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+/// The planned length that makes the status line measure progress in episodes instead of time.
+const NO_PLANNED_LENGTH: Duration = Duration::ZERO;
+
+/// The warm-up phase. It adapts the plan in `run` to the speed of the system.
+pub(super) struct WarmUp<'r, 'a> {
+    run: &'r mut RunContext<'a>,
+    workers: &'r mut Workers,
+    probers: &'r mut Probers,
+}
+
+impl<'r, 'a> WarmUp<'r, 'a> {
+    pub(super) fn new(
+        run: &'r mut RunContext<'a>,
+        workers: &'r mut Workers,
+        probers: &'r mut Probers,
+    ) -> Self {
+        WarmUp {
+            run,
+            workers,
+            probers,
+        }
+    }
+
+    /// Starts the workers and lets them run for the warm-up time. Returns the time at which the
+    /// main phase begins.
+    pub(super) async fn execute(mut self) -> Result<Time, RunError> {
+        if let Some(requests) = RestartRequests::of(&self.run.plan, &self.run.setting.directory) {
+            self.run.cluster.revival.allow(requests);
+        }
+
+        let trial_workers = self.adapt_pace().await?;
+        self.start_workers(trial_workers).await?;
+        self.wait().await;
+        self.report_crash();
+
+        // A real cluster's installation is durable long before its first crash.
+        if let Some(disks) = self.run.deployed.disks.clone()
+            && !self.run.plan.phases.crash_first_start
+        {
+            spawn_blocking(move || disks.flush()).await??;
+        }
+
+        // Cancelling this token announces that the main phase has begun.
+        self.run.control.main_begun.cancel();
+        Ok(self.run.setting.clock.now())
+    }
+
+    /// Measures the system, and adapts the plan to it. Returns the workers that took part.
+    async fn adapt_pace(&mut self) -> Result<Vec<TrialWorker>, RunError> {
+        let plan = &mut self.run.plan;
+        let sessions = self.probers.sessions().iter();
+        let latency = sessions.filter_map(|session| session.latency).min();
+        let mut trial_workers =
+            TrialWorker::all(plan, self.workers.context(), latency.unwrap_or_default());
+
+        let time_max = self.run.setting.time_for_warm_up_step(speed::TIME_MAX);
+        if let Some(measurement) = speed::measure(&mut trial_workers, plan, time_max).await? {
+            let paced = plan.paced_for(measurement);
+            if paced.clients != plan.clients {
+                self.run.live.announce_pace(measurement, &paced);
+            }
+            *plan = paced;
+        }
+
+        plan.clients.measure.clear();
+        Ok(trial_workers)
+    }
+
+    /// Starts the workers, which continue the request streams of the `trial_workers`.
+    async fn start_workers(&mut self, trial_workers: Vec<TrialWorker>) -> Result<(), RunError> {
+        let mut first_process = 0;
+        if !trial_workers.is_empty() {
+            first_process = self.first_free_process(&trial_workers);
+            self.workers.adopt_pace(&self.run.plan);
+            self.probers
+                .renew_sessions(&self.run.plan, self.workers.context(), first_process);
+        }
+
+        let mut generators = Vec::new();
+        for worker in trial_workers {
+            self.workers.add_used_keys(&worker.used_keys);
+            generators.push(worker.requests);
+        }
+        self.workers
+            .start(self.run, first_process, generators)
+            .await
+    }
+
+    /// Returns the process id of the first worker. The id of a process that has ended must not be
+    /// reused, and an id modulo the stride must still identify its worker.
+    fn first_free_process(&self, trial_workers: &[TrialWorker]) -> u64 {
+        let trial_sessions = trial_workers.iter().map(|worker| &worker.session);
+        let sessions = trial_sessions.chain(self.probers.sessions());
+        let first_unused = sessions.map(|session| session.process().0 + 1).max();
+        let first_unused = first_unused.unwrap_or(0);
+
+        let stride = self.run.plan.process_stride();
+        let can_keep_ids = first_unused <= stride && !self.workers.context().has_sessions;
+        if can_keep_ids {
+            0
+        } else {
+            first_unused.next_multiple_of(stride)
+        }
+    }
+
+    /// Shows the status line, and waits for the end of the warm-up.
+    async fn wait(&self) {
+        let run = &*self.run;
+        let warm_up = run.plan.phases.warm_up.0;
+        let planned_length = if run.plan.faults.policy().is_timed {
+            run.plan.phases.time.0 + warm_up
+        } else {
+            NO_PLANNED_LENGTH
+        };
+        run.live
+            .begin(planned_length, run.plan.faults.episodes().len());
+
+        tokio::select! {
+            _ = async { tokio::join!(sleep(warm_up), mix::use_each_workload(run)) } => {}
+            () = run.setting.interrupt.requested() => {}
+            // This never returns, so the warning does not end the warm-up.
+            () = stall::warn_of_a_stall(run) => {}
+        }
+    }
+
+    /// Reports a crash during the warm-up as the run's violation. Faults would only obscure it.
+    fn report_crash(&self) {
+        let is_new_crash = |exit: &NodeDeath| {
+            !Circumstances::during_run(&[]).excuses(Symptom::Exit(exit))
+                && !self.run.cluster.revival.is_known(&exit.death)
+        };
+        if let Some(crash) = self.run.deployed.deaths().into_iter().find(is_new_crash) {
+            let reason = format!("{} crashed during the warm-up", crash.death.node);
+            // Only the first violation is kept.
+            let _ = self.run.setting.violation.set(reason);
+        }
+    }
+}
