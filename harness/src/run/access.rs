@@ -97,7 +97,7 @@ impl Access {
             .collect()
     }
 
-    /// Returns the nodes that `word` stands for, which is a name or a placeholder.
+    /// Returns the nodes that `word` refers to, which is a name or a placeholder.
     fn find_nodes(&self, word: &str, look_up: LookUp<'_>) -> Result<Vec<Node>, String> {
         if word.starts_with('$') {
             return look_up(word);
@@ -135,7 +135,7 @@ impl Access {
         }
     }
 
-    /// Tells the prompt which names this cluster has.
+    /// Gives the prompt the names of this cluster's nodes, faults and themes, for completion.
     fn offer_names(&self) {
         let model = self.plan.model();
         let mut names = self.interaction.prompt.names.lock();

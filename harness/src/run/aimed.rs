@@ -1,5 +1,7 @@
-//! The operations that steps aim at particular nodes. The workers of those nodes send them at once,
-//! whatever their pace, and even while the workload is held.
+//! The operations that steps aim at particular nodes. The workers of those nodes send them
+//! immediately, whatever their pace, and even while the workload is held.
+//!
+//! A step places one [`Order`] for each operation, and a worker takes it and reports its outcome.
 
 use super::doorbell::Doorbell;
 use crate::plan::Plan;
@@ -13,7 +15,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The number of recently written keys among which a read looks for one that it can read briefly.
+/// The number of recently written keys among which an aimed read selects its key.
 const RECENT_KEYS: usize = 16;
 
 /// The orders of the current step. Clones share them.
@@ -30,6 +32,7 @@ struct State {
     /// The number of the current step among those that placed orders.
     batch: u64,
     unsent: Vec<Order>,
+    /// The number of orders in flight.
     pending: usize,
     ok: usize,
     failed: usize,
@@ -45,7 +48,7 @@ pub(super) struct Order {
     batch: u64,
     /// The read to send, or `None` for the worker's next write.
     pub(super) read: Option<Request>,
-    /// Whether the worker gives up almost at once, so that it can take the next order.
+    /// Whether the worker uses a very short timeout, so that it can take the next order.
     pub(super) is_brief: bool,
 }
 
@@ -66,11 +69,13 @@ impl AimedOrders {
             Operations::FullRead => reads.of(&state.written).map(Some).collect(),
             Operations::Read => Vec::from_iter(reads.latest(&state.acknowledged).map(Some)),
         };
+
         state.batch += 1;
         state.unsent.clear();
         state.pending = 0;
         state.ok = 0;
         state.failed = 0;
+
         let batch = state.batch;
         let is_brief = matches!(operations, Operations::Flood(_));
         for &node in nodes {
@@ -125,6 +130,7 @@ impl AimedOrders {
         order.batch == self.state.lock().batch
     }
 
+    /// Counts the outcome of `order`, unless a later step has replaced it.
     pub(super) fn complete(&self, order: &Order, is_ok: bool) {
         let mut state = self.state.lock();
         if order.batch == state.batch {
@@ -137,7 +143,7 @@ impl AimedOrders {
         }
     }
 
-    /// Notes a `write` that begins or ends, whether or not it was aimed.
+    /// Records a `write` that begins or ends, whether or not it was aimed.
     pub(super) fn note_write(&self, write: &Request, is_ok: bool) {
         let mut state = self.state.lock();
         state.written.extend(write.keys());
@@ -150,6 +156,7 @@ impl AimedOrders {
         }
     }
 
+    /// Forgets the keys that the previous round has written.
     pub(super) fn begin_round(&self) {
         self.state.lock().written.clear();
     }
@@ -173,8 +180,8 @@ impl<'a> AllowedReads<'a> {
         }
     }
 
-    /// Returns a brief read, of the first of `keys` that has one if possible. A full read has a
-    /// long timeout, for which it would block a frozen node's worker.
+    /// Returns a read of the most recent possible one of `keys`, which lists the latest first. It
+    /// is never a full read, whose long timeout would block the worker of a frozen node.
     fn latest(&self, keys: &VecDeque<Key>) -> Option<Request> {
         let age = |read: &Request| {
             let is_read = |key: &Key| read.keys().any(|other| other == *key);

@@ -123,9 +123,10 @@ impl Audit {
             statistics.insert("log_turns".to_owned(), rotations.sum::<u64>().into());
         }
 
+        // An auditor's result is void if the plan can destroy data.
         let mut audited = Task::end(self.auditor).await?;
         let void = audited.take_if(|_| !is_auditable(plan));
-        record.has_void_audit = void.is_some_and(|it| it.validity == Validity::Invalid);
+        record.has_void_audit = void.is_some_and(|finding| finding.validity == Validity::Invalid);
 
         let findings = checked.into_iter().chain(audited);
         record.trace = findings.max_by_key(|finding| finding.validity);
@@ -151,11 +152,13 @@ fn check_events(
         if stopped.recv_timeout(EVENT_INTERVAL) != Err(RecvTimeoutError::Timeout) {
             break;
         }
-        has_news |= reader.read_on();
+        has_news |= reader.read_more();
+        if !has_news || !read.is_multiple_of(READS_PER_REPORT) {
+            continue;
+        }
 
-        if read.is_multiple_of(READS_PER_REPORT)
-            && std::mem::take(&mut has_news)
-            && let Some(stream) = &alerts
+        has_news = false;
+        if let Some(stream) = &alerts
             && let Some(violation) = reader.report().violations.into_iter().find(is_new)
         {
             let node = violation.step.source.parse().expect("sources are nodes");

@@ -87,6 +87,7 @@ struct SubstituteLeader {
 }
 
 impl SubstituteLeader {
+    /// Returns the current substitute.
     fn now(&self) -> Node {
         let turn = self.since.elapsed().as_secs() / SUBSTITUTE_PERIOD.as_secs();
         let mut rng = seed::derive(self.seed, "stand-in", turn);
@@ -112,6 +113,7 @@ impl ClusterView {
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
         let topology = plan.topology();
         let reports_leader = target.tells_leader() && topology.has_leader;
+
         let groups = topology.groups().into_iter();
         let groups = groups.filter(|group| !reports_leader || !topology.reports_leader(group));
         let substitutes = groups.map(|group| {
@@ -125,12 +127,13 @@ impl ClusterView {
                 since: Instant::now(),
             }
         });
+
         let nodes = Node::first(plan.processes());
         let others = nodes.filter(|node| !topology.contains(topology.group(None), *node));
         ClusterView {
             members: Mutex::new(member_watch(plan)),
             other_groups: others.collect(),
-            // A wait must notice that a shard is unused before the bound accuses it.
+            // A wait must notice that a shard is unused before it exceeds the recovery bound.
             shards: Arc::new(Shards::new(plan.phases.recovery_bound.0 / 2)),
             substitutes: substitutes.collect(),
             reports_leader,
@@ -143,7 +146,7 @@ impl ClusterView {
         u16::try_from(self.views.lock().len()).expect("at most 50 nodes")
     }
 
-    /// Returns true if nothing has changed lately and nobody has asked about the nodes.
+    /// Returns true if no status has changed or been read for the time [`ATTENTION`].
     pub(super) fn is_at_rest(&self) -> bool {
         let attended_at = *self.attended_at.lock();
         attended_at.is_none_or(|time| time.elapsed() >= ATTENTION)
@@ -157,7 +160,7 @@ impl ClusterView {
         }
     }
 
-    /// Takes note of a fault's progress, which may have changed a node's state.
+    /// Speeds up the polls after a fault's progress, which may have changed a node's state.
     pub(super) fn observe(&self, update: &FaultUpdate) {
         self.attend();
         if update.class == FaultKind::Pause {
@@ -168,14 +171,19 @@ impl ClusterView {
     /// Records that a node has exited on its own. Returns true if no fault can excuse that.
     pub(super) fn record_exit(&self, death: &NodeDeath, topology: &Topology) -> bool {
         let mut mortality = self.mortality.lock();
-        // A spare could take the place of a dead member.
-        let spares = self.node_count().saturating_sub(topology.count());
         let is_unexplained = mortality.record_exit(death);
-        let node = death.death.node;
-        let has_responded = |since| self.has_responded_since(node, since);
-        if is_unexplained && self.revival.claim(&death.death, has_responded) {
-            mortality.expect_back(node);
+
+        if is_unexplained {
+            let node = death.death.node;
+            let has_responded = |since| self.has_responded_since(node, since);
+            let will_restart = self.revival.restart_if_known(&death.death, has_responded);
+            if will_restart {
+                mortality.expect_back(node);
+            }
         }
+
+        // A spare could replace a dead member.
+        let spares = self.node_count().saturating_sub(topology.count());
         if mortality.is_fatal(topology, spares.into()) {
             self.dead.cancel();
         }
@@ -215,6 +223,8 @@ impl ClusterView {
             (u128::from(silent_ms) >= after.as_millis()).then_some((last_index, Reverse(node)))
         });
         let orphans: Vec<_> = orphans.collect();
+
+        // Among logs of equal length, the node with the lowest index wins.
         let successor = orphans.iter().max().map(|(_, Reverse(node))| *node);
         orphans.len() >= majority(views.len()) && successor == Some(index)
     }
@@ -324,6 +334,7 @@ impl ClusterView {
                 .map(|view| (node, view.report.term))
         });
         let mut leaders: Vec<_> = leaders.collect();
+
         let claimed_at = self.claimed_at.lock();
         leaders.sort_by_key(|(node, term)| Reverse((*term, claimed_at.get(node), *node)));
         leaders

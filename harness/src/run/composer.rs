@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 /// The interval at which commands are checked, and at which at most one starts.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// The time that a container may take to exit after it has taken a command with it.
+/// The time that a container may take to exit after its shutdown has killed a command.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The exit code of a command that was killed with SIGKILL.
 const KILLED: i32 = 137;
@@ -68,6 +68,7 @@ impl Execution {
             .or(status.signal().map(|signal| 128 + signal))
             .unwrap_or(1);
         let since_exit = self.exited.get_or_insert_with(Instant::now).elapsed();
+
         Ok(match code {
             0 => Some(CommandOutcome::Succeeded),
             _ if Running::of(&self.command.home) != Some(self.container) => {
@@ -148,6 +149,7 @@ impl Composer {
             sleep(INTERVAL).await;
             self.reap()?;
         }
+
         while let Some(mut execution) = self.running.pop() {
             let pid = i32::try_from(execution.child.id()).expect("a process ID fits in an i32");
             if execution.child.try_wait()?.is_none() {
@@ -176,12 +178,14 @@ impl Composer {
             publish(&self.stream, &command, CommandOutcome::Interrupted, "");
             return Ok(());
         };
+
         let output = File::from(memfd_create("output", MFdFlags::MFD_CLOEXEC)?);
         launcher.stdin(Stdio::null()).process_group(0);
         let child = launcher
             .stdout(output.try_clone()?)
             .stderr(output.try_clone()?)
             .spawn()?;
+
         self.running.push(Execution {
             command,
             child,
@@ -209,6 +213,7 @@ impl Composer {
             outcome,
             CommandOutcome::Interrupted | CommandOutcome::TimedOut
         );
+
         let output = execution.tail()?;
         let command = &execution.command;
         let last_line = output.lines().map(str::trim).rfind(|line| !line.is_empty());
@@ -217,6 +222,7 @@ impl Composer {
             _ => "",
         };
         publish(&self.stream, command, outcome, reason);
+
         let entry = format!(
             "--- {} on {} {outcome}\n{output}",
             command.name, command.node

@@ -76,6 +76,7 @@ impl DeployedCluster {
             live,
         };
         let deployment = setting.site.deploy(plan, setting, watchers)?;
+
         let Backends {
             network,
             disks,
@@ -93,6 +94,7 @@ impl DeployedCluster {
                 .has_client_programs
                 .then(tokio::runtime::Handle::current),
         });
+
         let nodes = Arc::new(Nodes::new(
             &*deployment,
             tasks,
@@ -100,6 +102,7 @@ impl DeployedCluster {
             parts.programs.clone(),
         ));
         start_spares(plan, &nodes, &roster)?;
+
         let kinds = parts.target.orders(&plan.cluster.node_flags);
         let admin = (!kinds.is_empty()).then(|| Administration {
             nodes: nodes.clone(),
@@ -109,6 +112,7 @@ impl DeployedCluster {
             start_timeout: parts.target.times().serve,
             leaders: Mutex::default(),
         });
+
         Ok(DeployedCluster {
             client_addresses: addresses(&*network)
                 .iter()
@@ -132,6 +136,7 @@ impl DeployedCluster {
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
         let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
         let flags = &plan.cluster.node_flags;
+
         let mut all = vec![
             ("ordeal", Some(version::NUMBER.to_owned())),
             ("ordeal commit", version::commit().map(str::to_owned)),
@@ -144,6 +149,7 @@ impl DeployedCluster {
         all.extend(self.deployment.facts());
         let substitute = plan.describe_substitute_leader(target.tells_leader());
         all.push(("leader", substitute));
+
         let known = |(name, value): (&str, Option<String>)| Some((name.to_owned(), value?));
         all.into_iter().filter_map(known).collect()
     }
@@ -183,9 +189,11 @@ impl DeployedCluster {
                 .filter(|node| predicate(&self.nodes.state(*node)))
                 .collect()
         };
+
         let mut down: Vec<Node> =
             nodes_with(|state| matches!(state, State::Absent | State::Ended { .. }));
         down.retain(|node| !self.nodes.is_unused_spare(*node));
+
         ActiveFaults {
             partitions: self.network.cuts().len(),
             packet_faults: self.network.shapings().len(),
@@ -208,8 +216,8 @@ impl DeployedCluster {
     }
 }
 
-/// Starts the spares that run from the beginning. A spare instead starts when it is added to the
-/// cluster if it joins without data, or if the plan has episodes, where it would mostly idle.
+/// Starts the spares that run from the beginning. Two kinds start only when they are added: those
+/// that join without data, and those in a plan with episodes, in which they would mostly be idle.
 fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunError> {
     for spare in Node::first(plan.processes()).skip(plan.cluster.nodes.into()) {
         if nodes.lifecycle(spare).joins_empty {
@@ -237,6 +245,7 @@ fn exit_handler(
         .then(|| setting.violation.clone());
     let cluster = cluster.clone();
     let topology = plan.topology();
+
     Box::new(move |death| {
         let node = death.node;
         let exit = NodeDeath {
@@ -247,7 +256,8 @@ fn exit_handler(
         };
         deaths.lock().push(exit.clone());
 
-        // Some exits need no fault. The administration restarts a node that is not a member.
+        // Some exits are excused even without a fault. A member that requested a restart gets it
+        // here, and a node that is joining or leaving gets it from the administration.
         if Circumstances::during_run(&[]).excuses(Symptom::Exit(&exit)) {
             if exit.has_requested_restart && roster.is_member(node) {
                 cluster.revival.grant_request(node);
@@ -259,7 +269,8 @@ fn exit_handler(
         live.print_death(&exit.death, is_crash);
         let is_new = is_crash && !cluster.revival.is_known(&exit.death);
         if is_new && let Some(violation) = &violation {
-            drop(violation.set(format!("{node} crashed")));
+            // Only the first violation is kept.
+            let _ = violation.set(format!("{node} crashed"));
         }
     })
 }

@@ -1,5 +1,5 @@
-//! Tells the checker of protocol events which nodes a fault has robbed of durable data, so that it
-//! does not hold them to their earlier promises.
+//! Reports to the checker of protocol events when a fault destroys a node's durable data, so that
+//! it does not expect the node to still have the votes and entries that it acknowledged.
 
 use crate::store::RunDirectory;
 use ordeal_checker::protocol::Kind;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// A disk backend that adds `damaged` to the events of a node whose data it destroys.
 ///
-/// A power loss or a failed fsync destroys nothing that the node was told is durable.
+/// A power loss or a failed fsync destroys nothing that the disk had reported as durable.
 pub(super) struct ReportedDisks {
     disks: Arc<dyn Disks>,
     directory: RunDirectory,

@@ -52,6 +52,7 @@ impl DiskKind {
         clocks: Option<Arc<VdsoClocks>>,
     ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
         let (disks, prepare) = self.mount(plan, sandbox, directory, clocks)?;
+
         let mut containers = BTreeMap::new();
         for (node, role) in plan.containers() {
             let sources = role.mounts.values();

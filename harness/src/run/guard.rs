@@ -37,6 +37,7 @@ pub(super) async fn while_writable<T>(
         setting.interrupt.cancel();
         sleep(SHUTDOWN_TIMEOUT).await;
     };
+
     let result = tokio::select! {
         result = run => result,
         () = abort => Err(RunError::InterruptedEarly),
@@ -69,6 +70,7 @@ pub(super) fn disk_full_error(
     if !is_real {
         return None;
     }
+
     let mut lines = death.panic.iter().chain(&death.log_tail);
     let text = lines.find(|line| mentions_full_disk(line))?;
     let node = directory.file("nodes").join(death.node.to_string());

@@ -1,4 +1,4 @@
-//! Runs the nemesis on its own thread during the main phase.
+//! Runs the nemesis on its own thread.
 
 use super::error::RunError;
 use super::fault_states::FaultStates;
@@ -24,114 +24,6 @@ pub(super) struct Injection {
     in_progress: mpsc::Sender<()>,
 }
 
-impl InjectionContext {
-    /// Records the files that the power loss of `event` has just changed.
-    fn record_lost_files(&self, event: &FaultUpdate) {
-        let Some(disks) = &self.backends.disks else {
-            return;
-        };
-        for node in event.nodes.iter().copied() {
-            let paths = disks.lost_files(node).into_iter();
-            let files: Vec<String> = paths.map(|path| path.display().to_string()).collect();
-            let fault = event.fault;
-            let loss = (!files.is_empty()).then_some(LostFiles { fault, node, files });
-            self.lost_files.lock().extend(loss);
-        }
-    }
-
-    /// Returns a number that grows while the cluster acknowledges writes. Test commands report
-    /// none, so their faults wait only until the nodes are up.
-    fn progress(&self) -> u64 {
-        if !self.plan.capabilities().has_history {
-            self.clock.now().0
-        } else {
-            self.counters.ok_writes()
-        }
-    }
-
-    /// Passes the progress of a fault to all that follow it. A fault reports each action in
-    /// advance, so this is also where it waits while the run is paused.
-    fn publish(&self, mut event: FaultUpdate, fault_states: &FaultStates, stop: &Stop) {
-        let is_action = matches!(event.what, FaultPhase::Injecting | FaultPhase::Healing);
-        if is_action && self.nodes.wait_while_excluded() {
-            event.time_ns = self.clock.now().0;
-        }
-        // Faults for which no time was left are not announced. The verdict counts them.
-        let is_out_of_time = event.what == FaultPhase::Skipped && stop.is_requested();
-        if !is_out_of_time {
-            let notation = fault_states.notation(event.fault);
-            self.live.announce(&event, &notation);
-        }
-        if let Some(fault) = fault_states.fault(event.fault) {
-            self.cluster.mortality.lock().observe(&event, fault);
-        }
-        self.cluster.observe(&event);
-        self.cluster.revival.observe(&event);
-        if !fault_states.is_background(event.fault) {
-            self.nodes.tasks.observe(&event);
-        }
-        fault_states.observe(&event);
-        self.cluster.doorbell.ring();
-        if (event.what, event.class) == (FaultPhase::Installed, FaultKind::PowerLoss) {
-            self.record_lost_files(&event);
-        }
-        self.lines.record(FaultLine::Fault(event));
-    }
-
-    /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
-    fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
-        let plan = &self.plan;
-        let fault_states = &FaultStates::of(self.plan.faults.scheduled());
-        let sink = |event| self.publish(event, fault_states, stop);
-        let injector = &FaultDriver {
-            can_cause: crate::checks::can_cause,
-            power_cut: &std::sync::Mutex::default(),
-            model: &plan.model(),
-            declared: Some(&*self.nodes),
-            stop_timeout: self.times.stop,
-            deadline_clock: &self.deadline_clock,
-            spares: self.cluster.node_count() - plan.cluster.nodes,
-            backends: &self.backends,
-            observer: &*self.cluster,
-            clock: &|| self.clock.now().0,
-            sink: &sink,
-            stop,
-            seed: plan.seed,
-            // The target determines how long an election and a restart may take.
-            timeouts: &Timeouts {
-                leader: self.times.elect,
-                serving: self.times.serve,
-                refusal: Duration::from_secs(2),
-                members: Duration::from_secs(30),
-            },
-        };
-        if let Faults::Schedule(schedule) = &plan.faults {
-            let has_leader = plan.has_visible_failover() && self.cluster.reports_leader();
-            let pacing = Pacing {
-                awaits_elections: plan.injection.timing.await_elections && has_leader,
-                awaits_recovery: plan.injection.timing.await_recovery,
-                has_leader,
-                time: plan.phases.time.0,
-                writes: &|| self.progress(),
-            };
-            return injector.run(schedule, &pacing);
-        }
-        if let Some(disks) = &self.backends.disks {
-            // Take the checkpoint to which a step may restore a disk.
-            disks.remember();
-        }
-        let runner = StepRunner {
-            context: self,
-            injector,
-            fault_states,
-            start: Instant::now(),
-        };
-        let records = runner.run(|| ended.cancel());
-        let unstarted = Vec::new();
-        PacedRun { records, unstarted }
-    }
-}
-
 impl Injection {
     /// Starts the nemesis thread. The times in the schedule are relative to this call.
     pub(super) fn start(context: InjectionContext) -> Result<Self, RunError> {
@@ -145,19 +37,22 @@ impl Injection {
             records,
             ended: ended.clone(),
         };
+
         let work = move || {
             let announce = |node, reason| context.live.announce_revival(node, reason);
             let inject = || {
-                let run = context.inject(&stop, &ended);
+                let run = Nemesis::new(&context, &stop).inject(&ended);
                 // Keep restarting crashed nodes until the phase ends, which may be long after the
                 // last fault.
                 let _ = awaited.recv();
                 run
             };
-            let run = (context.cluster.revival).during(&*context.nodes, &announce, inject);
+            let revival = &context.cluster.revival;
+            let run = revival.during(&*context.nodes, &announce, inject);
             // The receiver is dropped only if the run has already failed.
-            drop(sender.send(run));
+            let _ = sender.send(run);
         };
+
         let name = "nemesis".to_owned();
         let thread = std::thread::Builder::new().name(name.clone()).spawn(work);
         thread.map_err(|source| RunError::Thread { name, source })?;
@@ -180,5 +75,142 @@ impl Injection {
     pub(super) async fn finish(self) -> Result<PacedRun, RunError> {
         drop(self.in_progress);
         self.records.await.map_err(|_| RunError::NemesisPanicked)
+    }
+}
+
+/// The state of the nemesis thread while it injects faults.
+struct Nemesis<'a> {
+    context: &'a InjectionContext,
+    /// The request to heal all faults and to start no more.
+    stop: &'a Stop,
+    fault_states: FaultStates,
+}
+
+impl<'a> Nemesis<'a> {
+    fn new(context: &'a InjectionContext, stop: &'a Stop) -> Self {
+        Nemesis {
+            context,
+            stop,
+            fault_states: FaultStates::of(context.plan.faults.scheduled()),
+        }
+    }
+
+    /// Runs the plan's schedule, scenario or episodes until it finishes or a stop is requested.
+    /// Cancels `ended` when the steps have run out.
+    fn inject(&self, ended: &CancellationToken) -> PacedRun {
+        let context = self.context;
+        let plan = &context.plan;
+        let injector = &FaultDriver {
+            can_cause: crate::checks::can_cause,
+            power_cut: &std::sync::Mutex::default(),
+            model: &plan.model(),
+            declared: Some(&*context.nodes),
+            stop_timeout: context.times.stop,
+            deadline_clock: &context.deadline_clock,
+            spares: context.cluster.node_count() - plan.cluster.nodes,
+            backends: &context.backends,
+            observer: &*context.cluster,
+            clock: &|| context.clock.now().0,
+            sink: &|event| self.publish(event),
+            stop: self.stop,
+            seed: plan.seed,
+            // The target determines how long an election and a restart may take.
+            timeouts: &Timeouts {
+                leader: context.times.elect,
+                serving: context.times.serve,
+                refusal: Duration::from_secs(2),
+                members: Duration::from_secs(30),
+            },
+        };
+
+        if let Faults::Schedule(schedule) = &plan.faults {
+            let has_leader = plan.has_visible_failover() && context.cluster.reports_leader();
+            let pacing = Pacing {
+                awaits_elections: plan.injection.timing.await_elections && has_leader,
+                awaits_recovery: plan.injection.timing.await_recovery,
+                has_leader,
+                time: plan.phases.time.0,
+                writes: &|| self.progress(),
+            };
+            return injector.run(schedule, &pacing);
+        }
+
+        if let Some(disks) = &context.backends.disks {
+            // Take the checkpoint to which a step may restore a disk.
+            disks.remember();
+        }
+        let runner = StepRunner {
+            context,
+            injector,
+            fault_states: &self.fault_states,
+            start: Instant::now(),
+        };
+        PacedRun {
+            records: runner.run(|| ended.cancel()),
+            unstarted: Vec::new(),
+        }
+    }
+
+    /// Returns a number that grows while the cluster acknowledges writes. Without a history, it is
+    /// the time, so that faults wait only until the nodes are up.
+    fn progress(&self) -> u64 {
+        if self.context.plan.capabilities().has_history {
+            self.context.counters.ok_writes()
+        } else {
+            self.context.clock.now().0
+        }
+    }
+
+    /// Passes the progress of a fault to every part of the run that tracks faults.
+    fn publish(&self, mut event: FaultUpdate) {
+        let context = self.context;
+        let fault_states = &self.fault_states;
+
+        // A fault reports each action in advance, so it waits here while the run is paused.
+        if matches!(event.what, FaultPhase::Injecting | FaultPhase::Healing) {
+            let has_waited = context.nodes.wait_while_excluded();
+            if has_waited {
+                event.time_ns = context.clock.now().0;
+            }
+        }
+
+        // Faults for which no time was left are not announced. The verdict counts them.
+        let is_out_of_time = event.what == FaultPhase::Skipped && self.stop.is_requested();
+        if !is_out_of_time {
+            let notation = fault_states.notation(event.fault);
+            context.live.announce(&event, &notation);
+        }
+
+        if let Some(fault) = fault_states.fault(event.fault) {
+            context.cluster.mortality.lock().observe(&event, fault);
+        }
+        context.cluster.observe(&event);
+        context.cluster.revival.observe(&event);
+        if !fault_states.is_background(event.fault) {
+            context.nodes.tasks.observe(&event);
+        }
+        fault_states.observe(&event);
+        context.cluster.doorbell.ring();
+
+        if event.what == FaultPhase::Installed && event.class == FaultKind::PowerLoss {
+            self.record_lost_files(&event);
+        }
+        context.lines.record(FaultLine::Fault(event));
+    }
+
+    /// Records the files that the power loss of `event` has just changed.
+    fn record_lost_files(&self, event: &FaultUpdate) {
+        let Some(disks) = &self.context.backends.disks else {
+            return;
+        };
+        for node in event.nodes.iter().copied() {
+            let paths = disks.lost_files(node).into_iter();
+            let files: Vec<String> = paths.map(|path| path.display().to_string()).collect();
+            if !files.is_empty() {
+                let fault = event.fault;
+                let loss = LostFiles { fault, node, files };
+                self.context.lost_files.lock().push(loss);
+            }
+        }
     }
 }

@@ -21,8 +21,8 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The state of the nemesis thread: the plan, the fault backends, the recipients of its events, and
-/// the workload controls that steps use.
+/// The inputs of the nemesis thread: the plan, the fault backends, the recipients of its events,
+/// and the workload controls that steps use.
 pub(super) struct InjectionContext {
     pub(super) plan: Plan,
     /// The time that the run's limit leaves, if it has one.
@@ -42,7 +42,7 @@ pub(super) struct InjectionContext {
     pub(super) session: Option<Access>,
     /// The known findings, which do not stop the run.
     pub(super) known: Vec<KnownEntry>,
-    /// The episodes that have been played.
+    /// The episodes that have run.
     pub(super) episodes: Arc<Mutex<Vec<EpisodeRecord>>>,
     /// The target's timeouts.
     pub(super) times: Times,

@@ -41,13 +41,20 @@ pub(crate) struct InspectionResult {
     pub(crate) result: Result<String, String>,
 }
 
-/// The node to which the tests send their requests, and the form of those.
+/// The node to which the tests send their requests, and the settings of those requests.
 #[derive(Clone, Copy)]
 struct Recipient {
     node: SocketAddr,
     has_cas: bool,
     settings: RequestSettings,
     timeout: Duration,
+}
+
+/// A request whose result is known.
+struct Example {
+    request: Request,
+    context: RequestContext,
+    expected: Value,
 }
 
 /// Starts the cluster and tests its client, passing each result to `report` as soon as it is known.
@@ -61,17 +68,20 @@ pub(crate) async fn inspect(
 ) -> Result<(), RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let start = setting.clock.now();
+
     let has_cas = plan.capabilities().has_cas;
     let has_leader = plan.topology().has_leader;
     let request_settings = plan.request_settings();
     let timeout = TIMEOUT_MIN.max(plan.clients.op_timeout.0);
     let has_declared_faults = !plan.faults.scheduled().is_empty();
     let reports_events = !plan.reporting_nodes().is_empty();
+
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);
     }
     let ms = setting.clock.now().0.saturating_sub(start.0) / 1_000_000;
+
     let recipient = Recipient {
         node: runner.deployed().client_addresses[0],
         has_cas,
@@ -83,6 +93,7 @@ pub(crate) async fn inspect(
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
+
     run_examples(&*setting.parts.target, recipient, report).await?;
     let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
     report(status_result(
@@ -90,6 +101,7 @@ pub(crate) async fn inspect(
         has_leader,
         status.as_ref(),
     ));
+
     if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
         broken::inspect(target, recipient, &*network, report).await?;
@@ -104,6 +116,7 @@ pub(crate) async fn inspect(
             result: Ok(format!("not tested, because {reason}")),
         });
     }
+
     if has_declared_faults {
         runner.await_members().await?;
         let faults = runner.inject_without_workers().await?;
@@ -119,9 +132,11 @@ pub(crate) async fn inspect(
         // The first node may have served everything, although another one failed to start.
         runner.check_no_exit()?;
     }
+
     let (plan, record) = runner.stop().await?;
-    let trace = record.trace.iter();
-    trace.flat_map(events::results).for_each(report);
+    for result in record.trace.iter().flat_map(events::results) {
+        report(result);
+    }
     recordings.finish(plan, record)?;
     Ok(())
 }
@@ -134,11 +149,9 @@ async fn run_examples(
 ) -> Result<(), ClientError> {
     let served = target.serves().into_iter();
     let examples = served.flat_map(|name| examples(name, recipient.settings));
-    for (request, context, expected) in
-        examples.filter(|(request, ..)| recipient.has_cas || request.f != "cas")
-    {
-        let result = run_example(target, recipient, &request, context, &expected).await?;
-        let name = request.to_string();
+    for example in examples.filter(|example| recipient.has_cas || example.request.f != "cas") {
+        let result = run_example(target, recipient, &example).await?;
+        let name = example.request.to_string();
         report(InspectionResult { name, result });
     }
     Ok(())
@@ -158,6 +171,7 @@ fn status_result(
         "nodes do not report a leader; faults aimed at the leader use a substitute (set \
          `has_leader = false` if there is none)"
     };
+
     let fields = status
         .map(declared::status_fields)
         .filter(|fields| !fields.is_empty());
@@ -170,15 +184,13 @@ fn status_result(
     }
 }
 
-/// Returns the example requests of `name`, each with its context and its expected result.
-fn examples(
-    name: WorkloadName,
-    settings: RequestSettings,
-) -> Vec<(Request, RequestContext, Value)> {
+/// Returns the examples of the workload `name`.
+fn examples(name: WorkloadName, settings: RequestSettings) -> Vec<Example> {
     let workload = name.build_with(WORKERS, settings);
-    let with_context = |(request, expected)| {
-        let context = context_of(&*workload, &request);
-        (request, context, expected)
+    let with_context = |(request, expected)| Example {
+        context: context_of(&*workload, &request),
+        request,
+        expected,
     };
     workload.examples().into_iter().map(with_context).collect()
 }
@@ -192,20 +204,22 @@ fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
     }
 }
 
-/// Runs `request` and compares its result with `expected`. The inner result is that of the test.
-/// The outer error means that a client could not be created.
+/// Runs `example` and checks its result. The inner result is that of the test. The outer error
+/// means that a client could not be created.
 async fn run_example(
     target: &dyn Target,
     Recipient { node, timeout, .. }: Recipient,
-    request: &Request,
-    context: RequestContext,
-    expected: &Value,
+    example: &Example,
 ) -> Result<Result<String, String>, ClientError> {
+    let Example {
+        request, expected, ..
+    } = example;
     let mut client = target.connect(node, timeout).await?;
-    client.set_context(context);
+    client.set_context(example.context);
     let outcome = invoke_within(&mut *client, request, timeout).await.outcome;
     // If this client violated the protocol, creating the next one fails.
     target.connect(node, timeout).await?;
+
     Ok(if is_correct(request, &outcome, expected) {
         Ok(match outcome {
             Outcome::Ok(Value::Null) if !request.is_read() => "ok".to_owned(),
@@ -228,7 +242,7 @@ async fn invoke_within(client: &mut dyn Client, request: &Request, within: Durat
     reply.unwrap_or_else(late)
 }
 
-/// Returns true if `outcome` is a correct answer to `request`. A mismatched compare-and-set may
+/// Returns true if `outcome` is a correct response to `request`. A mismatched compare-and-set may
 /// also fail: it had no effect, and not every system compares with a linearizable read.
 fn is_correct(request: &Request, outcome: &Outcome<Value>, expected: &Value) -> bool {
     match outcome {
@@ -257,7 +271,6 @@ fn is_expected(result: &Value, expected: &Value) -> bool {
 fn describe(outcome: &Outcome<Value>) -> String {
     match outcome {
         Outcome::Ok(Value::Array(all)) if all.len() > 3 => format!("{} elements", all.len()),
-
         Outcome::Ok(result) => result.to_string(),
         Outcome::Fail(error) => format!("fail ({})", error.0),
         Outcome::Info(error) => format!("info ({})", error.0),

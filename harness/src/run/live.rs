@@ -103,6 +103,7 @@ impl Live {
             state.planned = planned;
             state.phase = "";
         }
+
         let interval = if self.terminal {
             REDRAW_INTERVAL
         } else {
@@ -136,14 +137,16 @@ impl Live {
 
     /// Logs a change in the state of a fault. `fault` is its notation.
     pub(super) fn announce(&self, event: &FaultUpdate, fault: &str) {
-        match event.what {
-            FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => self
-                .state
-                .lock()
-                .faults
-                .insert(event.fault, fault.to_owned()),
-            _ => self.state.lock().faults.remove(&event.fault),
-        };
+        use FaultPhase::{Healing, Injecting, Installed};
+
+        let mut state = self.state.lock();
+        if matches!(event.what, Injecting | Installed | Healing) {
+            state.faults.insert(event.fault, fault.to_owned());
+        } else {
+            state.faults.remove(&event.fault);
+        }
+        drop(state);
+
         if (self.is_detailed || self.lists_faults)
             && let Some(line) = fault_line(event, fault, self.is_detailed)
         {
@@ -205,6 +208,7 @@ impl Live {
             rounds.iter().map(|round| round.faults.len()).sum::<usize>(),
             "fault",
         );
+
         let result = match record.halt {
             Some(Halt::Stopped | Halt::Silent) => "stopped",
             Some(Halt::Abandoned) => "stopped at an outage",
@@ -213,6 +217,7 @@ impl Live {
             None if record.outage.is_some() => "ended by an outage",
             None => "recovered",
         };
+
         let mut forecast = String::new();
         if self.state.lock().planned.is_zero() {
             self.bar.inc(1);
@@ -220,6 +225,7 @@ impl Live {
                 forecast = format!("; about {} s left", time_left.as_secs());
             }
         }
+
         let rounds = counted(rounds.len(), "round");
         self.log(
             "episode",
@@ -301,12 +307,14 @@ impl Live {
         if state.ended {
             return None;
         }
+
         let now = Instant::now();
         let counts = self.counters.read();
         let (before, last) = std::mem::replace(&mut state.last, (now, counts));
         let seconds = (now - before).as_secs_f64().max(0.001);
         #[allow(clippy::cast_precision_loss, reason = "the rates are for display only")]
         let rates = [0, 1, 2].map(|index| (counts[index] - last[index]) as f64 / seconds);
+
         let status = Status {
             remaining: state.planned.checked_sub(state.start.elapsed()),
             rates,
@@ -372,10 +380,11 @@ fn fault_line(event: &FaultUpdate, fault: &str, is_detailed: bool) -> Option<Str
         FaultPhase::NoEffect => "no effect",
         FaultPhase::Indeterminate => "unknown",
     };
+
     // The evidence for a pause states that the process is stopped, which is false after the heal.
     let is_resumed = event.class == FaultKind::Pause && event.what == FaultPhase::Healed;
     let is_routine = matches!(event.what, FaultPhase::Installed | FaultPhase::Healed);
-    let evidence = if is_resumed || is_routine && !is_detailed {
+    let evidence = if is_resumed || (is_routine && !is_detailed) {
         ""
     } else {
         &event.message

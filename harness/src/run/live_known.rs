@@ -1,4 +1,4 @@
-//! Recognizes known findings while a run is still going on.
+//! Recognizes known findings while a run is still in progress.
 
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
@@ -36,7 +36,7 @@ impl LiveKnown {
         self.entries.iter().any(|entry| {
             entry.has_symptom(signature)
                 && !entry.needs_operations()
-                && entry.log.iter().all(|it| self.was_logged(it))
+                && entry.log.iter().all(|pattern| self.was_logged(pattern))
         })
     }
 

@@ -1,7 +1,8 @@
 //! Finds the code that a run tests, from the files that its processes use.
 //!
 //! A file of this machine belongs to the build if it is older than the run, and is executed, or is
-//! read and not written. The run looks only while no fault is active, so it cannot disturb one.
+//! read and not written. Processes are examined only while no fault is active, so that this
+//! cannot disturb one.
 
 mod process;
 

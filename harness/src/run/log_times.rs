@@ -16,10 +16,10 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// The interval between two looks at the logs, which is the resolution of the recorded times.
+/// The interval between two checks of the logs, which is the resolution of the recorded times.
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// A node's log. It stays open once it exists, because resolving its path costs most of a look.
+/// A node's log. It stays open once it exists, because resolving its path costs most of a check.
 struct Log {
     node: Node,
     path: PathBuf,
@@ -29,13 +29,11 @@ struct Log {
 
 impl Log {
     fn new(node: Node, path: PathBuf) -> Self {
-        let file = None;
-        let bytes = 0;
         Log {
             node,
             path,
-            file,
-            bytes,
+            file: None,
+            bytes: 0,
         }
     }
 
@@ -45,11 +43,13 @@ impl Log {
             self.file = File::open(&self.path).ok();
         }
         let bytes = self.file.as_mut()?.seek(SeekFrom::End(0)).ok()?;
-        (std::mem::replace(&mut self.bytes, bytes) != bytes).then_some(bytes)
+        let has_changed = bytes != self.bytes;
+        self.bytes = bytes;
+        has_changed.then_some(bytes)
     }
 }
 
-/// The recording thread, and a sender whose drop stops it after a last look.
+/// The recording thread, and a sender whose drop stops it after a last check.
 pub(super) struct LogTimes(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl LogTimes {
@@ -58,14 +58,17 @@ impl LogTimes {
         if !setting.site.has_local_nodes() {
             return Ok(None);
         }
+
         let directory = setting.directory.clone();
         let clock = setting.clock;
         let path = directory.file(LOG_TIMES_FILE);
         let mut file = File::create(&path).map_err(directory.error_context("create", &path))?;
         let nodes = Node::first(plan.processes());
         let mut logs = Vec::from_iter(nodes.map(|node| Log::new(node, directory.node_log(node))));
+
         let origin_ns = monotonic().saturating_sub(clock.now().0);
         let mut marks = vec![LogMark::Origin { origin_ns }];
+
         let (stop, stopped) = mpsc::channel();
         let watch = move || loop {
             let is_last = stopped.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout);
@@ -76,17 +79,20 @@ impl LogTimes {
                     marks.push(LogMark::Length { time, node, bytes });
                 }
             }
-            while !marks.is_empty() {
-                let line = serde_json::json!(marks.remove(0)).to_string() + "\n";
+
+            for mark in marks.drain(..) {
+                let line = serde_json::json!(mark).to_string() + "\n";
                 if let Err(error) = file.write_all(line.as_bytes()) {
                     let error = directory.error_context("write", &path)(error);
-                    return directory.alarm().raise(error);
+                    directory.alarm().raise(error);
+                    return;
                 }
             }
             if is_last {
                 return;
             }
         };
+
         let name = "log times".to_owned();
         let thread = thread::Builder::new().name(name.clone()).spawn(watch);
         let thread = thread.map_err(|source| RunError::Thread { name, source })?;

@@ -1,7 +1,7 @@
 //! Detects voters that change without a request.
 //!
-//! Only a current leader's committed voters are judged, so lagging nodes and changes that roll back
-//! do not count. Each difference from the last certain voters needs a request that explains it.
+//! Only a current leader's committed voters are checked, so lagging nodes and changes that roll
+//! back do not count. Each difference from the last known voters needs a request that explains it.
 //!
 //! An accepted request is in its recipient's log. It expires once the leader of a later term has
 //! applied more than that log, because it has then taken effect or was overwritten. A request
@@ -16,9 +16,10 @@ use std::time::{Duration, Instant};
 
 /// The least time between two examinations in one term, while a request has yet to expire.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
-/// The same time without such a request.
+/// The least time between two examinations in one term, while there is no such request.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// A membership command that may still take effect.
 #[derive(Debug)]
 struct MemberRequest {
     command: AdminCommand,
@@ -28,21 +29,21 @@ struct MemberRequest {
     stage: Stage,
 }
 
+/// The progress of a [`MemberRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
+    /// The recipient has not responded yet.
     Sent,
+    /// The recipient accepted the request at this time, and has not been polled since.
     Accepted(Instant),
     /// The request's entry has at most this term and index.
-    Logged {
-        term: u64,
-        index: u64,
-    },
+    Logged { term: u64, index: u64 },
     /// Nothing limits the time at which the request takes effect.
     Indeterminate,
 }
 
 impl MemberRequest {
-    /// Returns true if the request can be the reason why `node` is a voter, or why it is none.
+    /// Returns true if the request can be the reason why `node` is a voter, or why it is not.
     fn explains(&self, node: Node, is_voter: bool) -> bool {
         match &self.command {
             // Some systems add a voter, and others demote one.
@@ -114,12 +115,14 @@ impl MemberWatch {
             {
                 request.stage = Stage::Accepted(Instant::now());
             }
-            Err(AdminError::Refused { .. }) => drop(self.requests.remove(&id)),
+            Err(AdminError::Refused { .. }) => {
+                self.requests.remove(&id);
+            }
         }
     }
 
     /// Records a poll of `node` that began at `polled_at`, and after which its process was `pid`.
-    pub(super) fn note_poll(
+    pub(super) fn record_poll(
         &mut self,
         node: Node,
         pid: Option<u32>,
@@ -151,6 +154,7 @@ impl MemberWatch {
         } else {
             BUSY_INTERVAL
         };
+
         let has_waited = self
             .examined_at
             .is_none_or(|time| time.elapsed() >= interval);
@@ -158,11 +162,12 @@ impl MemberWatch {
         report.leads && is_new && self.group.contains(&node)
     }
 
-    /// Returns an event if `status` is the first to show a change that nobody requested.
+    /// Returns an event if `status` is the first to show an unrequested change.
     pub(super) fn examine(&mut self, status: &NodeStatus) -> Option<NodeEventKind> {
         if !status.leads || status.term < self.term || self.group.is_empty() {
             return None;
         }
+
         self.examined_at = Some(Instant::now());
         if status.term > self.term {
             // A new leader may not have applied the changes of its predecessors yet.
@@ -173,16 +178,18 @@ impl MemberWatch {
             return None;
         }
         self.known_index = status.applied;
+
         if let Some(&member) = self.unexplained(&status.voters).first() {
             self.group.clear();
             let voters = status.voters.iter().copied().collect();
             return Some(NodeEventKind::UnrequestedMembership { member, voters });
         }
+
         self.expire_requests(status);
         None
     }
 
-    /// Returns the nodes in which `voters` differ from the certain ones without a request.
+    /// Returns the nodes in which `voters` differ from the known ones without a request.
     fn unexplained(&self, voters: &BTreeSet<Node>) -> BTreeSet<Node> {
         let mut changed = voters ^ &self.voters;
         changed.retain(|node| {
@@ -192,7 +199,7 @@ impl MemberWatch {
         changed
     }
 
-    /// Replaces the accepted requests by their result, if `status` shows the fate of them all.
+    /// Replaces the accepted requests by their result, if `status` shows that all have expired.
     fn expire_requests(&mut self, status: &NodeStatus) {
         let is_pending = |request: &MemberRequest| match request.stage {
             Stage::Sent | Stage::Accepted(_) => true,
@@ -221,7 +228,7 @@ mod tests {
             last: 10,
             ..NodeReport::default()
         };
-        watch.note_poll(Node(1), Some(7), Instant::now() + IDLE_INTERVAL, &report);
+        watch.record_poll(Node(1), Some(7), Instant::now() + IDLE_INTERVAL, &report);
         watch
     }
 

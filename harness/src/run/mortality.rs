@@ -11,7 +11,7 @@ use ordeal_nemesis::internal::{
 use ordeal_nemesis::process::UnexpectedExit;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The nodes that have exited for good.
+/// The nodes that have crashed and will not be restarted.
 #[derive(Debug, Default)]
 pub(super) struct Mortality {
     /// A provisional report of each fault that can make nodes exit, by id.
@@ -22,13 +22,14 @@ pub(super) struct Mortality {
 }
 
 impl Mortality {
-    /// Updates the provisional report of `fault`, so that an exit can be judged by the rules of the
-    /// verdict while the fault is still active. Fields that `update` lacks get placeholders.
+    /// Updates the provisional report of `fault`, so that an exit can be checked by the rules of
+    /// the verdict while the fault is still active. Missing fields get placeholders.
     pub(super) fn observe(&mut self, update: &FaultUpdate, fault: FaultSpec) {
         use FaultPhase::{Healed, NoEffect, Skipped};
         if !fault.may_stop_nodes() {
             return;
         }
+
         let earlier = self
             .faults
             .get(&update.fault)
@@ -76,7 +77,10 @@ impl Mortality {
         }
 
         // The cluster does not need a removed node, and the heal starts it again.
-        exit.transition == Some(Transition::Leaving) || self.dead.insert(node)
+        if exit.transition == Some(Transition::Leaving) {
+            return true;
+        }
+        self.dead.insert(node)
     }
 
     /// Records that the crashed `node` will be restarted after all.

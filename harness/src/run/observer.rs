@@ -1,10 +1,9 @@
 //! Polls the status of every node from inside its own network namespace, which no partition
 //! affects.
 //!
-//! The nemesis uses the results to find the leader and to wait for restarts, and changes go to
-//! the event stream. If the plan sets `promote_after`, the
-//! observers also perform failovers for targets that do not elect leaders; see
-//! [`ClusterView::is_successor`].
+//! The nemesis uses the results to find the leader and to wait for restarts, and changes go to the
+//! event stream. If the plan sets `promote_after`, the observers also perform failovers for targets
+//! that do not elect leaders; see [`ClusterView::is_successor`].
 
 mod shard_roles;
 
@@ -73,6 +72,7 @@ impl ClusterObservers {
         let mut threads = Vec::new();
         let topology = plan.topology();
         let digests = Arc::<Mutex<Digests>>::default();
+
         for node in Node::first(deployed.network.nodes()) {
             let index = usize::from(node.0) - 1;
             let probe = setting
@@ -81,6 +81,7 @@ impl ClusterObservers {
                 .status(deployed.client_addresses[index], times.look)?;
             let inside = deployed.network.namespace(node);
             let readings = recordings.clocks.as_ref().map(Recording::recorder);
+
             let observer = NodeObserver {
                 node,
                 probe,
@@ -98,6 +99,7 @@ impl ClusterObservers {
                 shard_roles: ShardRoles::default(),
                 clocks: deployed.clocks.clone().zip(readings),
             };
+
             let name = format!("observer {node}");
             let stop = stop.clone();
             let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
@@ -129,6 +131,17 @@ struct RoleState {
     leads: bool,
 }
 
+impl RoleState {
+    fn of(status: &Status) -> Self {
+        RoleState {
+            role: status.report.role.clone(),
+            term: status.report.term,
+            // With shards, only the one in focus has a leader for triggers.
+            leads: status.report.leads && status.shards.is_none(),
+        }
+    }
+}
+
 /// Polls one node from a thread inside its namespace.
 struct NodeObserver {
     node: Node,
@@ -156,45 +169,35 @@ struct NodeObserver {
 }
 
 impl NodeObserver {
+    /// Polls the node until `stop` is cancelled.
     async fn run(mut self, stop: &CancellationToken) {
         let index = usize::from(self.node.0) - 1;
-        let mut last_published = None;
-        let mut renewals_at_entry = self.namespace.renewals();
         let cluster = self.cluster.clone();
+        let mut renewals_at_entry = self.namespace.renewals();
+        // The outer option is `None` before the first poll, and the inner one for a silent node.
+        let mut last_published = None;
+
         while !stop.is_cancelled() {
             // A power loss replaces the namespace. If entering it fails, the next poll retries.
             let renewals = self.namespace.renewals();
             if renewals != renewals_at_entry && self.namespace.enter().is_ok() {
                 renewals_at_entry = renewals;
             }
+
             let polled_at = Instant::now();
             let requested_at = self.clock.now();
-            let nodes = self.nodes.clone();
-            let node = self.node;
-            // A paused node cannot respond, so there is no need to wait for the timeout.
-            let paused = async {
-                while !matches!(nodes.state(node), State::Paused { .. }) {
-                    cluster.wake.notified().await;
-                }
-            };
-            let status = tokio::select! {
-                biased;
-                () = paused => None,
-                status = self.poll() => status,
-            };
-            let view = status.as_ref().map(|status| &status.report);
-            self.record_clock(index, requested_at, view.and_then(|view| view.ahead));
-            let observed = view.map(|view| RoleState {
-                role: view.role.clone(),
-                term: view.term,
-                // With shards, only the one in focus has a leader for triggers.
-                leads: view.leads && status.iter().all(|status| status.shards.is_none()),
-            });
+            let status = self.poll_unless_paused().await;
+
+            let clock_offset = status.as_ref().and_then(|status| status.report.ahead);
+            self.record_clock(index, requested_at, clock_offset);
+            let observed = status.as_ref().map(RoleState::of);
             let has_responded = observed.is_some();
-            let to_examine = status
-                .as_ref()
-                .and_then(|status| self.note_poll(polled_at, status));
+            let mut to_examine = None;
+            if let Some(status) = &status {
+                to_examine = self.update_member_watch(polled_at, status);
+            }
             self.store(polled_at, status);
+
             if last_published.as_ref() != Some(&observed) {
                 self.publish_change(last_published.flatten(), observed.clone());
                 last_published = Some(observed);
@@ -202,16 +205,8 @@ impl NodeObserver {
             if let Some(status) = to_examine {
                 self.examine_members(status).await;
             }
-            if let Some(after) = self.promote_after
-                && self.cluster.is_successor(index, after)
-            {
-                // A failed promotion is retried after the next poll.
-                let role = match self.probe.promote_primary().await {
-                    Ok(epoch) => format!("promoted to epoch {epoch}"),
-                    Err(error) => format!("not promoted: {error}"),
-                };
-                self.record(role, None);
-            }
+            self.promote_if_successor(index).await;
+
             if cluster.wants_poll_after(polled_at) {
                 continue;
             }
@@ -223,11 +218,42 @@ impl NodeObserver {
         }
     }
 
+    /// Polls the node. A paused node cannot respond, so its poll does not wait for the timeout.
+    async fn poll_unless_paused(&mut self) -> Option<Status> {
+        let node = self.node;
+        let nodes = self.nodes.clone();
+        let cluster = self.cluster.clone();
+        let paused = async {
+            while !matches!(nodes.state(node), State::Paused { .. }) {
+                cluster.wake.notified().await;
+            }
+        };
+
+        tokio::select! {
+            biased;
+            () = paused => None,
+            status = self.poll() => status,
+        }
+    }
+
+    /// Makes the node the primary, if the harness performs failovers and has selected it.
+    async fn promote_if_successor(&mut self, index: usize) {
+        if let Some(after) = self.promote_after
+            && self.cluster.is_successor(index, after)
+        {
+            // A failed promotion is retried after the next poll.
+            let role = match self.probe.promote_primary().await {
+                Ok(epoch) => format!("promoted to epoch {epoch}"),
+                Err(error) => format!("not promoted: {error}"),
+            };
+            self.record(role, None);
+        }
+    }
+
     /// Stores `status`, and publishes the changes of the node's roles in its shards.
     fn store(&mut self, polled_at: Instant, status: Option<Status>) {
-        let changes = self
-            .shard_roles
-            .update(status.as_ref().and_then(|it| it.shards.as_ref()));
+        let replicas = status.as_ref().and_then(|status| status.shards.as_ref());
+        let changes = self.shard_roles.update(replicas);
         self.cluster
             .update(usize::from(self.node.0) - 1, polled_at, status);
 
@@ -246,17 +272,17 @@ impl NodeObserver {
         }
     }
 
-    /// Shows `status` to the watch of the members. Returns it if its voters should be examined.
-    fn note_poll(&self, polled_at: Instant, status: &Status) -> Option<Status> {
+    /// Passes `status` to the member watch. Returns it if its voters should be examined.
+    fn update_member_watch(&self, polled_at: Instant, status: &Status) -> Option<Status> {
         let pid = self.nodes.live_pid(self.node);
         let mut members = self.cluster.members.lock();
-        members.note_poll(self.node, pid, polled_at, &status.report);
+        members.record_poll(self.node, pid, polled_at, &status.report);
         members
             .is_due(self.node, &status.report)
             .then(|| status.clone())
     }
 
-    /// Publishes a change of the voters that nobody requested. Queries them if `status` lacks them.
+    /// Publishes an unrequested change of the voters. Queries them if `status` lacks them.
     async fn examine_members(&mut self, status: Status) {
         let tasks = &self.nodes.tasks;
         let replication = match status.members {
@@ -275,7 +301,11 @@ impl NodeObserver {
                 query.await.ok().flatten().and_then(Result::ok)
             }
         };
-        let event = replication.and_then(|status| self.cluster.members.lock().examine(&status));
+        let Some(replication) = replication else {
+            return;
+        };
+
+        let event = self.cluster.members.lock().examine(&replication);
         if let Some(event) = event {
             self.stream.publish(self.node, event);
         }
@@ -288,6 +318,7 @@ impl NodeObserver {
         // Digests are compared only if two nodes are seen at the same index.
         let needs_quick_polls = self.promote_after.is_some() || self.last_digest.is_some();
         let is_steady = has_responded && has_leader && !needs_quick_polls;
+
         if cluster.traps.awaits_status() {
             self.interval.min(TRIGGER_INTERVAL)
         } else if (self.nodes.is_unused_spare(self.node) || is_steady) && cluster.is_at_rest() {
@@ -307,6 +338,7 @@ impl NodeObserver {
         let term = new.as_ref().map(|state| state.term);
         let old = old.unwrap_or_else(silent);
         let new = new.unwrap_or_else(silent);
+
         let traps = &self.cluster.traps;
         let already_led = old.leads && old.term == new.term;
         if new.leads && !already_led {
@@ -315,6 +347,7 @@ impl NodeObserver {
         if new.role != old.role {
             traps.publish(self.node, &Occurrence::Role(new.role.clone()));
         }
+
         self.cluster.attend();
         self.record(new.role, term);
     }
@@ -328,6 +361,8 @@ impl NodeObserver {
             State::Running { pid } | State::Paused { pid } => Some(pid),
             State::Ended { .. } | State::Died(_) => None,
         };
+
+        // The `ready` command must succeed once for each process.
         if pid != self.ready_pid && tasks.has(node, &Task::Ready) {
             let new_pid = pid?;
             if tasks.run(node, &Task::Ready)?.is_err() {
@@ -336,12 +371,16 @@ impl NodeObserver {
             }
             self.ready_pid = Some(new_pid);
         }
-        let invalid = |problem| {
-            tasks
-                .error
-                .raise(format!("the client's status of {node} is wrong: {problem}"));
+
+        let status = match self.probe.poll().await {
+            Ok(status) => status?,
+            Err(problem) => {
+                let message = format!("the client's status of {node} is wrong: {problem}");
+                tasks.error.raise(message);
+                return None;
+            }
         };
-        let status = self.probe.poll().await.map_err(invalid).ok()??;
+
         let digest = status.report.applied.zip(status.digest.clone());
         if digest != self.last_digest
             && let Some((index, text)) = &digest
@@ -355,6 +394,7 @@ impl NodeObserver {
         Some(status)
     }
 
+    /// Publishes the node's `role` and `term` to the event stream.
     fn record(&self, role: String, term: Option<u64>) {
         self.stream.publish(
             self.node,
@@ -376,6 +416,7 @@ impl NodeObserver {
             within_ns: ahead.within_ns,
         });
         self.cluster.update_clock(index, report);
+
         let Some((clocks, lines)) = &self.clocks else {
             return;
         };

@@ -79,6 +79,7 @@ fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
 ) -> Result<Recording<T, K>, StoreError> {
     let path = directory.file(name);
     let file = File::create(&path).map_err(directory.error_context("create", &path))?;
+
     let (lines, received) = channel();
     let directory_handle = directory.clone();
     let writer = move || match write_lines(file, &received, set_index, keep) {
@@ -90,6 +91,7 @@ fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
             None
         }
     };
+
     let writer = std::thread::Builder::new()
         .name("recorder".into())
         .spawn(writer)
@@ -178,6 +180,7 @@ impl Counters {
             EventKind::Info => &self.info,
         }
         .fetch_add(1, Relaxed);
+
         // Only the kind of a transaction depends on its argument, and its result repeats that.
         let Event { f, value, .. } = event;
         if event.kind == EventKind::Ok && self.kinds.kind_of_success(f, value, value) == Kind::Write

@@ -76,17 +76,17 @@ impl Revival {
 
     /// Schedules a restart and returns true, if `exit` is a known crash. A node that has not
     /// responded since its last restart cannot run at all, and stays down.
-    pub(super) fn claim(
+    pub(super) fn restart_if_known(
         &self,
         exit: &UnexpectedExit,
         has_responded_since: impl FnOnce(Instant) -> bool,
     ) -> bool {
         let last_restart = self.restarted.lock().get(&exit.node).copied();
-        let is_claimed = self.is_known(exit) && last_restart.is_none_or(has_responded_since);
-        if is_claimed {
+        let will_restart = self.is_known(exit) && last_restart.is_none_or(has_responded_since);
+        if will_restart {
             self.waiting.lock().insert(exit.node, Reason::KnownCrash);
         }
-        is_claimed
+        will_restart
     }
 
     pub(super) fn is_known(&self, exit: &UnexpectedExit) -> bool {
@@ -122,6 +122,7 @@ impl Revival {
         if self.is_unused() {
             return inject();
         }
+
         let stop = StopOnDrop(Stop::new());
         let ended = stop.0.clone();
         std::thread::scope(|scope| {
@@ -145,6 +146,7 @@ impl Revival {
         let controlled = self.controlled.lock();
         let mut uncontrolled = self.waiting.lock().clone();
         uncontrolled.retain(|node, _| !controlled.values().flatten().any(|other| other == node));
+
         let mut has_restarted = false;
         for (node, reason) in uncontrolled {
             // A fault's heal may have started the node already.

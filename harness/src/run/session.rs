@@ -82,6 +82,7 @@ impl Session<'_, '_> {
         }
     }
 
+    /// Runs the steps of a line that the user has typed.
     fn run_own_steps(&mut self, mut steps: Vec<Step>) -> Reply {
         if let Err(message) = self.journal.check_room(steps.len()) {
             return Reply::error(Mistake::Invalid, message);
@@ -121,17 +122,20 @@ impl Session<'_, '_> {
         self.run_steps(renamed.collect())
     }
 
+    /// Runs one round of `theme`, and then heals all faults.
     fn play(&mut self, theme: &str) -> Reply {
         let Access { plan, parts, .. } = self.access;
         let round = match plan.round_of(theme, self.rounds_played, &*parts.target) {
             Ok(round) => round,
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
+
         self.rounds_played += 1;
         let mut played = self.run_theme_steps(round.steps);
         if let (None, Some(terms)) = (played.mistake, &round.terms) {
             played = self.run_generated(terms);
         }
+
         self.access.interaction.prompt.resume_line();
         let healed = self.clean_up();
         if played.mistake.is_some() {
@@ -141,7 +145,7 @@ impl Session<'_, '_> {
         }
     }
 
-    /// Runs a generated round. The generator makes up for a missed step, such as a lost election.
+    /// Runs a generated round. It continues after a missed step, such as a lost election.
     fn run_generated(&mut self, terms: &TermSettings) -> Reply {
         let plan = &self.access.plan;
         let mut source = TermSource::new(terms, plan.cluster.nodes, 1);
@@ -191,6 +195,7 @@ impl Session<'_, '_> {
         Reply::default()
     }
 
+    /// Validates and runs one step, and adds it to the scenario if it did something.
     fn run_step(&mut self, written: Step) -> Reply {
         let access = self.access;
         let pause = length(&(self.idle_since..access.clock.now()));
@@ -209,15 +214,19 @@ impl Session<'_, '_> {
         let mut source = ListedSteps::new(std::slice::from_ref(&step), number);
         let outcome = self.engine.run(&mut source).expect("there is a step");
         let during = start..access.clock.now();
+
         let new_id = self
             .faults
             .latest_id()
             .filter(|id| Some(*id) != earlier_fault);
-        // The faults of an exact control are only its means.
+        // A control step injects faults only to achieve its goal, so the reply ignores them.
         let new_id = new_id.filter(|_| !matches!(step, Step::Control(_)));
         let fault = new_id.map(|id| self.faults.status(id));
 
         let reply = reply_to(&step, outcome, fault.as_ref(), length(&during));
+
+        // A missed step is recorded only if it has changed the cluster. A lost election has done so
+        // if it raised the term.
         if reply.mistake != Some(Mistake::Missed) || has_acted(&step, fault.as_ref()) {
             self.offer_name(&step);
             self.record(plan, &during, &reply);
@@ -250,6 +259,7 @@ impl Session<'_, '_> {
             self.record_events(number - 1, &pause, &Reply::ok("at the prompt"));
         }
         self.record_events(number, during, reply);
+
         if let Err(error) = self.save(&plan) {
             self.access.directory.alarm().raise(error);
         }
@@ -257,6 +267,7 @@ impl Session<'_, '_> {
         self.idle_since = self.access.clock.now();
     }
 
+    /// Writes the start and the end of the step `number` to `faults.jsonl`.
     fn record_events(&self, number: usize, during: &Range<Time>, reply: &Reply) {
         let result = match reply.mistake {
             Some(Mistake::Failed) => StepStatus::Failed,

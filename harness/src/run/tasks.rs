@@ -1,8 +1,8 @@
-//! Runs a target's own commands and requests for a node, and decides whether a failure is the
-//! fault of their declaration.
+//! Runs a target's own commands and requests for a node, and decides whether a failure shows an
+//! error in their declaration.
 //!
-//! A command can fail because the system is under attack. It counts as wrong only if it failed
-//! while its node was serving and no other fault was active.
+//! An injected fault can make a correct command fail. A command therefore counts as wrong only if
+//! it failed while its node was serving and no other fault was active.
 
 use super::cluster_view::ClusterView;
 use super::error::DeclarationError;
@@ -32,7 +32,7 @@ pub(super) struct Tasks {
     pub(super) runtime: Option<Handle>,
 }
 
-/// What is known about the tasks so far.
+/// The active faults, and the results of the tasks so far.
 #[derive(Default)]
 pub(super) struct TaskState {
     /// The ids of the active faults.
@@ -59,7 +59,9 @@ impl Tasks {
                 }
             }
             FaultPhase::Installed | FaultPhase::Healing => {}
-            _ => drop(state.active.remove(&update.fault)),
+            _ => {
+                state.active.remove(&update.fault);
+            }
         }
     }
 
@@ -72,55 +74,76 @@ impl Tasks {
     /// declare it. The message of a broken task starts with its key.
     pub(super) fn run(&self, node: Node, task: &Task) -> Option<Result<String, TaskError>> {
         let key = self.driver.declares(node, task)?;
-        let faults_before = self.fault_count_if_calm(node);
+        let faults_before = self.fault_count_if_undisturbed(node);
+
+        match self.perform(node, task.clone()) {
+            Ok(output) => {
+                let mut state = self.state.lock();
+                state.succeeded.insert(key);
+                if matches!(task, Task::Ready) {
+                    state.unready.remove(&node);
+                }
+                Some(Ok(output))
+            }
+            Err(TaskError::Broken(reason)) => {
+                let message = format!("{key} failed for {node}: {reason}");
+                self.record_failure(node, task, key, message.clone(), faults_before);
+                Some(Err(TaskError::Broken(message)))
+            }
+            Err(error) => Some(Err(error)),
+        }
+    }
+
+    fn perform(&self, node: Node, task: Task) -> Result<String, TaskError> {
         let driver = self.driver.clone();
         let recipient = Recipient {
             node,
             ip: self.network.address(node),
             shard: self.cluster.shards.focus(),
         };
-        let owned_task = task.clone();
-        let result = self.inside(node, async move || {
-            driver.perform(&recipient, &owned_task).await
-        });
-        let result = result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)));
-        let Err(TaskError::Broken(reason)) = result else {
-            if result.is_ok() {
-                let mut state = self.state.lock();
-                state.succeeded.insert(key);
-                if matches!(task, Task::Ready) {
-                    state.unready.remove(&node);
-                }
-            }
-            return Some(result);
-        };
-        let message = format!("{key} failed for {node}: {reason}");
-        // No fault explains the failure if the node was calm before and after the task, and none
-        // began in between. That takes a new poll, because the command may have ended its node, as
-        // a failpoint does.
+        let result = self.inside(node, async move || driver.perform(&recipient, &task).await);
+        result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)))
+    }
+
+    /// Records that `task`, which is declared under `key`, was broken. `faults_before` is the
+    /// result of [`Self::fault_count_if_undisturbed`] from before the task.
+    fn record_failure(
+        &self,
+        node: Node,
+        task: &Task,
+        key: String,
+        message: String,
+        faults_before: Option<u64>,
+    ) {
+        // No fault explains the failure if the node was undisturbed before and after the task, and
+        // none began in between. That takes a new poll, because the command may have stopped its
+        // node, as a failpoint does.
         let is_unexplained = || {
             faults_before.is_some()
                 && self.cluster.await_poll(node, Instant::now())
-                && self.fault_count_if_calm(node) == faults_before
+                && self.fault_count_if_undisturbed(node) == faults_before
         };
+
         match task {
-            Task::Ready => drop(self.state.lock().unready.insert(node, message.clone())),
-            Task::BootstrapRole(_) | Task::BootstrapCluster(_) | Task::Recover => {}
-            // The fault reports the failure.
-            Task::External(_) => {}
-            _ if !is_unexplained() => {}
-            Task::Custom(_, CustomStep::Inject | CustomStep::Heal) => {
-                self.error.raise(message.clone());
+            Task::Ready => {
+                self.state.lock().unready.insert(node, message);
             }
+            // The callers of these tasks report the failure.
+            Task::BootstrapRole(_)
+            | Task::BootstrapCluster(_)
+            | Task::Recover
+            | Task::External(_) => {}
+            _ if !is_unexplained() => {}
+            Task::Custom(_, CustomStep::Inject | CustomStep::Heal) => self.error.raise(message),
             Task::Custom(..) | Task::Admin(_) => {
-                drop(self.state.lock().suspects.insert(key, message.clone()));
+                self.state.lock().suspects.insert(key, message);
             }
         }
-        Some(Err(TaskError::Broken(message)))
     }
 
-    /// Returns the number of faults so far if `node` is serving and at most one fault is active.
-    fn fault_count_if_calm(&self, node: Node) -> Option<u64> {
+    /// Returns the number of faults so far if `node` is undisturbed: it is serving, and no fault is
+    /// active except the one to which a task may belong.
+    fn fault_count_if_undisturbed(&self, node: Node) -> Option<u64> {
         let state = self.state.lock();
         (state.active.len() <= 1 && self.cluster.view(node).is_some()).then_some(state.started)
     }
@@ -130,7 +153,7 @@ impl Tasks {
         self.state.lock().unready.get(&node).cloned()
     }
 
-    /// Raises an error for a task that failed without a reason and never succeeded.
+    /// Raises an error for a task that never succeeded, and had a failure that no fault explains.
     pub(super) fn conclude(&self) {
         let state = self.state.lock();
         let mut suspects = state.suspects.iter();

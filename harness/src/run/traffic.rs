@@ -1,7 +1,7 @@
-//! The link between episodes and workers: the requested traffic, and the answered writes.
+//! The link between episodes and workers: the requested traffic, and the completed writes.
 //!
 //! Most of an episode is spent in elections and restarts, where more requests would only cost CPU
-//! time. Workers therefore hurry only while their answers matter.
+//! time. Workers therefore send at their full rate only while a step needs their responses.
 
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
@@ -20,17 +20,21 @@ pub(super) struct Traffic {
 
 #[derive(Debug, Default)]
 struct State {
+    /// The workloads to which a mix is limited, or none for all of them.
     workloads: Vec<WorkloadName>,
+    /// Whether the current episode looks for stale reads.
     favors_reads: bool,
-    /// The time before which an operation says nothing about the current faults.
+    /// The time before which an operation was not affected by the current faults.
     since: Time,
     /// Whether a write that was sent since then has been answered.
     is_serving: bool,
-    /// Whether a step waits for answers.
+    /// Whether a step waits for responses.
     is_awaited: bool,
     /// Whether the current faults have lasted so long that more requests would show nothing new.
     is_relaxed: bool,
+    /// The number of counted writes to which each node has responded.
     answered: BTreeMap<Node, u64>,
+    /// The time at which the latest write with a response was sent.
     last_served: Time,
 }
 
@@ -53,7 +57,7 @@ impl Traffic {
         self.changed.notify_waiters();
     }
 
-    /// Stops hurrying until the faults or the focus change.
+    /// Lowers the rate until the faults or the focus change.
     pub(super) fn relax(&self) {
         self.state.lock().is_relaxed = true;
     }
@@ -64,7 +68,7 @@ impl Traffic {
     }
 
     /// Returns true if a worker should send at its full rate: a reader while the episode looks for
-    /// stale reads, and any other while a step waits for answers and the cluster gives some.
+    /// stale reads, and any other while a step waits for responses and the cluster serves.
     pub(super) fn is_urgent(&self, is_reader: bool) -> bool {
         let state = self.state.lock();
         if state.is_relaxed {
@@ -87,7 +91,7 @@ impl Traffic {
         }
     }
 
-    /// Hurries the workers until they have had `count` writes answered in total.
+    /// Raises the rate, and waits until `count` writes in total have had a response.
     pub(super) async fn await_answers(&self, count: u64) {
         self.set_awaited(true);
         while self.state.lock().answered.values().sum::<u64>() < count {
@@ -100,7 +104,8 @@ impl Traffic {
         let mut state = self.state.lock();
         state.since = time;
         state.is_serving = false;
-        if std::mem::take(&mut state.is_relaxed) {
+        if state.is_relaxed {
+            state.is_relaxed = false;
             self.changed.notify_waiters();
         }
     }
@@ -111,7 +116,8 @@ impl Traffic {
         state.last_served = state.last_served.max(sent);
         if sent >= state.since {
             *state.answered.entry(node).or_default() += 1;
-            if !std::mem::replace(&mut state.is_serving, true) {
+            if !state.is_serving {
+                state.is_serving = true;
                 self.changed.notify_waiters();
             }
         }

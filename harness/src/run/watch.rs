@@ -34,7 +34,10 @@ pub(super) fn watch(
         let mut results = events.iter().map(|event| watcher.observe(event));
         match results.find_map(Result::transpose) {
             None => {}
-            Some(Ok(description)) => drop(first_violation.set(description)),
+            Some(Ok(description)) => {
+                // Only the first violation is kept.
+                let _ = first_violation.set(description);
+            }
             Some(Err(error)) => live.log(
                 "warning",
                 format!(
@@ -83,7 +86,10 @@ impl Watcher {
         event.index = self.count;
         self.count += 1;
 
-        self.history.take_if(|json| json.len() > HISTORY_BYTES_MAX);
+        let is_too_long = |json: &Vec<u8>| json.len() > HISTORY_BYTES_MAX;
+        if self.history.as_ref().is_some_and(is_too_long) {
+            self.history = None;
+        }
         if let Some(json) = &mut self.history {
             serde_json::to_writer(json, &event).expect("events are serializable");
         }
@@ -91,9 +97,11 @@ impl Watcher {
         let Some(finding) = self.monitor.observe(&event)? else {
             return Ok(None);
         };
-        if !self.dismissed.insert(finding.workload.clone()) {
+        let is_first_of_workload = self.dismissed.insert(finding.workload.clone());
+        if !is_first_of_workload {
             return Ok(None);
         }
+
         let mut anomalies = finding.anomalies.iter().zip(self.kinds(&finding));
         let new = anomalies.find(|(_, kind)| !self.may_be_known(kind, &finding));
         Ok(new.map(|(anomaly, _)| anomaly.details.to_string()))
@@ -106,7 +114,11 @@ impl Watcher {
             early_kinds(finding, events).ok()
         });
         let anomalies = finding.anomalies.iter();
-        diagnosed.unwrap_or_else(|| anomalies.map(|it| AnomalyKind::named(&it.kind)).collect())
+        diagnosed.unwrap_or_else(|| {
+            anomalies
+                .map(|anomaly| AnomalyKind::named(&anomaly.kind))
+                .collect()
+        })
     }
 
     /// Returns true if an entry may cover an anomaly of `finding` that has this `kind` so far.

@@ -17,7 +17,7 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::time::Duration;
 
-/// The time after which a search gives up, because someone is waiting.
+/// The time after which a search gives up, because the user is waiting.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(20);
 
 impl Access {
@@ -48,7 +48,9 @@ impl Access {
 
     /// Returns the events that have been written completely, including all from before this call.
     fn history_so_far(&self) -> io::Result<HistoryFile> {
+        // Wait until the recorder has flushed its buffer.
         std::thread::sleep(2 * FLUSH_INTERVAL);
+
         let mut file = BufReader::new(File::open(self.directory.file("history.jsonl"))?);
         let mut line = Vec::new();
         let mut count = 0;

@@ -1,4 +1,4 @@
-//! The commands `exec` and `shell`. In this file, a `node` of `None` stands for the clients.
+//! The commands `exec` and `shell`. In this file, a `node` of `None` means the clients' host.
 
 use super::{Access, LookUp};
 use crate::prompt::program::{Finished, run_captured, run_on_terminal};
@@ -41,6 +41,7 @@ impl Access {
         let finished = finished.map_err(|error| format!("cannot run `{program}`: {error}"))?;
         self.interaction.prompt.show_progress(&finished.stdout);
         self.interaction.prompt.show_progress(&finished.stderr);
+
         let status = finished.status;
         let reply = if status.success() {
             Reply::default()
@@ -80,6 +81,7 @@ impl Access {
                 run_captured(command, &stop_of_thread)
             }
         };
+
         self.interaction.first_exec.get_or_init(|| self.clock.now());
         // A program has the network of the thread that starts it.
         let network = &self.nodes.tasks.network;
@@ -87,6 +89,7 @@ impl Access {
             Some(node) => network.namespace(node).spawn("exec", run)?,
             None => std::thread::Builder::new().spawn(run)?,
         };
+
         while !thread.is_finished() {
             if self.is_stopped() || self.interaction.prompt.is_line_cancelled() {
                 stop.request();
@@ -110,6 +113,7 @@ impl Access {
         if let Some(node) = node {
             command.current_dir(self.directory.node(node).map_err(io::Error::other)?);
         }
+
         let serving = Node::first(self.plan.topology().serving_count());
         let addresses = Vec::from_iter(serving.map(|node| self.address_of(node).to_string()));
         command.env(ADDRESSES_VARIABLE, addresses.join(","));

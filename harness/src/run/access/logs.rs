@@ -19,6 +19,7 @@ impl Access {
             Some(word) => self.find_nodes(word, look_up)?,
             None => self.used_nodes(),
         };
+
         let logs = NodeLogs::open(self.directory.path());
         let mut lines = Vec::new();
         for node in nodes {
@@ -35,6 +36,7 @@ impl Access {
         if lines.is_empty() {
             return Ok(Reply::ok("no output"));
         }
+
         lines.sort_by_key(|line| line.time);
         let first_shown = lines.len().saturating_sub(count);
         let shown = lines[first_shown..].iter().map(|line| {

@@ -10,7 +10,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// The operations are counted for one such part of a second.
+/// The reciprocal of the time, in seconds, for which operations are counted.
 const SAMPLES_PER_SECOND: u32 = 2;
 
 /// The state of one node.

@@ -30,7 +30,18 @@ struct NodeFile {
 }
 
 impl NodeFile {
-    /// Returns what was written since the last call, or the start of that.
+    /// Returns the next bytes of the file, or none if it has an error, which is then kept.
+    fn next_chunk(&mut self) -> Vec<u8> {
+        if self.error.is_none() {
+            match self.read() {
+                Ok(bytes) => return bytes,
+                Err(error) => self.error = Some(error),
+            }
+        }
+        Vec::new()
+    }
+
+    /// Returns up to [`CHUNK_BYTES`] of the bytes that were written since the last call.
     fn read(&mut self) -> Result<Vec<u8>, String> {
         let node = self.node;
         let unreadable = |error: io::Error| format!("cannot read the events of {node}: {error}");
@@ -49,6 +60,7 @@ impl NodeFile {
         Ok(bytes)
     }
 
+    /// Returns the time at which the line with the number `line` was read.
     fn time_of(&self, line: u64) -> Option<Time> {
         let earlier = self.arrivals.partition_point(|(lines, _)| *lines < line);
         let (_, time) = self.arrivals.get(earlier).or(self.arrivals.last())?;
@@ -94,16 +106,9 @@ impl EventReader {
 
     /// Checks what the nodes have written since the last call, up to [`CHUNK_BYTES`] each. Returns
     /// true if there was anything.
-    pub(super) fn read_on(&mut self) -> bool {
+    pub(super) fn read_more(&mut self) -> bool {
         let now = self.clock.now();
-        let read = |file: &mut NodeFile| match file.error {
-            Some(_) => Vec::new(),
-            None => (file.read()).unwrap_or_else(|error| {
-                file.error = Some(error);
-                Vec::new()
-            }),
-        };
-        let chunks = Vec::from_iter(self.files.iter_mut().map(read));
+        let chunks = Vec::from_iter(self.files.iter_mut().map(NodeFile::next_chunk));
 
         for (number, line) in interleaved(&chunks) {
             let file = &mut self.files[number];
@@ -113,9 +118,11 @@ impl EventReader {
         }
 
         let mut has_grown = false;
-        for (file, _) in (self.files.iter_mut().zip(&chunks)).filter(|(_, it)| !it.is_empty()) {
-            file.arrivals.push((self.checker.lines(file.source), now));
-            has_grown = true;
+        for (file, chunk) in self.files.iter_mut().zip(&chunks) {
+            if !chunk.is_empty() {
+                file.arrivals.push((self.checker.lines(file.source), now));
+                has_grown = true;
+            }
         }
         has_grown
     }
@@ -128,7 +135,7 @@ impl EventReader {
     /// Checks the rest after all nodes have exited. Returns `None` if no node has reported
     /// anything, and none had to.
     pub(super) fn finish(mut self) -> Option<(TraceSummary, Vec<TraceViolation>)> {
-        while self.read_on() {}
+        while self.read_more() {}
         for file in self.files.iter_mut().filter(|file| file.error.is_none()) {
             let ended = self.checker.end(file.source);
             file.error = ended.err().map(|error| error.to_string());
@@ -136,7 +143,7 @@ impl EventReader {
 
         let mut report = self.checker.report();
         for NodeFile { node, file, .. } in &mut self.files {
-            // A violation stands without its quotes.
+            // A violation is still reported if its lines cannot be quoted.
             let _ = file.rewind().and_then(|()| {
                 quote(
                     &mut report.violations,
@@ -160,12 +167,13 @@ impl EventReader {
         (nodes > 0 || gap.is_some()).then(|| summarize(report, nodes, gap, time_of))
     }
 
+    /// Returns the reason why the events are incomplete, if they are.
     fn gap(&self, report: &Report) -> Option<TraceGap> {
         if let Some(error) = self.files.iter().find_map(|file| file.error.clone()) {
             return Some(TraceGap::Malformed { error });
         }
 
-        // If only leaders report, a node that never led has nothing to say.
+        // If only leaders report, a node that never led has no events.
         let of_every_node = [Kind::Start, Kind::Save, Kind::Log, Kind::Applied];
         let is_from_all = |kind| report.events.contains_key(kind);
         if report.members > 0 && !of_every_node.iter().any(is_from_all) {

@@ -41,7 +41,7 @@ pub(in crate::run) struct Template {
     commands: Vec<TestCommand>,
     /// The drivers that may still start: one singleton, or all of the others.
     drivers: Vec<TestCommand>,
-    /// The driver that starts next, once it may run beside the running commands.
+    /// The driver that starts next, once it may run together with the running commands.
     waiting: Option<TestCommand>,
     rng: ChaCha8Rng,
 }
@@ -60,7 +60,12 @@ impl Template {
         let mut templates = BTreeMap::<_, Vec<_>>::new();
         let mut unknown = BTreeSet::new();
         for (node, home) in nodes {
-            for (template, file, is_executable) in Running::of(home).map_or(Vec::new(), files) {
+            for found in Running::of(home).map_or(Vec::new(), files) {
+                let TemplateFile {
+                    template,
+                    name: file,
+                    is_executable,
+                } = found;
                 let name = format!("{template}/{file}");
                 match PREFIXES.iter().find(|(prefix, _)| file.starts_with(prefix)) {
                     Some(&(_, kind)) if is_executable => {
@@ -79,11 +84,13 @@ impl Template {
                 }
             }
         }
+
         templates.retain(|_, commands| {
             commands
                 .iter()
                 .any(|command| command.kind.runs_under_faults())
         });
+
         let names = Vec::from_iter(templates.keys().cloned());
         let name = wanted.or(names.choose(&mut rng).map(String::as_str));
         match name.and_then(|name| templates.remove(name)) {
@@ -109,6 +116,7 @@ impl Template {
                     .cloned(),
             )
         };
+
         // The drivers are either one singleton, or all parallel and serial commands.
         let singletons = of_kinds(&[Kind::Singleton])
             .into_iter()
@@ -142,8 +150,8 @@ impl Template {
             .map(|command| (*command).clone())
     }
 
-    /// Returns a command that may start beside those of the kinds `running`, and whose container
-    /// `is_up`. At most `parallel` drivers and one `anytime_` command run at a time.
+    /// Returns a command that may start while commands of the kinds `running` run, and whose
+    /// container `is_up`. At most `parallel` drivers and one `anytime_` command run at a time.
     pub(super) fn next(
         &mut self,
         running: &[Kind],
@@ -151,6 +159,8 @@ impl Template {
         is_up: &dyn Fn(&TestCommand) -> bool,
     ) -> Option<TestCommand> {
         let running_drivers = Vec::from_iter(running.iter().filter(|kind| **kind != Kind::Anytime));
+
+        // The selected driver keeps its turn, so that parallel drivers cannot starve a serial one.
         let waiting = self.waiting.take().filter(is_up);
         self.waiting = waiting.or_else(|| self.drivers.choose(&mut self.rng).cloned());
         let can_start = |driver: &TestCommand| {
@@ -160,6 +170,7 @@ impl Template {
             let has_room = running_drivers.len() < parallel;
             is_up(driver) && (running_drivers.is_empty() || (can_join && has_room))
         };
+
         let driver = self.waiting.clone().filter(can_start);
         let anytime = self.choose(&[Kind::Anytime]).filter(is_up);
         let mut candidates = Vec::from_iter(driver);
@@ -167,6 +178,7 @@ impl Template {
             candidates.extend(anytime);
         }
         let next = candidates.choose(&mut self.rng)?.clone();
+
         match next.kind {
             Kind::Anytime => {}
             Kind::Singleton => {
@@ -179,14 +191,21 @@ impl Template {
     }
 }
 
-/// Returns the template and the name of each file in a container's templates, and whether it is
-/// executable.
-fn files(container: Running) -> Vec<(String, String, bool)> {
+/// A file in the directory of a template.
+struct TemplateFile {
+    template: String,
+    name: String,
+    is_executable: bool,
+}
+
+/// Returns the files of all templates in `container`.
+fn files(container: Running) -> Vec<TemplateFile> {
     let names = |path: &Path| {
         let entries = container.path(path).and_then(|path| path.read_dir());
         let entries = entries.into_iter().flatten().flatten();
         BTreeSet::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()))
     };
+
     let mut found = Vec::new();
     for template in names(TEST_COMMANDS.as_ref()) {
         let directory = Path::new(TEST_COMMANDS).join(&template);
@@ -198,7 +217,11 @@ fn files(container: Running) -> Vec<(String, String, bool)> {
                 Ok(metadata) if metadata.is_dir() => {}
                 metadata => {
                     let mode = metadata.map_or(0, |metadata| metadata.permissions().mode());
-                    found.push((template.clone(), name, mode & 0o111 != 0));
+                    found.push(TemplateFile {
+                        template: template.clone(),
+                        name,
+                        is_executable: mode & 0o111 != 0,
+                    });
                 }
             }
         }

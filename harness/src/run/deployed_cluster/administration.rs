@@ -27,11 +27,28 @@ pub(super) struct Administration {
     pub(super) is_polled: bool,
     /// The time that a new member may take to respond.
     pub(super) start_timeout: Duration,
-    /// The last leader and the number of leaders so far, which replaces a missing term.
-    pub(super) leaders: Mutex<(Option<Node>, u64)>,
+    pub(super) leaders: Mutex<SeenLeaders>,
+}
+
+/// The leaders that the status polls have shown.
+#[derive(Default)]
+pub(super) struct SeenLeaders {
+    last: Option<Node>,
+    /// The number of leader changes, which replaces the term of a target that reports none.
+    count: u64,
 }
 
 impl Administration {
+    /// Queries the replication status of `node`, or takes it from the polls if that is impossible.
+    fn replication_status(&self, node: Node) -> Result<NodeStatus, String> {
+        if !self.is_polled
+            && let Some(queried) = self.nodes.tasks.replication(node)
+        {
+            return queried;
+        }
+        self.polled(node)
+    }
+
     /// Returns the replication status that the last poll of `node` implies.
     fn polled(&self, node: Node) -> Result<NodeStatus, String> {
         let tasks = &self.nodes.tasks;
@@ -46,22 +63,25 @@ impl Administration {
             tasks.error.raise(message.clone());
             return Err(message);
         }
+
         let mut leaders = self.leaders.lock();
-        let (last_leader, leader_count) = &mut *leaders;
-        if report.leads && last_leader.replace(node) != Some(node) {
-            *leader_count += 1;
+        if report.leads && leaders.last != Some(node) {
+            leaders.last = Some(node);
+            leaders.count += 1;
         }
-        let shard = status.shards.and(tasks.cluster.shards.focused());
+
+        let voters = match status.shards.and(tasks.cluster.shards.focused()) {
+            Some(shard) => BTreeSet::from_iter(shard.members),
+            None => status.members.unwrap_or_default(),
+        };
         Ok(NodeStatus {
             leads: report.leads,
             term: if report.term == 0 {
-                *leader_count
+                leaders.count
             } else {
                 report.term
             },
-            voters: shard.map_or(status.members.unwrap_or_default(), |it| {
-                BTreeSet::from_iter(it.members)
-            }),
+            voters,
             learners: status.learners,
             is_settled: !status.is_changing_members,
             members_index: report.applied.unwrap_or(0),
@@ -91,6 +111,7 @@ impl Administration {
                 }
                 Some(Standing::Starting(since)) => since,
             };
+
             self.roster.set(node, Some(Standing::Starting(since)));
             if status.voters.contains(&node) && since.elapsed() < self.start_timeout {
                 status.is_settled = false;
@@ -100,12 +121,13 @@ impl Administration {
     }
 
     /// Starts `node`, which adds itself to the group of `leader`, and waits until it is a member.
-    fn let_join(&self, leader: Node, node: Node) -> Result<(), String> {
+    fn await_self_join(&self, leader: Node, node: Node) -> Result<(), String> {
         let cluster = &self.nodes.tasks.cluster;
         let listed_by = |reporter| {
             let status = cluster.status(reporter)?;
             Some(&status.members? | &status.learners)
         };
+
         let started = Instant::now();
         if self.roster.get(node) == Some(Standing::Added) || self.nodes.has_died(node) {
             let mut members = listed_by(leader).unwrap_or_default();
@@ -113,6 +135,7 @@ impl Administration {
             self.nodes.join(node, members)?;
             self.roster.set(node, Some(Standing::Starting(started)));
         }
+
         // If healing began before the node is listed, it would find nothing to remove.
         while started.elapsed() < self.start_timeout && !self.nodes.has_died(node) {
             std::thread::sleep(RETRY_DELAY);
@@ -122,6 +145,7 @@ impl Administration {
                 return Ok(());
             }
         }
+
         std::thread::sleep(REJOIN_DELAY);
         Err(format!("{node} was started, but has not joined"))
     }
@@ -136,15 +160,17 @@ impl Administration {
         let is_waiting = |node: &&Node| {
             self.nodes.is_unused_spare(**node) && !self.nodes.lifecycle(**node).joins_empty
         };
-        let started = added
-            .iter()
-            .filter(is_waiting)
-            .try_for_each(|spare| self.nodes.start(*spare).map(drop));
-        started.map_err(|error| AdminError::Refused {
-            node: recipient,
-            order: command.to_string(),
-            why: error.to_string(),
-        })
+
+        for spare in added.iter().filter(is_waiting) {
+            self.nodes
+                .start(*spare)
+                .map_err(|error| AdminError::Refused {
+                    node: recipient,
+                    order: command.to_string(),
+                    why: error.to_string(),
+                })?;
+        }
+        Ok(())
     }
 
     /// Returns the situation in which `command` puts each node that joins without data.
@@ -159,27 +185,33 @@ impl Administration {
     /// Sends `command` to `node`, and prepares the nodes that it adds or removes.
     fn send(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
         self.start_spares(node, command)?;
+
         let mut old_standings = Vec::new();
         for (subject, next) in self.transitions(node, command) {
             old_standings.push((subject, self.roster.get(subject)));
             self.roster.set(subject, Some(next));
         }
+
         let tasks = &self.nodes.tasks;
         let result = tasks.run(node, &Task::Admin(command.clone()));
+
+        // The caller reads the status next, which must come from after the command.
         if self.is_polled && result.is_some() {
             if matches!(result, Some(Err(_))) {
                 std::thread::sleep(RETRY_DELAY);
             }
             tasks.cluster.await_poll(node, Instant::now());
         }
+
         let order = command.to_string();
         // If the target declares no command that adds a node, the node adds itself when it starts.
         if let (None, AdminCommand::AddLearner(member)) = (&result, command)
             && self.nodes.lifecycle(*member).joins_empty
         {
-            let joined = self.let_join(node, *member);
+            let joined = self.await_self_join(node, *member);
             return joined.map_err(|why| AdminError::Unclear { node, order, why });
         }
+
         let why = match result {
             Some(Ok(_)) => return Ok(()),
             Some(Err(TaskError::Unclear(why) | TaskError::Broken(why))) => {
@@ -188,6 +220,7 @@ impl Administration {
             Some(Err(TaskError::Refused(why))) => why,
             None => "the target does not declare this operation".to_owned(),
         };
+
         // An earlier attempt may have added the node, so only a removal is taken back.
         for (subject, standing) in old_standings {
             if self.roster.get(subject) == Some(Standing::Outside) {
@@ -209,24 +242,21 @@ impl Admin for Administration {
     }
 
     fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {
-        let queried = (!self.is_polled)
-            .then(|| self.nodes.tasks.replication(node))
-            .flatten();
-        let status = queried
-            .unwrap_or_else(|| self.polled(node))
-            .and_then(|mut status| {
-                if status.leads && status.is_settled {
-                    self.roster.note_voters(&status.voters);
-                }
-                if status.leads {
-                    self.start_new_members(&mut status)?;
-                }
-                Ok(status)
-            });
-        status.map_err(|why| {
-            let order = "report its status".to_owned();
-            AdminError::Unclear { node, order, why }
-        })
+        let unclear = |why| AdminError::Unclear {
+            node,
+            order: "report its status".to_owned(),
+            why,
+        };
+        let mut status = self.replication_status(node).map_err(unclear)?;
+
+        // A leader's status shows the progress of the membership changes.
+        if status.leads {
+            if status.is_settled {
+                self.roster.record_voters(&status.voters);
+            }
+            self.start_new_members(&mut status).map_err(unclear)?;
+        }
+        Ok(status)
     }
 
     fn restart_if_left(&self, member: Node) -> bool {
@@ -236,6 +266,7 @@ impl Admin for Administration {
         if self.roster.is_removed(member) || !has_left(self.roster.get(member), Ending::of(&exit)) {
             return false;
         }
+
         // It is still a voter, so it keeps its data.
         self.roster
             .set(member, Some(Standing::Starting(Instant::now())));

@@ -1,7 +1,9 @@
-//! Starts nodes with the command that their situation requires: as founders after an outage, as new
-//! members, or in another version.
+//! The process backend of a cluster. It starts each node with the command that its situation
+//! requires: as a founder, as a new member, or in another version.
 //!
-//! The founder of a group is the node that starts it first, and that the other members join.
+//! The founder of a group is the node that starts it first, and that the other members join. At
+//! first that is the group's first node. After the whole group was down, it is the node with the
+//! most recent data, as the target's `recover` command reports.
 
 use crate::external::concurrently;
 use crate::run::deployment::{Deployment, StepResult, UndoRecorder};
@@ -12,6 +14,7 @@ use ordeal_nemesis::internal::{CustomStep, DeclaredFaults, Topology};
 use ordeal_nemesis::process::{Lifecycle, ProcessError, State};
 use ordeal_nemesis::proof::{Killed, Paused, Slowed, Starved, Stopped};
 use parking_lot::{Mutex, RwLock, RwLockWriteGuard};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -26,14 +29,28 @@ pub(in crate::run) struct Nodes {
     pub(in crate::run) tasks: Arc<Tasks>,
     topology: Topology,
     programs: Arc<dyn NodePrograms>,
+    /// The time before which no node had started.
     created: Instant,
-    /// How each node starts next.
+    /// The settings for each node's next start that a membership change or an upgrade has made.
     starts: Mutex<BTreeMap<Node, Start>>,
-    /// The founder of each group and the time of its selection, until the group responds. The lock
-    /// is held while one of the group's nodes starts.
-    founders: BTreeMap<String, Mutex<Option<(Node, Instant)>>>,
+    /// The founder of each group, or `None` once the group has responded to a status poll.
+    founders: BTreeMap<String, Mutex<Option<Founder>>>,
     /// Shared by the calls that act on processes, and held exclusively while the run is paused.
     control: RwLock<()>,
+}
+
+/// The node that starts a group in which no member is running.
+#[derive(Clone, Copy)]
+struct Founder {
+    node: Node,
+    selected_at: Instant,
+}
+
+impl Founder {
+    fn select(node: Node) -> Self {
+        let selected_at = Instant::now();
+        Founder { node, selected_at }
+    }
 }
 
 /// The sole control over the nodes. Faults wait until it is dropped.
@@ -43,14 +60,6 @@ pub(in crate::run) struct ExclusiveControl<'a> {
 }
 
 impl Nodes {
-    /// Returns the process of `node`, if it is running or paused.
-    pub(in crate::run) fn live_pid(&self, node: Node) -> Option<u32> {
-        match self.state(node) {
-            State::Running { pid } | State::Paused { pid } => Some(pid),
-            State::Absent | State::Ended { .. } | State::Died(_) => None,
-        }
-    }
-
     pub(super) fn new(
         deployment: &dyn Deployment,
         tasks: Arc<Tasks>,
@@ -58,7 +67,7 @@ impl Nodes {
         programs: Arc<dyn NodePrograms>,
     ) -> Self {
         let founders = topology.groups().into_iter().map(|group| {
-            let first = (topology.members(Some(group))[0], Instant::now());
+            let first = Founder::select(topology.members(Some(group))[0]);
             (group.to_owned(), Mutex::new(Some(first)))
         });
         Nodes {
@@ -86,6 +95,7 @@ impl Nodes {
     /// Blocks while there is an [`ExclusiveControl`]. Returns true if there was one.
     pub(in crate::run) fn wait_while_excluded(&self) -> bool {
         let is_excluded = self.control.try_read().is_none();
+        // Acquiring the lock is the wait.
         drop(self.control.read());
         is_excluded
     }
@@ -97,25 +107,27 @@ impl Nodes {
         self.programs.lifecycle(index.unwrap_or(0))
     }
 
-    /// Starts `node` without data, as a new one of `members`. Ends its old process first.
+    /// Starts `node` without data, as a new member of the group `members`. Kills its old process
+    /// first.
     pub(in crate::run) fn join(&self, node: Node, members: BTreeSet<Node>) -> Result<(), String> {
-        if self.is_running(node) {
-            // This fails if the process has just exited, which is as good.
-            drop(self.kill(node));
+        if self.live_pid(node).is_some() {
+            // An error means that the process has just exited, which has the same result.
+            let _ = self.kill(node);
         }
         let erased = self.programs.erase(node);
         erased.map_err(|error| format!("cannot erase the data of {node}: {error}"))?;
+
         self.starts.lock().entry(node).or_default().joined = Some(members);
-        self.start(node)
-            .map(drop)
-            .map_err(|error| error.to_string())
+        self.start(node).map_err(|error| error.to_string())?;
+        Ok(())
     }
 
-    fn is_running(&self, node: Node) -> bool {
-        matches!(
-            self.state(node),
-            State::Running { .. } | State::Paused { .. }
-        )
+    /// Returns the process of `node`, if it is running or paused.
+    pub(in crate::run) fn live_pid(&self, node: Node) -> Option<u32> {
+        match self.state(node) {
+            State::Running { pid } | State::Paused { pid } => Some(pid),
+            State::Absent | State::Ended { .. } | State::Died(_) => None,
+        }
     }
 
     /// Returns true for a spare that has not been started.
@@ -128,43 +140,82 @@ impl Nodes {
         matches!(self.state(node), State::Died(_))
     }
 
-    /// Runs the recovery step for all `members`, which are down. It prints a position for each, and
-    /// the first node with the highest one is returned as the next founder.
-    fn recover(&self, members: &[Node]) -> Result<Node, String> {
-        let position = |node: Node| {
-            let Some(output) = self.tasks.run(node, &Task::Recover) else {
-                return Ok(i128::MIN);
-            };
-            let output = output.map_err(|error| error.to_string())?;
-            output.parse::<i128>().or_else(|_| {
-                let key = self
-                    .tasks
-                    .driver
-                    .declares(node, &Task::Recover)
-                    .unwrap_or_default();
-                let message = format!(
-                    "{key} printed {output:?} for {node}; its last line must be an integer"
-                );
-                if self.lifecycle(node).has_founder {
-                    Err(message)
-                } else {
-                    Ok(0)
-                }
-            })
+    /// Returns the founder that the group of `members` needs for a start now, given its `current`
+    /// one.
+    ///
+    /// # Errors
+    /// If the whole group is down, and the target's `recover` command fails.
+    fn next_founder(
+        &self,
+        current: Option<Founder>,
+        members: &[Node],
+    ) -> Result<Option<Founder>, String> {
+        let is_down =
+            |node: &Node| matches!(self.state(*node), State::Ended { .. } | State::Died(_));
+        if members.iter().all(is_down) {
+            let most_recent = self.recover_group(members)?;
+            return Ok(Some(Founder::select(most_recent)));
+        }
+
+        // Once the group has responded, it needs no founder until all of it is down again.
+        let cluster = &self.tasks.cluster;
+        let has_group_responded = |since| {
+            let mut members = members.iter();
+            members.any(|member| cluster.has_responded_since(*member, since))
         };
-        let positions = concurrently(members, |node| position(*node));
+        Ok(current.filter(|founder| !has_group_responded(founder.selected_at)))
+    }
+
+    /// Runs the `recover` command for all `members`, which are down. Returns the first of those
+    /// with the highest position.
+    fn recover_group(&self, members: &[Node]) -> Result<Node, String> {
+        let positions = concurrently(members, |node| self.recover_node(*node));
         let positions: Vec<i128> = positions.into_iter().collect::<Result<_, _>>()?;
-        let highest = members
-            .iter()
-            .zip(positions)
-            .rev()
-            .max_by_key(|(_, position)| *position);
-        Ok(*highest.expect("a group has a node").0)
+
+        let ranked = members.iter().zip(positions);
+        let highest = ranked.min_by_key(|(_, position)| Reverse(*position));
+        let (node, _) = highest.expect("a group has a node");
+        Ok(*node)
+    }
+
+    /// Runs the `recover` command for `node`, and returns the position that it prints, such as the
+    /// index of the node's last transaction. A node without that command has the lowest position.
+    fn recover_node(&self, node: Node) -> Result<i128, String> {
+        let Some(output) = self.tasks.run(node, &Task::Recover) else {
+            return Ok(i128::MIN);
+        };
+        let output = output.map_err(|error| error.to_string())?;
+
+        match output.parse() {
+            Ok(position) => Ok(position),
+            // The position does not matter if the founder starts like any other node.
+            Err(_) if !self.lifecycle(node).has_founder => Ok(0),
+            Err(_) => {
+                let key = self.tasks.driver.declares(node, &Task::Recover);
+                let key = key.unwrap_or_default();
+                Err(format!(
+                    "{key} printed {output:?} for {node}; its last line must be an integer"
+                ))
+            }
+        }
+    }
+
+    /// Returns the circumstances in which `node`, one of `members`, starts now.
+    fn circumstances(&self, node: Node, members: &[Node], founder: Option<Founder>) -> Start {
+        let has_run = |member: Node| self.tasks.cluster.has_responded_since(member, self.created);
+        let has_peer_run = members.iter().any(|peer| *peer != node && has_run(*peer));
+        let settings = self.starts.lock().get(&node).cloned().unwrap_or_default();
+
+        Start {
+            is_returning: has_run(node) && has_peer_run,
+            is_founder: founder.is_some_and(|founder| founder.node == node),
+            ..settings
+        }
     }
 }
 
-/// Implements methods of [`Lifecycle`] by calling those of `self.processes`. For example, `kill()
-/// -> R;` becomes `fn kill(&self, node: Node) -> R { self.processes.kill(node) }`, under `control`.
+/// Implements methods of [`Lifecycle`] by calling those of `self.processes`, once the run is not
+/// paused. Each method also has the parameters `&self` and `node`.
 macro_rules! delegate {
     ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
         fn $name(&self, node: Node, $($argument: $type),*) -> $result {
@@ -184,34 +235,25 @@ impl Lifecycle for Nodes {
             what: what.to_owned(),
             source,
         };
+
+        // The lock is held until the process runs, so that a group's nodes start one at a time and
+        // agree on the founder.
         let group = &self.topology.role_of(node).group;
         let members = self.topology.members(Some(group));
         let mut founder = self.founders[group].lock();
-        let has_responded = |since| {
-            members
-                .iter()
-                .any(|member| self.tasks.cluster.has_responded_since(*member, since))
-        };
-        // Once the group has responded, it needs no founder until all of it is down again.
-        founder.take_if(|(_, since)| has_responded(*since));
-        let is_down =
-            |node: &Node| matches!(self.state(*node), State::Ended { .. } | State::Died(_));
-        if members.iter().all(is_down) {
-            let recovered = self.recover(&members).map_err(|message| {
+        *founder = match self.next_founder(*founder, &members) {
+            Ok(next) => next,
+            Err(message) => {
                 self.tasks.error.raise(message.clone());
-                failed("the recovery step", io::Error::other(message))
-            })?;
-            *founder = Some((recovered, Instant::now()));
-        }
-        let has_run = |member: Node| self.tasks.cluster.has_responded_since(member, self.created);
-        let has_peer = members.iter().any(|peer| *peer != node && has_run(*peer));
-        let start = Start {
-            is_returning: has_run(node) && has_peer,
-            is_founder: founder.is_some_and(|(founder, _)| founder == node),
-            ..self.starts.lock().get(&node).cloned().unwrap_or_default()
+                return Err(failed("the recovery step", io::Error::other(message)));
+            }
         };
+
+        let start = self.circumstances(node, &members, *founder);
         let configured = self.programs.configure(node, &start);
         configured.map_err(|source| failed("its instructions", source))?;
+
+        // This waits while the run is paused.
         let _shared = self.control.read();
         self.tasks.cluster.revival.record_start(node);
         self.processes.start(node)
@@ -246,12 +288,12 @@ impl DeclaredFaults for Nodes {
     fn run(&self, name: &str, step: CustomStep, node: Node) -> StepResult {
         let task = |step| Task::Custom(name.to_owned(), step);
         let run = || {
-            Some(
-                self.tasks
-                    .run(node, &task(step))?
-                    .map_err(|error| error.to_string()),
-            )
+            let result = self.tasks.run(node, &task(step))?;
+            Some(result.map_err(|error| error.to_string()))
         };
+
+        // In an external cluster, a fault that has a heal is logged, so that it can be undone even
+        // if this run is killed.
         match &self.undo_recorder {
             Some(record) if self.tasks.has(node, &task(CustomStep::Heal)) => {
                 record((name, step, node), &run)
@@ -261,10 +303,8 @@ impl DeclaredFaults for Nodes {
     }
 
     fn is_upgraded(&self, node: Node) -> bool {
-        self.starts
-            .lock()
-            .get(&node)
-            .is_some_and(|start| start.is_upgraded)
+        let starts = self.starts.lock();
+        starts.get(&node).is_some_and(|start| start.is_upgraded)
     }
 
     fn set_upgraded(&self, node: Node, is_upgraded: bool) {

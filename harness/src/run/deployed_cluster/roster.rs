@@ -59,7 +59,7 @@ impl Roster {
         matches!(self.get(node), None | Some(Standing::Kept))
     }
 
-    /// Returns the membership change in which `node` is, as a run records it.
+    /// Returns the part that `node` has in a membership change, as the run record stores it.
     pub(super) fn transition(&self, node: Node) -> Option<Transition> {
         Some(match self.get(node)? {
             Standing::Outside => Transition::Leaving,
@@ -68,7 +68,8 @@ impl Roster {
         })
     }
 
-    pub(super) fn note_voters(&self, voters: &BTreeSet<Node>) {
+    /// Records the committed `voters` that a leader has reported.
+    pub(super) fn record_voters(&self, voters: &BTreeSet<Node>) {
         *self.voters.lock() = Some(voters.clone());
     }
 
@@ -86,6 +87,7 @@ impl Roster {
         }
     }
 
+    /// Sets the situation of `node`. `None` makes it an ordinary member.
     pub(super) fn set(&self, node: Node, standing: Option<Standing>) {
         let mut nodes = self.nodes.lock();
         match standing {
@@ -153,11 +155,11 @@ mod tests {
         roster.set(Node(1), Some(Standing::Outside));
         assert!(!roster.is_removed(Node(1)));
 
-        roster.note_voters(&BTreeSet::from([Node(3)]));
+        roster.record_voters(&BTreeSet::from([Node(3)]));
         assert!(roster.is_removed(Node(1)));
         assert!(!roster.is_removed(Node(2)));
 
-        roster.note_voters(&Node::first(3).collect());
+        roster.record_voters(&Node::first(3).collect());
         assert!(!roster.is_removed(Node(1)));
     }
 

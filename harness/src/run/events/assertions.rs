@@ -24,9 +24,19 @@ pub(super) struct AssertionReader {
 /// The records that have been read.
 #[derive(Default)]
 struct Records {
-    /// The source of each distinct record, its property, and `hit` and `condition`.
-    seen: BTreeSet<(String, AssertionType, String, bool, bool)>,
+    seen: BTreeSet<AssertionKey>,
+    /// The events and the error messages that have not been returned yet.
     new: Vec<Result<NodeEventKind, String>>,
+}
+
+/// The fields in which an assertion must differ from all earlier ones to become an event.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AssertionKey {
+    source: String,
+    assert_type: AssertionType,
+    message: String,
+    hit: bool,
+    condition: bool,
 }
 
 /// One line of an SDK's output. Lines of other kinds are ignored.
@@ -68,6 +78,7 @@ impl AssertionReader {
                 lines.push(&bytes, |line| records.add(&source, line));
             }
         }
+
         // A complete record counts even if no newline has followed it.
         self.unfinished.retain(|(_, thread), lines| {
             if let Some(last) = lines.take_json() {
@@ -75,16 +86,18 @@ impl AssertionReader {
             }
             !lines.is_empty()
         });
+
         for path in files(&self.directory) {
             let name = path.file_name().unwrap_or_default();
             let source = path.display().to_string();
             let is_pid = name.as_encoded_bytes().iter().all(u8::is_ascii_digit);
             let has_only_records = is_pid || source.ends_with(".jsonl");
             let mut visit = |line: &str| {
-                if has_only_records || line.starts_with('{') && line.contains("\"antithesis_") {
+                if has_only_records || (line.starts_with('{') && line.contains("\"antithesis_")) {
                     records.add(&source, line);
                 }
             };
+
             let tail = self.files.entry(path.clone()).or_default();
             let result = tail.read(&path, &mut visit);
             if let Some(last) = tail.lines.take_json() {
@@ -96,6 +109,7 @@ impl AssertionReader {
                     .push(Err(format!("cannot read {source}: {error}")));
             }
         }
+
         std::mem::take(&mut records.new)
     }
 }
@@ -118,6 +132,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 }
 
 impl Records {
+    /// Parses `line`, which was read from `source`, and adds its events or its error.
     fn add(&mut self, source: &str, line: &str) {
         // A file that was truncated under a writer has a hole before that writer's next record.
         let record = match line.trim_start_matches('\0').trim() {
@@ -128,28 +143,31 @@ impl Records {
         let record = match record {
             Ok(record) => record,
             Err(problem) => {
-                return self.new.push(Err(format!(
+                self.new.push(Err(format!(
                     "malformed assertion in {source}: {problem}; the line is {:?}. Each line must \
                      be a complete Antithesis SDK record",
                     format!("{line:.500}")
                 )));
+                return;
             }
         };
+
         self.new.extend(record.ordeal_error.map(Err));
         if record.antithesis_setup["status"] == "complete" {
             self.new.push(Ok(NodeEventKind::SetupComplete));
         }
+
         if let Some(assertion) = record.antithesis_assert {
             // A record without `hit` only declares an assertion. Every process repeats those, so
             // their source is left out of the key.
             let source = if assertion.hit { source } else { "" }.to_owned();
-            let key = (
+            let key = AssertionKey {
                 source,
-                assertion.assert_type,
-                assertion.message.clone(),
-                assertion.hit,
-                assertion.condition,
-            );
+                assert_type: assertion.assert_type,
+                message: assertion.message.clone(),
+                hit: assertion.hit,
+                condition: assertion.condition,
+            };
             let is_new = self.seen.insert(key);
             if is_new {
                 self.new.push(Ok(NodeEventKind::Assertion(assertion)));

@@ -32,14 +32,19 @@ impl Digests {
         if by_index.len() > INDEXES_MAX {
             by_index.pop_first();
         }
+
         let (other, other_digest) = by_index
             .entry(index)
             .or_insert_with(|| (node, digest.to_owned()));
         if *other != node {
             self.compared += 1;
         }
-        let is_new_divergence = other_digest != digest && self.diverged.insert(node);
-        is_new_divergence.then(|| NodeEventKind::Divergence {
+
+        if other_digest == digest {
+            return None;
+        }
+        let is_first_divergence = self.diverged.insert(node);
+        is_first_divergence.then(|| NodeEventKind::Divergence {
             index,
             digest: digest.to_owned(),
             other: *other,

@@ -1,7 +1,7 @@
 //! Holds each failure that was matched in a log until the rest of its report has arrived.
 //!
-//! A pattern matches one line, which is often the same for every bug. What failed and where is in
-//! the lines around it.
+//! A pattern matches one line, which is often the same for every bug. The lines around it show
+//! what failed and where.
 
 use crate::finding::facts::{NodeEvent, NodeEventKind};
 use crate::time::clock::nanos;
@@ -12,7 +12,8 @@ use std::time::Duration;
 
 /// The time for which a failure waits for the lines that follow it.
 const WAIT: Duration = Duration::from_millis(500);
-/// The same, if its report lacks a closing line. A sanitizer takes seconds to look up its symbols.
+/// The time for which a failure waits if its report lacks a closing line. A sanitizer takes seconds
+/// to look up its symbols.
 const UNFINISHED_WAIT: Duration = Duration::from_secs(10);
 
 /// The numbers of lines before and after a failure that can be part of its report.
@@ -33,7 +34,7 @@ pub(super) struct HeldFailures {
 }
 
 impl HeldFailures {
-    /// Adds the next `line` of the log. Returns the failure whose report cannot go beyond it.
+    /// Adds the next `line` of the log. Returns the oldest failure if its report is now full.
     pub(super) fn push_line(&mut self, line: &str) -> Option<NodeEvent> {
         if self.lines.len() > LINES_BEFORE + LINES_AFTER {
             self.lines.pop_front();
@@ -43,10 +44,13 @@ impl HeldFailures {
         self.lines.push_back(line[..end.unwrap_or(0)].to_owned());
 
         let (index, _) = self.held.front()?;
-        (self.last_index() - index >= LINES_AFTER).then(|| self.release())?
+        if self.last_index() - index < LINES_AFTER {
+            return None;
+        }
+        self.release()
     }
 
-    /// Holds the `failure` that the last line is.
+    /// Holds a `failure` that was matched in the last line.
     pub(super) fn hold(&mut self, failure: NodeEvent) {
         self.held.push_back((self.last_index(), failure));
     }
@@ -55,9 +59,12 @@ impl HeldFailures {
     pub(super) fn release_due(&mut self, now: Time) -> Option<NodeEvent> {
         let (index, failure) = self.held.front()?;
         let has_waited = |wait| now.0.saturating_sub(failure.time.0) >= nanos(wait);
-        let is_finished = || self.report(*index).is_none_or(|it| !it.is_unfinished);
-        let is_due = has_waited(UNFINISHED_WAIT) || has_waited(WAIT) && is_finished();
-        is_due.then(|| self.release())?
+        let is_finished = || {
+            self.report(*index)
+                .is_none_or(|report| !report.is_unfinished)
+        };
+        let is_due = has_waited(UNFINISHED_WAIT) || (has_waited(WAIT) && is_finished());
+        if is_due { self.release() } else { None }
     }
 
     /// Returns the oldest failure, with as much of its report as has arrived.
@@ -74,6 +81,7 @@ impl HeldFailures {
         self.dropped + self.lines.len() - 1
     }
 
+    /// Returns the report around the failure in the line `index` of the log.
     fn report(&self, index: usize) -> Option<LoggedFailure> {
         let own = index - self.dropped;
         let first = own.saturating_sub(LINES_BEFORE);

@@ -66,6 +66,7 @@ impl OutputMonitor {
         } else {
             READ_INTERVAL
         };
+
         let nodes = Node::first(plan.processes());
         let mut readers = Vec::from_iter(nodes.map(|node| {
             let log_path = setting.directory.node_log(node);
@@ -79,18 +80,10 @@ impl OutputMonitor {
                 failures: HeldFailures::default(),
             }
         }));
-        if plan.capabilities().has_node_events
-            && setting.site.has_private_namespaces()
-            && let Err(error) = readers
-                .iter_mut()
-                .try_for_each(|reader| reader.assertions.mount_output())
-        {
-            let risk = "programs of one command can overwrite each other's SDK assertions";
-            live.log(
-                "warning",
-                format!("{risk}, because mounting failed: {error}"),
-            );
+        if plan.capabilities().has_node_events && setting.site.has_private_namespaces() {
+            mount_sdk_outputs(&mut readers, live);
         }
+
         let (stop, stopped) = mpsc::channel();
         let read_all = move || loop {
             let is_last = stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout);
@@ -108,6 +101,7 @@ impl OutputMonitor {
                 break;
             }
         };
+
         let name = "output".to_owned();
         let thread = std::thread::Builder::new()
             .name(name.clone())
@@ -128,6 +122,19 @@ impl Drop for OutputMonitor {
     }
 }
 
+/// Mounts the file for each node's SDK assertions. Warns and gives up at the first error.
+fn mount_sdk_outputs(readers: &mut [NodeReader], live: &Live) {
+    for reader in readers {
+        if let Err(error) = reader.assertions.mount_output() {
+            let risk = "programs of one command can overwrite each other's SDK assertions";
+            let warning = format!("{risk}, because mounting failed: {error}");
+            live.log("warning", warning);
+            return;
+        }
+    }
+}
+
+/// Returns true if a fault of `plan` waits for a line in a node's log.
 fn has_log_trigger(plan: &Plan) -> bool {
     plan.possible_faults().faults.iter().any(|scheduled| {
         let trigger = &scheduled.fault.trigger;
@@ -174,6 +181,7 @@ impl Patterns {
         let excerpt = || line.trim().chars().take(LINE_CHARS_MAX).collect();
         let is_sanitizer =
             SANITIZER_PARTS.iter().any(|part| line.contains(part)) && self.sanitizer.is_match(line);
+
         let mut found = Vec::new();
         if (is_sanitizer || any(&self.fail)) && !any(&self.ignore) {
             found.push((
@@ -214,6 +222,8 @@ struct NodeReader {
 }
 
 impl NodeReader {
+    /// Publishes the events of the new lines in the log. If this call `is_last`, also publishes an
+    /// unfinished line and all held failures.
     fn read_log(
         &mut self,
         patterns: Option<&Patterns>,
@@ -238,6 +248,7 @@ impl NodeReader {
                 if let (Some(traps), NodeEventKind::LogEvent { name, .. }) = (traps, &event) {
                     traps.publish(self.node, &Occurrence::Event(name.clone()));
                 }
+
                 let count = self.matches.entry(pattern).or_default();
                 // A fault may excuse all earlier failures, so each read still reports one.
                 let is_first_failure = event.is_violation() && !has_failed;
@@ -252,6 +263,7 @@ impl NodeReader {
                 }
             }
         };
+
         // After a failed read, the next one continues at the same position.
         let _ = self.log.read(&self.log_path, &mut visit);
         if is_last && !self.log.lines.is_empty() {

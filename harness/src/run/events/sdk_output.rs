@@ -37,6 +37,7 @@ impl SdkOutput {
         if output.sink.is_none() {
             link_to_pid(&output.path)?;
         }
+
         let name = output.path.file_name().unwrap_or_default();
         symlink(name, output.path.with_file_name(USUAL_NAME))?;
         Ok(output)
@@ -47,6 +48,7 @@ impl SdkOutput {
 fn link_to_pid(path: &Path) -> io::Result<()> {
     fs::remove_file(path)?;
     symlink("pid", path)?;
+
     // Only a descriptor can refer to a link itself.
     let mut options = File::options();
     options.read(true).custom_flags(O_PATH | O_NOFOLLOW);

@@ -68,6 +68,8 @@ impl Tail {
         if (metadata.len(), modified) == (self.offset, self.modified) {
             return Ok(());
         }
+
+        // If the bytes before the offset have changed, the file was written again from its start.
         let file = File::open(path)?;
         let mut buffer = vec![0; 64 << 10];
         let before = &mut buffer[..self.last.len()];
@@ -76,6 +78,7 @@ impl Tail {
         if was_rewritten {
             *self = Tail::default();
         }
+
         while self.offset < metadata.len()
             && let count @ 1.. = file.read_at(&mut buffer, self.offset)?
         {

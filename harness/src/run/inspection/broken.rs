@@ -56,6 +56,7 @@ pub(super) async fn inspect(
     let client_namespace = Namespace::with_all_addresses()?;
     let nodes = listening_addresses(network)?;
     let (sender, mut results) = mpsc::unbounded_channel();
+
     let operations = DisruptedOperation::all(&*target, recipient.has_cas, recipient.settings);
     let clients = DisruptedClients {
         target,
@@ -65,6 +66,7 @@ pub(super) async fn inspect(
         writes: 0,
         context: RequestContext::default(),
     };
+
     let namespace = client_namespace.clone();
     let work = async move || {
         clients
@@ -72,6 +74,7 @@ pub(super) async fn inspect(
             .await
     };
     let clients = spawn_inside(&client_namespace, "clients", work)?;
+
     while let Some(result) = results.recv().await {
         report(result);
     }
@@ -145,6 +148,7 @@ impl DisruptedClients {
             "connection refused".into(),
             self.test_refused(operations).await?,
         );
+
         let listeners = listeners(namespace, nodes)?;
         let relay = self.outside.spawn(async { Relay::start(listeners) });
         let relay = relay.await.expect("adopting sockets does not panic")?;
@@ -185,6 +189,7 @@ impl DisruptedClients {
             if let Some(contradiction) = disrupted.contradiction() {
                 return Ok(Err(contradiction.to_string()));
             }
+
             match disrupted.reply.outcome {
                 Outcome::Fail(_) if disrupted.reply.code == DECLINED => {
                     return Ok(Err(format!(
@@ -232,6 +237,7 @@ impl DisruptedClients {
             }
             points += 1;
         }
+
         let times = match points {
             0 => {
                 let reason = "skipped; the client reaches the nodes without TCP";
@@ -243,6 +249,7 @@ impl DisruptedClients {
             let summary = format!("no false `ok`; connection broken at {times}");
             return Ok(Ok(summary));
         }
+
         // Withhold the last part but keep the connection open, so that the client must time out.
         let hold = Disruption::Hold(points - 1);
         for timeout in SHORT_TIMEOUTS.into_iter().chain([self.timeout]) {
@@ -289,11 +296,14 @@ impl DisruptedClients {
     ) -> Result<Attempt, ClientError> {
         let mut client = self.target.connect(self.node, within).await?;
         client.set_context(operation.context);
+
         // If the client keeps its connection, a first request completes any handshake.
         invoke_within(&mut *client, &self.next_write(operation).request, within).await;
         let write = self.next_write(operation);
         let request = write.request.clone();
         let before = self.undisturbed(&write.before).await?;
+
+        // Observe the effect of the write while the relay holds back any retry.
         relay.disrupt(disruption);
         let mut reply = pin!(invoke_within(&mut *client, &request, within));
         let early_reply = tokio::select! {
@@ -301,6 +311,7 @@ impl DisruptedClients {
             () = relay.triggered() => None,
         };
         let mut has_happened = self.has_happened(&write, before.clone()).await?;
+
         let is_pending = early_reply.is_none();
         relay.resume();
         let reply = match early_reply {
@@ -310,10 +321,11 @@ impl DisruptedClients {
         let Some(connection) = relay.reset() else {
             return Ok(Attempt::undisrupted(reply));
         };
+
         let looks_like_false_ok =
             matches!(reply.outcome, Outcome::Ok(_)) && has_happened == Some(false);
         // The relay may have broken only a background connection of the client while the write was
-        // under way. So look again, and draw no conclusion unless the write is still absent.
+        // in flight. So read again, and draw no conclusion unless the write is still absent.
         if is_pending
             && looks_like_false_ok
             && !connection.is_retried
@@ -321,6 +333,7 @@ impl DisruptedClients {
         {
             has_happened = None;
         }
+
         Ok(Attempt::Disrupted(Box::new(DisruptedWrite {
             write,
             has_happened,

@@ -16,7 +16,7 @@ const NEXT_LINE: &str = "\n         ";
 /// The number of invariants in one line.
 const PER_LINE: usize = 3;
 
-/// The facts of the trace finding that say what was checked.
+/// The facts of the trace finding that list what was checked.
 #[derive(Deserialize)]
 struct Checked {
     events: BTreeMap<Kind, u64>,
@@ -45,7 +45,9 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
     let violations = anomalies.filter_map(|anomaly| anomaly.details.get::<TraceViolation>());
     results.extend(violations.map(|found| named("violation", Err(diagnosis(&found)))));
 
-    let checked = Invariant::ALL.iter().filter(|it| !skipped.contains_key(it));
+    let checked = Invariant::ALL
+        .iter()
+        .filter(|invariant| !skipped.contains_key(invariant));
     results.push(named(
         "invariants",
         Ok(format!(
@@ -55,6 +57,7 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
         )),
     ));
 
+    // Group the skipped invariants by the events that they lack, those that lack fewest first.
     let mut by_missing = BTreeMap::<_, Vec<_>>::new();
     for (invariant, missing) in &skipped {
         by_missing
@@ -63,17 +66,15 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
             .push(invariant);
     }
     for ((_, missing), invariants) in by_missing {
-        let (events, enabled) = (
-            names(missing.iter().copied(), " and "),
-            kinds_of(invariants),
-        );
+        let events = names(missing.iter().copied(), " and ");
+        let enabled = kinds_of(invariants);
         let advice = format!("{events} did not occur, and would enable:{enabled}");
         results.push(named("skipped invariants", Ok(advice)));
     }
     results
 }
 
-/// Explains a violation in a run with mild faults, where the events are the likelier culprit.
+/// Explains a violation. The faults of this run are mild, so wrong events are its likeliest cause.
 fn diagnosis(found: &TraceViolation) -> String {
     let suspects: &[Kind] = match found.violation.invariant {
         Invariant::SaveBeforePromise => &[Kind::Save],

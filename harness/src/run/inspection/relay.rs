@@ -170,11 +170,13 @@ async fn forward(
     let mut server = TcpStream::connect(node).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
+
     let mut request = [0; 16 << 10];
     let mut response = [0; 16 << 10];
     let mut client_closed = false;
     let mut server_closed = false;
     let mut drops_responses = false;
+
     while !(client_closed && server_closed) {
         let (direction, count) = tokio::select! {
             count = client.read(&mut request), if !client_closed => (Direction::Request, count?),
@@ -194,11 +196,13 @@ async fn forward(
             (Direction::Response, _) if drops_responses => continue,
             _ => {}
         }
+
         if direction == Direction::Request {
             let mut states = state.subscribe();
             // This cannot fail, because `state` is the sender.
             drop(states.wait_for(|state| !state.is_paused).await);
         }
+
         let mut action = RelayAction::Forward;
         state.send_modify(|state| action = state.action_for(direction));
         match (action, direction) {

@@ -51,7 +51,7 @@ struct Attachment {
     leases: Arc<Leases>,
     /// The names and values that describe the cluster in reports.
     facts: Vec<Fact>,
-    /// The doubts about faults that their records cannot express.
+    /// The warnings about faults, for which their records have no field.
     warnings: Arc<Mutex<Vec<String>>>,
     /// The command that heals what this process cannot.
     heal_command: String,
@@ -71,13 +71,20 @@ impl Attachment {
         let parts = &setting.parts;
         let directory = &setting.directory;
         let unfit = |message| RunError::Unfit(ClientError::new(message));
+
         let addresses = external.resolve().map_err(unfit)?;
-        let begun = (parts.programs).begin(directory.path(), &addresses, plan.cluster.nodes);
+        let programs = &parts.programs;
+        let begun = programs.begin(directory.path(), &addresses, plan.cluster.nodes);
         begun.map_err(RunError::Unfit)?;
-        Node::first(plan.cluster.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+        for node in Node::first(plan.cluster.nodes) {
+            // This creates the node's directory.
+            directory.node(node)?;
+        }
+
         let address = |ip: &Ipv4Addr| parts.driver.address(*ip);
         let nodes = Vec::from_iter(addresses.iter().map(address));
         let reservation = reserve(&nodes, setting, &live)?;
+
         let commands = Commands {
             driver: parts.driver.clone(),
             addresses: addresses.clone(),
@@ -94,6 +101,7 @@ impl Attachment {
         if plan.has_external_faults() {
             live.log("undo", format!("if this run is killed: {heal_command}"));
         }
+
         let warnings = Arc::<Mutex<Vec<String>>>::default();
         let collected = warnings.clone();
         let warn: Warn = Box::new(move |message| {
@@ -103,6 +111,7 @@ impl Attachment {
                 all.push(message);
             }
         });
+
         let facts = facts(plan, external, &nodes, &prefix);
         let leases = Arc::new(Leases::new(commands, log, prefix, external.expiry(), warn));
         let has_responded = Box::new(move |node, since| cluster.has_responded_since(node, since));

@@ -75,9 +75,12 @@ impl Site for LocalSite {
         let nodes = plan.processes();
         let disk_kind = self.disks;
         let directory = setting.directory.clone();
+
         // Without clock faults, no code is injected into the nodes.
         let clocks = || Arc::new(VdsoClocks::new(Node::first(nodes)));
         let clocks = plan.sets_clocks().then(clocks);
+
+        // Without namespaces, the relay needs the disk backend, which is therefore created first.
         let mut disks = None;
         let mut prepare = None;
         let mut relay = None;
@@ -90,13 +93,18 @@ impl Site for LocalSite {
                 let seccomp = seccomp.transpose()?;
                 disks = seccomp.clone().map(|seccomp| seccomp as Arc<dyn Disks>);
                 let created = create_relay(*mark, nodes, seccomp, clocks.clone())?;
-                relay.insert(Arc::new(created)).clone()
+                let created = Arc::new(created);
+                relay = Some(created.clone());
+                created
             }
         };
+
         let addresses = addresses(&*network);
         prepare_files(plan, setting, &addresses)?;
         let event_files = EventFiles::create(plan, &directory, &watchers.cluster.protocol_traps)?;
         let mut commands = commands(plan, setting, &addresses)?;
+
+        // In namespaces, nodes get their own mounts. Otherwise they share this machine's ports.
         let mut shared_memory = None;
         if let Isolation::Namespaces(sandbox, _) = &self.isolation {
             shared_memory = own_shared_memory(plan, &commands);
@@ -110,12 +118,14 @@ impl Site for LocalSite {
             }
         }
         let disks = disks.map(|disks| ReportedDisks::wrap(disks, directory.clone()));
+
         let machines = machines(plan, &commands);
         let prepare = backoff::with_backoff_hook(plan, &network, prepare.flatten());
         let options = SpawnOptions {
             prepare: Some(event_files.with_variable(prepare)),
             clocks: clocks.clone(),
         };
+
         let exit_relay = relay.clone();
         let on_exit = move |mut exit: UnexpectedExit| {
             mention_denials(&mut exit, exit_relay.as_deref());
@@ -126,6 +136,7 @@ impl Site for LocalSite {
         };
         let processes = Processes::with_options(&*network, commands, on_exit, &options);
         let processes = processes.with_machines(machines);
+
         Ok(Box::new(LocalMachines {
             facts: facts(plan, &*network, disk_kind),
             processes: Arc::new(processes),
@@ -304,6 +315,7 @@ fn check_port(address: SocketAddr) -> Result<(), ClientError> {
     })
 }
 
+/// Returns the command that starts each node, including the spares.
 fn commands(
     plan: &Plan,
     setting: &RunSetting,

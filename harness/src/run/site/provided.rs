@@ -88,19 +88,19 @@ impl Site for ProvidedSite {
         let topology = plan.topology();
         let interrupt = setting.interrupt.clone();
         let groups = topology.groups().into_iter();
+
         let addresses = Vec::from_iter(Node::first(plan.processes()).map(address));
-        let begun = (setting.parts.programs).begin(
-            setting.directory.path(),
-            &addresses,
-            plan.cluster.nodes,
-        );
+        let programs = &setting.parts.programs;
+        let begun = programs.begin(setting.directory.path(), &addresses, plan.cluster.nodes);
         begun.map_err(RunError::Unfit)?;
+
         let mut logs = Vec::new();
         for node in Node::first(plan.processes()) {
             setting.directory.node_data(node)?;
             setting.directory.create_protocol_events(node)?;
             logs.push(setting.directory.node_log(node));
         }
+
         Ok(self.0.deploy(DeploymentRequest {
             groups: groups.map(|group| topology.members(Some(group))).collect(),
             logs,
@@ -108,7 +108,9 @@ impl Site for ProvidedSite {
             defects: plan.cluster.defects.clone(),
             workload: setting.workload.clone(),
             on_exit: watchers.on_exit,
-            interrupt: Box::new(move |signal| _ = interrupt.request(signal)),
+            interrupt: Box::new(move |signal| {
+                interrupt.request(signal);
+            }),
         }))
     }
 
