@@ -1,7 +1,7 @@
 //! Tests admin commands against the bundled node. The test verifies their effects independently of
 //! the harness, in the nodes' own logs.
 
-use crate::script::{LIGHT, assert_contains, assert_exit, script};
+use crate::script::{LIGHT, assert_contains, assert_error, assert_exit, script};
 use crate::{Array, Results, copy_files, edit, prerequisite, stdout};
 use serde_json::Value;
 
@@ -12,6 +12,7 @@ tests! {
     removed_members_return_without_their_data: Cluster(7),
     panic_of_a_leaving_member_is_a_crash: Cluster(7),
     panic_of_a_joining_member_is_a_crash: Cluster(7),
+    protocol_1_client_with_admin_commands_gets_a_protocol_error: Cluster(5),
 }
 
 const STEPS: &str = "
@@ -199,4 +200,26 @@ fn panic_of_a_joining_member_is_a_crash() {
     let panics = r#"join = ["sh", "-c", "echo panic: unknown member; exit 2", "#;
     let changes = [("join = [", panics), ("add_member = \"client\"", "")];
     assert_panics("grow n4", &changes, "n4");
+}
+
+fn protocol_1_client_with_admin_commands_gets_a_protocol_error() {
+    prerequisite::python();
+    let results = Results::new();
+    let target = results.at("target");
+    copy_files("tests/leaving", &target);
+
+    // The file then has only the old key names, but `[admin]` still selects protocol 2.
+    for (new, old) in [
+        ("protocol = 2", ""),
+        ("reports_leader", "tells_leader"),
+        ("unsupported", "without"),
+        ("status_interval = \"100ms\"", "times.start = \"2s\""),
+    ] {
+        edit(&target.join("target.toml"), new, old);
+    }
+    edit(&target.join("client.py"), "\"status\"", "\"look\"");
+
+    let output = results.run(&["--nodes=3", "--target", target.to_str().unwrap()]);
+
+    assert_error(&output, 70, &["client protocol 2", "`client.protocol = 1`"]);
 }

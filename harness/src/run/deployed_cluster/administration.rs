@@ -58,8 +58,10 @@ impl Administration {
             .ok_or("it does not respond to status requests")?;
         let report = status.report;
         if report.leads && status.members.is_none() && self.supports(AdminCommandKind::Membership) {
-            let message =
-                format!("admin.remove_member needs `members` in the status, but {node} has none");
+            let message = format!(
+                "admin.remove_member needs `members` in the status, but {node} has none; that \
+                 field is read only with `client.protocol = 2`"
+            );
             tasks.error.raise(message.clone());
             return Err(message);
         }

@@ -16,6 +16,7 @@ use crate::run::cluster_view::node_at;
 use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
 use crate::target::image::Running;
+use crate::target::system::Protocol;
 use checks::check_defects;
 use empty_keys::require_empty_keys;
 use ordeal_checker::history::{Outcome, Time};
@@ -106,11 +107,21 @@ impl<'r> Startup<'r> {
 
     /// Explains why the startup found no leader to which it could send a write.
     fn explain_missing_leader(&self) -> String {
-        if self.run.plan.capabilities().has_client_programs {
-            format!("{NO_LEADER}; the client's stderr is in clients.log")
-        } else {
-            NO_LEADER.to_owned()
+        let RunContext { plan, cluster, .. } = self.run;
+        if !plan.capabilities().has_client_programs {
+            return NO_LEADER.to_owned();
         }
+
+        // If no status has arrived, a node may well lead. The client may not know the request,
+        // because keys such as `[admin]` select protocol 2 without naming it.
+        let is_silent = |node| cluster.view(node).is_none();
+        let reason = match &plan.cluster.system {
+            Some(system) if Node::first(plan.cluster.nodes).all(is_silent) => {
+                explain_missing_status(system.client.protocol())
+            }
+            _ => NO_LEADER,
+        };
+        format!("{reason}; the client's stderr is in clients.log")
     }
 
     /// Starts a target that has no workload, and waits until every node responds to status polls,
@@ -182,5 +193,20 @@ impl<'r> Startup<'r> {
             sleep(SETUP_RETRY_DELAY).await;
         }
         Ok(())
+    }
+}
+
+/// Explains why a client that is sent `protocol` may have returned no status for any node.
+fn explain_missing_status(protocol: Protocol) -> &'static str {
+    match protocol {
+        Protocol::V1 => {
+            "no `look` request returned a status with `is_leader`; the target uses client \
+             protocol 1, so if its client expects `status`, set `client.protocol = 2`"
+        }
+        Protocol::V2 => {
+            "no `status` request returned a status with `is_leader`; the target uses client \
+             protocol 2, so if its client expects `look`, update the client or set \
+             `client.protocol = 1`"
+        }
     }
 }
