@@ -25,6 +25,7 @@ use ordeal_nemesis::internal::OutsideProcess;
 use ordeal_nemesis::process::Lifecycle as _;
 use ordeal_workloads::workload::Workload;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,15 +78,14 @@ impl Access {
     pub(super) fn answer(&self, query: Query, look_up: LookUp<'_>) -> Reply {
         let reply = match query {
             Query::Help => Ok(Reply::ok(help())),
-            Query::Status => Ok(self.status()),
-            Query::Check => self.check(),
-            Query::Logs { nodes, lines } => self.logs(nodes.as_deref(), lines, look_up),
-            Query::Exec(place, arguments) => self
-                .node_of(&place, look_up)
-                .and_then(|node| self.exec(node, &arguments)),
-            Query::Shell(place) => self
-                .node_of(&place, look_up)
-                .and_then(|node| self.shell(node)),
+            Query::Status => Ok(status::status(self)),
+            Query::Check => check::check(self),
+            Query::Logs { nodes, lines } => logs::logs(self, nodes.as_deref(), lines, look_up),
+            Query::Exec(place, arguments) => exec::node_of(self, &place, look_up)
+                .and_then(|node| exec::exec(self, node, &arguments)),
+            Query::Shell(place) => {
+                exec::node_of(self, &place, look_up).and_then(|node| exec::shell(self, node))
+            }
         };
         reply.unwrap_or_else(|message| Reply::error(Mistake::Invalid, message))
     }
@@ -110,6 +110,12 @@ impl Access {
                 Err(format!("unknown node `{word}`; expected one of: {names}"))
             }
         }
+    }
+
+    /// Returns the client address of `node`.
+    fn address_of(&self, node: Node) -> SocketAddr {
+        let ip = self.nodes.tasks.network.address(node);
+        self.parts.driver.address(ip)
     }
 
     fn processes_of(&self, node: Node) -> Vec<OutsideProcess> {

@@ -15,108 +15,117 @@ const ADDRESSES_VARIABLE: &str = "ORDEAL_ADDRESSES";
 /// The interval between checks of whether the program must be stopped.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-impl Access {
-    pub(super) fn node_of(
-        &self,
-        place: &Place,
-        look_up: LookUp<'_>,
-    ) -> Result<Option<Node>, String> {
-        let Place::Node(word) = place else {
-            return Ok(None);
-        };
-        if !self.plan.capabilities().needs_sandbox {
-            return Err(format!(
-                "cannot enter {word} of an external cluster; use `exec client -- ssh HOST`"
-            ));
-        }
-        match self.find_nodes(word, look_up)?[..] {
-            [node] => Ok(Some(node)),
-            _ => Err(format!("`{word}` matches several nodes; name one")),
-        }
+/// Returns the one node that `place` names.
+pub(super) fn node_of(
+    access: &Access,
+    place: &Place,
+    look_up: LookUp<'_>,
+) -> Result<Option<Node>, String> {
+    let Place::Node(word) = place else {
+        return Ok(None);
+    };
+    if !access.plan.capabilities().needs_sandbox {
+        return Err(format!(
+            "cannot enter {word} of an external cluster; use `exec client -- ssh HOST`"
+        ));
     }
+    match access.find_nodes(word, look_up)?[..] {
+        [node] => Ok(Some(node)),
+        _ => Err(format!("`{word}` matches several nodes; name one")),
+    }
+}
 
-    pub(super) fn exec(&self, node: Option<Node>, arguments: &[String]) -> Result<Reply, String> {
-        let program = &arguments[0];
-        let finished = self.run(node, arguments);
-        let finished = finished.map_err(|error| format!("cannot run `{program}`: {error}"))?;
-        self.interaction.prompt.show_progress(&finished.stdout);
-        self.interaction.prompt.show_progress(&finished.stderr);
+/// Runs the program `arguments` on `node`, and returns its exit code and output.
+pub(super) fn exec(
+    access: &Access,
+    node: Option<Node>,
+    arguments: &[String],
+) -> Result<Reply, String> {
+    let program = &arguments[0];
+    let finished = run(access, node, arguments);
+    let finished = finished.map_err(|error| format!("cannot run `{program}`: {error}"))?;
+    access.interaction.prompt.show_progress(&finished.stdout);
+    access.interaction.prompt.show_progress(&finished.stderr);
 
-        let status = finished.status;
-        let reply = if status.success() {
-            Reply::default()
+    let status = finished.status;
+    let reply = if status.success() {
+        Reply::default()
+    } else {
+        Reply::error(Mistake::Failed, format!("`{program}` ended with {status}"))
+    };
+    Ok(reply
+        .with("exit_code", status.code())
+        .with("stdout", finished.stdout)
+        .with("stderr", finished.stderr))
+}
+
+/// Runs an interactive shell on `node`.
+pub(super) fn shell(access: &Access, node: Option<Node>) -> Result<Reply, String> {
+    if !access.interaction.prompt.is_interactive() {
+        return Err("`shell` needs a terminal; use `exec NODE -- sh -c COMMAND`".to_owned());
+    }
+    let containers = access.plan.containers();
+    let is_container = containers.iter().any(|(other, _)| Some(*other) == node);
+    let shell = match std::env::var("SHELL") {
+        Ok(preferred) if !is_container => preferred,
+        _ => "sh".to_owned(),
+    };
+    // The exit status of a shell is only that of its last command.
+    exec(access, node, &[shell]).map(|_| Reply::default())
+}
+
+/// Runs `arguments` on a thread in the network of `node`, until they exit or the user stops them.
+fn run(access: &Access, node: Option<Node>, arguments: &[String]) -> io::Result<Finished> {
+    let mut command = command(access, node, arguments)?;
+    let is_interactive = access.interaction.prompt.is_interactive();
+    let stop = Stop::new();
+    let stop_of_thread = stop.clone();
+    let run = move || {
+        Namespace::share_current_boot(&mut command);
+        if is_interactive {
+            run_on_terminal(command, &stop_of_thread)
         } else {
-            Reply::error(Mistake::Failed, format!("`{program}` ended with {status}"))
-        };
-        Ok(reply
-            .with("exit_code", status.code())
-            .with("stdout", finished.stdout)
-            .with("stderr", finished.stderr))
-    }
-
-    pub(super) fn shell(&self, node: Option<Node>) -> Result<Reply, String> {
-        if !self.interaction.prompt.is_interactive() {
-            return Err("`shell` needs a terminal; use `exec NODE -- sh -c COMMAND`".to_owned());
+            run_captured(command, &stop_of_thread)
         }
-        let containers = self.plan.containers();
-        let is_container = containers.iter().any(|(other, _)| Some(*other) == node);
-        let shell = match std::env::var("SHELL") {
-            Ok(preferred) if !is_container => preferred,
-            _ => "sh".to_owned(),
-        };
-        // The exit status of a shell is only that of its last command.
-        self.exec(node, &[shell]).map(|_| Reply::default())
-    }
+    };
 
-    fn run(&self, node: Option<Node>, arguments: &[String]) -> io::Result<Finished> {
-        let mut command = self.command(node, arguments)?;
-        let is_interactive = self.interaction.prompt.is_interactive();
-        let stop = Stop::new();
-        let stop_of_thread = stop.clone();
-        let run = move || {
-            Namespace::share_current_boot(&mut command);
-            if is_interactive {
-                run_on_terminal(command, &stop_of_thread)
-            } else {
-                run_captured(command, &stop_of_thread)
-            }
-        };
+    access
+        .interaction
+        .first_exec
+        .get_or_init(|| access.clock.now());
+    // A program has the network of the thread that starts it.
+    let network = &access.nodes.tasks.network;
+    let thread = match node {
+        Some(node) => network.namespace(node).spawn("exec", run)?,
+        None => std::thread::Builder::new().spawn(run)?,
+    };
 
-        self.interaction.first_exec.get_or_init(|| self.clock.now());
-        // A program has the network of the thread that starts it.
-        let network = &self.nodes.tasks.network;
-        let thread = match node {
-            Some(node) => network.namespace(node).spawn("exec", run)?,
-            None => std::thread::Builder::new().spawn(run)?,
-        };
-
-        while !thread.is_finished() {
-            if self.is_stopped() || self.interaction.prompt.is_line_cancelled() {
-                stop.request();
-            }
-            std::thread::sleep(POLL_INTERVAL);
+    while !thread.is_finished() {
+        if access.is_stopped() || access.interaction.prompt.is_line_cancelled() {
+            stop.request();
         }
-        let panicked = |_| io::Error::other("its thread panicked");
-        thread.join().map_err(panicked)?
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    let panicked = |_| io::Error::other("its thread panicked");
+    thread.join().map_err(panicked)?
+}
+
+/// Returns the command that runs `arguments` with the files and the environment of `node`.
+fn command(access: &Access, node: Option<Node>, arguments: &[String]) -> io::Result<Command> {
+    let programs = &access.parts.programs;
+    let launcher = node.and_then(|node| programs.command_in(node, arguments.to_vec()));
+    let mut command = launcher.unwrap_or_else(|| {
+        let mut plain = Command::new(&arguments[0]);
+        plain.args(&arguments[1..]);
+        plain.env_remove(crate::target::EVENTS_VARIABLE);
+        plain
+    });
+    if let Some(node) = node {
+        command.current_dir(access.directory.node(node).map_err(io::Error::other)?);
     }
 
-    /// Returns the command that runs `arguments` with the files and the environment of `node`.
-    fn command(&self, node: Option<Node>, arguments: &[String]) -> io::Result<Command> {
-        let programs = &self.parts.programs;
-        let launcher = node.and_then(|node| programs.command_in(node, arguments.to_vec()));
-        let mut command = launcher.unwrap_or_else(|| {
-            let mut plain = Command::new(&arguments[0]);
-            plain.args(&arguments[1..]);
-            plain.env_remove(crate::target::EVENTS_VARIABLE);
-            plain
-        });
-        if let Some(node) = node {
-            command.current_dir(self.directory.node(node).map_err(io::Error::other)?);
-        }
-
-        let serving = Node::first(self.plan.topology().serving_count());
-        let addresses = Vec::from_iter(serving.map(|node| self.address_of(node).to_string()));
-        command.env(ADDRESSES_VARIABLE, addresses.join(","));
-        Ok(command)
-    }
+    let serving = Node::first(access.plan.topology().serving_count());
+    let addresses = Vec::from_iter(serving.map(|node| access.address_of(node).to_string()));
+    command.env(ADDRESSES_VARIABLE, addresses.join(","));
+    Ok(command)
 }

@@ -7,42 +7,40 @@ use ordeal_checker::history::Time;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-impl Access {
-    /// Returns the last `count` lines of the `wanted` nodes or of all, in order of time.
-    pub(super) fn logs(
-        &self,
-        wanted: Option<&str>,
-        count: usize,
-        look_up: LookUp<'_>,
-    ) -> Result<Reply, String> {
-        let nodes = match wanted {
-            Some(word) => self.find_nodes(word, look_up)?,
-            None => self.used_nodes(),
-        };
+/// Returns the last `count` lines of the `wanted` nodes or of all, in order of time.
+pub(super) fn logs(
+    access: &Access,
+    wanted: Option<&str>,
+    count: usize,
+    look_up: LookUp<'_>,
+) -> Result<Reply, String> {
+    let nodes = match wanted {
+        Some(word) => access.find_nodes(word, look_up)?,
+        None => access.used_nodes(),
+    };
 
-        let logs = NodeLogs::open(self.directory.path());
-        let mut lines = Vec::new();
-        for node in nodes {
-            let mut latest = VecDeque::new();
-            logs.read(node, &(Time(0)..Time(u64::MAX)), |line| {
-                latest.push_back(line);
-                if latest.len() > count {
-                    latest.pop_front();
-                }
-                true
-            });
-            lines.extend(latest);
-        }
-        if lines.is_empty() {
-            return Ok(Reply::ok("no output"));
-        }
-
-        lines.sort_by_key(|line| line.time);
-        let first_shown = lines.len().saturating_sub(count);
-        let shown = lines[first_shown..].iter().map(|line| {
-            let seconds = Duration::from_nanos(line.time.0).as_secs_f64();
-            format!("{seconds:.1} s  {}  {}", line.node, line.text)
+    let logs = NodeLogs::open(access.directory.path());
+    let mut lines = Vec::new();
+    for node in nodes {
+        let mut latest = VecDeque::new();
+        logs.read(node, &(Time(0)..Time(u64::MAX)), |line| {
+            latest.push_back(line);
+            if latest.len() > count {
+                latest.pop_front();
+            }
+            true
         });
-        Ok(Reply::ok(Vec::from_iter(shown).join("\n")))
+        lines.extend(latest);
     }
+    if lines.is_empty() {
+        return Ok(Reply::ok("no output"));
+    }
+
+    lines.sort_by_key(|line| line.time);
+    let first_shown = lines.len().saturating_sub(count);
+    let shown = lines[first_shown..].iter().map(|line| {
+        let seconds = Duration::from_nanos(line.time.0).as_secs_f64();
+        format!("{seconds:.1} s  {}  {}", line.node, line.text)
+    });
+    Ok(Reply::ok(Vec::from_iter(shown).join("\n")))
 }

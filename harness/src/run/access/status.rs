@@ -50,66 +50,65 @@ impl fmt::Display for NodeLine {
     }
 }
 
-impl Access {
-    pub(super) fn status(&self) -> Reply {
-        let rates = self.measure_rates();
-        let nodes = Vec::from_iter(self.used_nodes().into_iter().map(|node| self.line_of(node)));
-        let faults = self.live.active_faults();
+/// Describes each node, the active faults and the current rate of operations.
+pub(super) fn status(access: &Access) -> Reply {
+    let rates = measure_rates(access);
+    let nodes = Vec::from_iter(
+        access
+            .used_nodes()
+            .into_iter()
+            .map(|node| line_of(access, node)),
+    );
+    let faults = access.live.active_faults();
 
-        let mut lines = Vec::from_iter(nodes.iter().map(NodeLine::to_string));
-        lines.push(if faults.is_empty() {
-            "no active faults".to_owned()
-        } else {
-            format!("active faults: {}", faults.join(" · "))
-        });
-        if let Some([ok, fail, info]) = rates {
-            lines.push(format!("{ok} ok/s, {fail} fail/s, {info} info/s"));
-        }
-        Reply::ok(lines.join("\n"))
-            .with("nodes", nodes)
-            .with("faults", faults)
-            .with("ok_per_second", rates.map(|[ok, ..]| ok))
+    let mut lines = Vec::from_iter(nodes.iter().map(NodeLine::to_string));
+    lines.push(if faults.is_empty() {
+        "no active faults".to_owned()
+    } else {
+        format!("active faults: {}", faults.join(" · "))
+    });
+    if let Some([ok, fail, info]) = rates {
+        lines.push(format!("{ok} ok/s, {fail} fail/s, {info} info/s"));
     }
+    Reply::ok(lines.join("\n"))
+        .with("nodes", nodes)
+        .with("faults", faults)
+        .with("ok_per_second", rates.map(|[ok, ..]| ok))
+}
 
-    /// Returns the `ok`, `fail` and `info` completions per second, if there are clients.
-    fn measure_rates(&self) -> Option<[u64; 3]> {
-        if self.frozen_reports.is_some() || !self.plan.capabilities().has_history {
-            return None;
-        }
-        let before = self.counters.read();
-        std::thread::sleep(Duration::from_secs(1) / SAMPLES_PER_SECOND);
-        let after = self.counters.read();
-        let rate = |kind: usize| (after[kind] - before[kind]) * u64::from(SAMPLES_PER_SECOND);
-        Some(std::array::from_fn(rate))
+/// Returns the `ok`, `fail` and `info` completions per second, if there are clients.
+fn measure_rates(access: &Access) -> Option<[u64; 3]> {
+    if access.frozen_reports.is_some() || !access.plan.capabilities().has_history {
+        return None;
     }
+    let before = access.counters.read();
+    std::thread::sleep(Duration::from_secs(1) / SAMPLES_PER_SECOND);
+    let after = access.counters.read();
+    let rate = |kind: usize| (after[kind] - before[kind]) * u64::from(SAMPLES_PER_SECOND);
+    Some(std::array::from_fn(rate))
+}
 
-    pub(super) fn address_of(&self, node: Node) -> SocketAddr {
-        let ip = self.nodes.tasks.network.address(node);
-        self.parts.driver.address(ip)
-    }
-
-    fn line_of(&self, node: Node) -> NodeLine {
-        let report = match &self.frozen_reports {
-            Some(reports) => reports.get(&node).cloned(),
-            None => self.cluster.view(node),
-        };
-        let (role, term) = report.map(|report| (report.role, report.term)).unzip();
-        let topology = self.plan.topology();
-        NodeLine {
-            node,
-            target_role: (topology.roles.len() > 1).then(|| topology.role_of(node).name.clone()),
-            address: self.address_of(node),
-            state: match self.nodes.state(node) {
-                State::Running { .. } => "running",
-                State::Paused { .. } if self.frozen_reports.is_some() => "frozen",
-                State::Paused { .. } => "paused",
-                State::Absent | State::Ended { .. } => "down",
-                State::Died(_) => "exited",
-            },
-            role,
-            term: term.filter(|term| *term > 0),
-            processes: self.processes_of(node),
-        }
+fn line_of(access: &Access, node: Node) -> NodeLine {
+    let report = match &access.frozen_reports {
+        Some(reports) => reports.get(&node).cloned(),
+        None => access.cluster.view(node),
+    };
+    let (role, term) = report.map(|report| (report.role, report.term)).unzip();
+    let topology = access.plan.topology();
+    NodeLine {
+        node,
+        target_role: (topology.roles.len() > 1).then(|| topology.role_of(node).name.clone()),
+        address: access.address_of(node),
+        state: match access.nodes.state(node) {
+            State::Running { .. } => "running",
+            State::Paused { .. } if access.frozen_reports.is_some() => "frozen",
+            State::Paused { .. } => "paused",
+            State::Absent | State::Ended { .. } => "down",
+            State::Died(_) => "exited",
+        },
+        role,
+        term: term.filter(|term| *term > 0),
+        processes: access.processes_of(node),
     }
 }
 
