@@ -11,8 +11,8 @@
 mod cluster;
 mod container;
 mod description;
+mod executable;
 mod host;
-mod identity;
 mod installation;
 mod launch;
 mod library;
@@ -28,9 +28,9 @@ pub(crate) mod template;
 
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
 pub(crate) use description::{External, Role, embeddable, key_prefix};
+pub(crate) use description::{installed_file, words_of};
+pub(crate) use executable::search_path;
 pub(crate) use host::{SHARED_MEMORY, bind_opened, mentioned_in, open_path};
-pub(crate) use identity::{installed_file, words_of};
-pub(crate) use installation::search_path;
 pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
 pub(crate) use program::describe_stderr;
@@ -51,7 +51,8 @@ use ordeal_nemesis::{FaultClass, Node};
 use ordeal_workloads::WorkloadName;
 use parking_lot::Mutex;
 use pool::Pool;
-use probe::ConnectionProbe;
+use probe::{ConnectionProbe, ProgramProbe};
+use status::StatusFormat;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::fs;
@@ -158,12 +159,14 @@ impl System {
         let dir = run_dir.join(DIR);
         fs::create_dir_all(&dir)?;
         let dir = dir.canonicalize()?;
+
         fs::write(dir.join(PYTHON_MODULE.0), PYTHON_MODULE.1)?;
         for (name, text) in &self.description.embedded_files {
             let path = prepare_path(&dir, name)?;
             fs::write(&path, text)?;
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
         }
+
         for (name, program) in &self.description.programs {
             let path = prepare_path(&dir, name)?;
             // Most programs were already copied here together with the plan.
@@ -172,6 +175,61 @@ impl System {
             }
         }
         Ok(dir)
+    }
+
+    fn site(&self) -> &Site {
+        self.site.get().expect("the run has begun")
+    }
+
+    /// Returns the node with the address `ip`. Any other address, such as a relay's, counts as n1.
+    fn node_at(&self, ip: std::net::IpAddr) -> Node {
+        let site = self.site();
+        site.nodes()
+            .find(|node| site.ip(*node) == ip)
+            .unwrap_or(Node(1))
+    }
+
+    fn values(&self, node: Node) -> Placeholders<'_> {
+        Placeholders::new(&self.description, &self.options, self.site(), node)
+    }
+
+    /// Returns the command line of the client program for `node`.
+    fn client_command(&self, node: SocketAddr) -> Vec<String> {
+        let values = self.values(self.node_at(node.ip()));
+        let value = |name: &str| match name {
+            "node" => node.to_string(),
+            "ip" => node.ip().to_string(),
+            "port" => node.port().to_string(),
+            name => values.value(name),
+        };
+        values.fill_all_with(&self.description.client.command, value)
+    }
+
+    /// Returns a probe that uses the client program, if that handles status requests for `node`.
+    fn program_probe(&self, node: SocketAddr, deadline: Duration) -> Option<ProgramProbe> {
+        let site = self.site();
+        let protocol = self.description.client.protocol();
+        let role = site.role(self.node_at(node.ip()));
+
+        let format = StatusFormat {
+            reports_leader: role.reports_leader(),
+            has_shards: site
+                .topology
+                .sharding
+                .iter()
+                .any(|sharding| sharding.role == role.name),
+            has_details: protocol == Protocol::V2,
+            cluster: site.addresses.clone(),
+            hostnames: container::nodes_by_name(&self.values(Node(1))),
+        };
+        (role.has_status == Some(true)).then(|| ProgramProbe {
+            command: self.client_command(node),
+            protocol,
+            format,
+            log: self.pool.log.clone(),
+            deadline,
+            program: None,
+        })
     }
 }
 
@@ -307,26 +365,16 @@ impl Target for System {
     }
 
     fn finish(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        self.release_containers();
+        if let Some(site) = self.site.get()
+            && self.description.has_images()
+        {
+            container::release_all(site);
+        }
         Box::pin(self.pool.finish())
     }
 
     fn unavailable(&self) -> Option<String> {
-        let roles = self.description.roles();
-        let commands = self.description.host_commands(&roles);
-        let mut programs = commands
-            .iter()
-            .filter_map(|(key, args)| Some((key, args.first()?)));
-        let missing_file = |(name, path): (&String, &PathBuf)| {
-            let message = format!(
-                "{name} was not found at {}; copy the whole run directory, not only its plan.toml",
-                path.display()
-            );
-            (!path.exists()).then_some(message)
-        };
-        let missing = programs.find_map(|(key, program)| self.missing_executable(key, program));
-        let missing = missing.or_else(|| roles.iter().find_map(|role| self.missing_user(role)));
-        missing.or_else(|| self.description.programs.iter().find_map(missing_file))
+        installation::first_missing(self)
     }
 
     fn version(&self) -> Option<String> {

@@ -1,12 +1,11 @@
-//! The parts of a described target that a run uses: its node programs and its driver.
+//! The parts of a `target.toml` target that a run uses: its node programs and its driver.
 
-use super::System;
 use super::container::{self, ContainerProbe};
-use super::description::{Action, Placeholders, Protocol, SHARED, Site};
+use super::description::{Action, Placeholders, SHARED, Site};
 use super::launch::{self, Launch};
-use super::probe::{ConnectionProbe, ProgramProbe};
-use super::status::StatusFormat;
+use super::probe::ConnectionProbe;
 use super::task::{self, Performance};
+use super::{System, installation};
 use crate::store::RunDirectory;
 use crate::target::parts::{
     Driver, NodePrograms, Recipient, RoleLifecycle, Start, StatusProbe, Task, TaskError,
@@ -20,77 +19,21 @@ use std::process::Command;
 use std::time::Duration;
 use std::{fs, io};
 
-/// The file in a node's directory that says how the node starts next.
+/// The file in a node's directory that specifies how the node starts next.
 const LAUNCH_FILE: &str = "launch.json";
 
-impl System {
-    pub(super) fn site(&self) -> &Site {
-        self.site.get().expect("the run has begun")
-    }
-
-    /// Returns the node with the address `ip`. Any other address, such as a relay's, stands for n1.
-    fn node_at(&self, ip: std::net::IpAddr) -> Node {
-        let site = self.site();
-        site.nodes()
-            .find(|node| site.ip(*node) == ip)
-            .unwrap_or(Node(1))
-    }
-
-    pub(super) fn values(&self, node: Node) -> Placeholders<'_> {
-        Placeholders::new(&self.description, &self.options, self.site(), node)
-    }
-
-    /// Returns the command line of the client program for `node`.
-    pub(super) fn client_command(&self, node: SocketAddr) -> Vec<String> {
-        let values = self.values(self.node_at(node.ip()));
-        let value = |name: &str| match name {
-            "node" => node.to_string(),
-            "ip" => node.ip().to_string(),
-            "port" => node.port().to_string(),
-            name => values.value(name),
-        };
-        values.fill_all_with(&self.description.client.command, value)
-    }
-
-    /// Returns a probe for a node whose status the client does not report.
-    fn basic_probe(&self, node: SocketAddr, deadline: Duration) -> Box<dyn Probe> {
-        let site = self.site();
-        let id = self.node_at(node.ip());
-        match site.role(id) {
-            role if role.one_shot || role.image.is_some() && role.port == 0 => {
-                Box::new(ContainerProbe {
-                    home: site.home(id),
-                    is_one_shot: role.one_shot,
-                })
-            }
-            _ => Box::new(ConnectionProbe { node, deadline }),
+/// Returns a probe for a node whose status the client does not report.
+fn basic_probe(system: &System, node: SocketAddr, deadline: Duration) -> Box<dyn Probe> {
+    let site = system.site();
+    let id = system.node_at(node.ip());
+    match site.role(id) {
+        role if role.one_shot || role.image.is_some() && role.port == 0 => {
+            Box::new(ContainerProbe {
+                home: site.home(id),
+                is_one_shot: role.one_shot,
+            })
         }
-    }
-
-    /// Returns a probe that uses the client program, if that handles status requests for `node`.
-    pub(super) fn program_probe(
-        &self,
-        node: SocketAddr,
-        deadline: Duration,
-    ) -> Option<ProgramProbe> {
-        let site = self.site();
-        let protocol = self.description.client.protocol();
-        let role = site.role(self.node_at(node.ip()));
-        let format = StatusFormat {
-            reports_leader: role.reports_leader(),
-            has_shards: site.topology.sharding.iter().any(|it| it.role == role.name),
-            has_details: protocol == Protocol::V2,
-            cluster: site.addresses.clone(),
-            hostnames: container::nodes_by_name(&self.values(Node(1))),
-        };
-        (role.has_status == Some(true)).then(|| ProgramProbe {
-            command: self.client_command(node),
-            protocol,
-            format,
-            log: self.pool.log.clone(),
-            deadline,
-            program: None,
-        })
+        _ => Box::new(ConnectionProbe { node, deadline }),
     }
 }
 
@@ -107,6 +50,7 @@ impl NodePrograms for System {
             let name = self.name();
             ClientError::new(format!("cannot write the files of target {name}: {error}"))
         })?;
+
         // A run begins only once.
         let _ = self.site.set(Site::new(
             &self.description,
@@ -120,24 +64,26 @@ impl NodePrograms for System {
             .log
             .set_paths(run_dir.join("clients.log"), homes.collect());
         let _ = self.pool.cluster.set(addresses.into());
-        self.publish_hostnames().map_err(|error| {
+
+        container::publish_hostnames(&self.values(Node(1))).map_err(|error| {
             ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))
         })?;
+
         let version = match self.version.get() {
             Some(version) => Some(version.clone()),
-            None => self
-                .query_version(self.dir(), None)
-                .map_err(ClientError::new)?,
+            None => {
+                installation::query_version(self, self.dir(), None).map_err(ClientError::new)?
+            }
         };
         if let Some(version) = version {
-            self.check_version(&version).map_err(ClientError::new)?;
+            installation::check_version(self, &version).map_err(ClientError::new)?;
             let _ = self.version.set(version);
         }
         Ok(())
     }
 
     fn installed_version(&self, limit: Option<Duration>) -> Option<String> {
-        self.probe_version(limit)
+        installation::probe_version(self, limit)
     }
 
     fn command(&self, spec: &NodeSpec<'_>) -> NodeProgram {
@@ -160,6 +106,8 @@ impl NodePrograms for System {
             .cloned()
             .unwrap_or_default();
         let site = self.site();
+
+        // Node flags apply only to the first role.
         let is_first_role = site.role(node).name == site.roles[0].name;
         let values = Placeholders {
             seed,
@@ -167,6 +115,7 @@ impl NodePrograms for System {
             members: start.joined.as_ref(),
             ..self.values(node)
         };
+
         let launch = Launch::of_node(&values, start);
         fs::write(site.home(node).join(LAUNCH_FILE), launch.to_json())
     }
@@ -218,7 +167,7 @@ impl Driver for System {
     ) -> Result<Box<dyn StatusProbe>, ClientError> {
         Ok(match self.program_probe(node, deadline) {
             Some(probe) => Box::new(probe),
-            None => Box::new(self.basic_probe(node, deadline)),
+            None => Box::new(basic_probe(self, node, deadline)),
         })
     }
 
@@ -236,6 +185,7 @@ impl Driver for System {
             let declared = task::declaration(&self.description, self.site(), node, task);
             let undeclared = || TaskError::Refused("the target does not declare it".to_owned());
             let (key, action) = declared.ok_or_else(undeclared)?;
+
             let subjects = task::subjects(task);
             let performance = Performance {
                 values: Placeholders {
@@ -247,6 +197,7 @@ impl Driver for System {
                 key: &key,
                 timeout: self.description.command_timeout(),
             };
+
             match action {
                 Action::Command(command) => performance.run(&command),
                 Action::Request(_) => {

@@ -1,7 +1,7 @@
 //! The containers of the nodes whose role has an image.
 
-use super::description::{Placeholders, SHARED};
-use super::{ASSERTIONS_DIR, System};
+use super::ASSERTIONS_DIR;
+use super::description::{Placeholders, SHARED, Site};
 use crate::store::{TRACE_DIR, add_host_names};
 use crate::target::image::{self, Container, Running, TMPFS};
 use crate::target::{BoxFuture, NodeReport, Probe};
@@ -21,6 +21,7 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let home = values.home();
     let role = site.role(values.node);
     let image = values.description.unpacked_image(role)?.to_owned();
+
     let shared = site.run_dir.join(SHARED);
     let run_directories = [
         site.dir.clone(),
@@ -28,6 +29,7 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         home.join(ASSERTIONS_DIR),
         home.join(TRACE_DIR),
     ];
+
     let (tmpfs, declared): (Vec<_>, Vec<_>) =
         role.mounts.iter().partition(|(_, source)| *source == TMPFS);
     let declared = declared.into_iter();
@@ -36,9 +38,11 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         .into_iter()
         .map(|path| (path.clone(), path))
         .chain(declared);
+
     let is_writable =
         |(_, source): &(PathBuf, PathBuf)| source.starts_with(&shared) || source.starts_with(&home);
     let (writable, mounts): (BTreeMap<_, _>, _) = all.partition(is_writable);
+
     Some(Container {
         image,
         joins,
@@ -67,6 +71,7 @@ fn volume_of(values: &Placeholders<'_>, source: &str) -> Option<(PathBuf, PathBu
     let site = values.site;
     let (role, path) = source.split_once(':')?;
     let node = site.nodes().find(|node| site.role(*node).name == role)?;
+
     let mount = site.role(node).mounts.get(path);
     let shared_name = mount.and_then(|mount| mount.strip_prefix("{shared}"));
     Some(match shared_name {
@@ -87,6 +92,7 @@ fn resolvable_names(values: &Placeholders<'_>) -> Vec<(Node, Vec<String>)> {
     let declared =
         |node| Placeholders { node, ..*values }.fill_all(&values.site.role(node).hostnames);
     let taken = Vec::from_iter(values.site.nodes().flat_map(declared));
+
     let of_node = |node: Node| {
         let mut names = declared(node);
         let own_name = node.to_string();
@@ -115,26 +121,19 @@ fn hosts(values: &Placeholders<'_>) -> String {
     resolvable_names(values).into_iter().map(line).collect()
 }
 
-impl System {
-    /// Adds `hostnames` to the sandbox's `/etc/hosts`, because a server may refer clients to them.
-    pub(super) fn publish_hostnames(&self) -> io::Result<()> {
-        let site = self.site();
-        let values = self.values(Node(1));
-        if site.roles.iter().all(|role| role.hostnames.is_empty()) {
-            return Ok(());
-        }
-        add_host_names(&site.run_dir, &hosts(&values))
+/// Adds `hostnames` to the sandbox's `/etc/hosts`, because a server may refer clients to them.
+pub(super) fn publish_hostnames(values: &Placeholders<'_>) -> io::Result<()> {
+    let site = values.site;
+    if site.roles.iter().all(|role| role.hostnames.is_empty()) {
+        return Ok(());
     }
+    add_host_names(&site.run_dir, &hosts(values))
+}
 
-    /// Discards what the containers, which have exited, wrote outside their volumes.
-    pub(super) fn release_containers(&self) {
-        if let Some(site) = self.site.get()
-            && self.description.has_images()
-        {
-            for node in site.nodes() {
-                image::release(&site.home(node));
-            }
-        }
+/// Discards what the containers, which have exited, wrote outside their volumes.
+pub(super) fn release_all(site: &Site) {
+    for node in site.nodes() {
+        image::release(&site.home(node));
     }
 }
 

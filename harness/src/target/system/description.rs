@@ -2,6 +2,9 @@
 //!
 //! A plan embeds the description and the contents of the files that it refers to, so that the run
 //! can be repeated on another machine.
+//!
+//! `keys.rs` declares the keys, and `validation.rs` checks their values. This file has the queries
+//! that the rest of the harness uses.
 
 /// Returns a `SystemError` with the formatted message from the enclosing function.
 macro_rules! bail {
@@ -12,41 +15,59 @@ mod client;
 mod external;
 mod files;
 mod groups;
+mod identity;
+mod images;
+mod keys;
 mod operations;
 mod option;
 mod placeholder;
 mod role;
-mod shapes;
+mod start;
+mod templates;
 #[cfg(test)]
 mod tests;
 mod timeouts;
 mod validation;
+mod values;
+
+pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
+pub(crate) use external::{External, key_prefix};
+#[cfg(test)]
+pub(super) use files::referenced_files;
+pub(crate) use files::{build_command, embeddable};
+pub(crate) use identity::{installed_file, words_of};
+pub(crate) use keys::{Description, Role};
+pub(super) use operations::Action;
+pub(crate) use operations::Logs;
+pub(super) use placeholder::{Placeholders, SHARED, Site};
+pub(super) use start::{prepare_commands, start_flags};
+pub(super) use values::StopSignal;
 
 use super::SystemError;
 use crate::config::alias::{Alias, HiddenKeys, Spellings};
-use crate::config::capacity::Capacity;
 use crate::config::guarantees::Guarantees;
-use crate::config::span::Span;
 use crate::config::toml_file;
-pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
-pub(crate) use external::{External, key_prefix};
-pub(crate) use files::{build_command, embeddable};
-pub(super) use operations::Action;
-pub(crate) use operations::Logs;
-use operations::{Admin, CustomFault};
+use crate::store::confined::UnsafePath;
+use crate::target::Times;
+use crate::target::build::{Checksums, Digest};
+use operations::Admin;
 use option::TargetOption;
-use ordeal_nemesis::FaultClass;
+use ordeal_nemesis::internal::{self, Availability, ClusterModel, Demand, Sharding, Topology};
+use ordeal_nemesis::{FaultClass, Node};
 use ordeal_workloads::WorkloadName;
-pub(super) use placeholder::{Placeholders, SHARED, Site};
-pub(crate) use role::Role;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::BTreeMap;
-use std::fs;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
-use timeouts::{Timeouts, Timing};
+use std::time::Duration;
+use std::{fs, io};
+use templates::Template;
+use values::{KeyedArgs, NodeList};
 
 /// The name of the description in a target directory.
 const FILE: &str = "target.toml";
+/// The default size of a cluster without roles.
+const UNIFORM_COUNT: u32 = 5;
+
 const SIDECARS: Alias = Alias::new("beside", "sidecars");
 const MIN_NODES: Alias = Alias::new("nodes", "min_nodes");
 const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
@@ -59,189 +80,7 @@ const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     unlisted: &["times", "texts", "programs"],
 };
 
-/// The configuration of an external target: how to start its nodes and its client.
-///
-/// `docs/reference/target-toml.md` documents the keys.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
-pub(crate) struct Description {
-    /// The target's name on the command line and in reports.
-    pub(crate) name: String,
-    /// A one-line description of the system.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) summary: String,
-    /// Installation instructions, shown if one of the system's executables is missing.
-    pub(crate) install: Option<String>,
-    /// A command whose first line of output is the system's version.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) version: Vec<String>,
-    /// The workloads that the client implements.
-    #[serde(default)]
-    pub(crate) workloads: Vec<WorkloadName>,
-    /// What the system guarantees, unless an option says otherwise.
-    #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
-    guarantees: Guarantees,
-    /// The TCP port on which each node serves clients.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) port: u16,
-    /// The minimum cluster size.
-    #[serde(rename(serialize = "nodes"))]
-    #[serde(default = "one", skip_serializing_if = "is_one")]
-    min_nodes: u32,
-    /// The largest cluster size that a seed may select.
-    pub(crate) max_nodes: Option<u32>,
-    /// Whether `available` also holds under partitions that do not split the nodes into sides.
-    #[serde(default, skip_serializing_if = "is_default")]
-    partial_partitions: bool,
-    /// Whether another node takes over if `n1` is unavailable.
-    #[serde(default = "yes", skip_serializing_if = "is_true")]
-    pub(crate) failover: bool,
-    /// Whether any node ever leads the others, even if the client does not report that.
-    #[serde(default = "yes", skip_serializing_if = "is_true")]
-    has_leader: bool,
-    /// The capacity of each node's disk, if the default is too small.
-    pub(crate) disk_capacity: Option<Capacity>,
-    /// The default request rate in operations per second, for a system that is slow.
-    pub(crate) rate: Option<std::num::NonZeroU16>,
-    /// From here to `readers`: the defaults of the plan's keys with these names.
-    pub(crate) op_timeout: Option<Span>,
-    pub(crate) full_read_timeout: Option<Span>,
-    pub(crate) concurrency: Option<u32>,
-    pub(crate) long_timeout_clients: Option<u32>,
-    pub(crate) readers: Option<u32>,
-    /// The command that runs one node, unless the description has roles.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) command: Vec<String>,
-    /// The signal that makes a node shut down gracefully.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) stop_signal: StopSignal,
-    /// Exit codes other than 0 that indicate a graceful shutdown.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) stop_codes: Vec<i32>,
-    /// Commands that initialize an empty data directory before the node starts.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "shapes::nested")]
-    pub(crate) prepare: Vec<Vec<String>>,
-    /// From here to `hostnames`: the keys of the only [`Role`] of a description without `[roles]`.
-    user: Option<String>,
-    #[serde(default, deserialize_with = "shapes::nested")]
-    first_prepare: Option<Vec<Vec<String>>>,
-    available: Option<role::Available>,
-    ready: Option<Vec<String>>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    founder_flags: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    first_flags: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    joiner_flags: Vec<String>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    start_in_order: bool,
-    recover: Option<Vec<String>>,
-    join: Option<Vec<String>>,
-    upgrade: Option<Vec<String>>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    can_downgrade: bool,
-    image: Option<String>,
-    entrypoint: Option<Vec<String>>,
-    workdir: Option<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    volumes: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    scratch: Vec<String>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    mounts: BTreeMap<String, String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    hostnames: Vec<String>,
-    /// The digest of each image, by the value of `image`. A run records them in its plan.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) image_digests: BTreeMap<String, String>,
-    /// The directory of each image in the cache, once it is unpacked.
-    #[serde(skip)]
-    unpacked_images: BTreeMap<String, PathBuf>,
-    /// Whether the images' Antithesis test commands replace the client and the workload.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) test_commands: bool,
-    /// The template whose test commands run. Without it, the seed selects one.
-    pub(crate) test_template: Option<String>,
-    /// Commands that initialize the cluster once all nodes are ready.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "shapes::nested")]
-    pub(crate) bootstrap: Vec<Vec<String>>,
-    /// Whether each node has its own host name and temporary directories.
-    own_host: Option<bool>,
-    /// Whether the system checksums its files and syncs their directories.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) detects_corruption: bool,
-    /// Whether the nodes report protocol events, unless their role says otherwise.
-    #[serde(default, skip_serializing_if = "is_default")]
-    protocol_events: bool,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    roles: BTreeMap<String, Role>,
-    /// The rules of the shards, if the nodes report any.
-    groups: Option<groups::Groups>,
-    /// The nodes, if they already run elsewhere.
-    pub(crate) external: Option<External>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) admin: Admin,
-    /// The custom faults, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) faults: BTreeMap<String, CustomFault>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) logs: Logs,
-    /// Files that the target needs, other than those that a template mentions as `{dir}/NAME`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) files: Vec<String>,
-    /// Environment variables for all processes of a node.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) env: BTreeMap<String, String>,
-    /// Templates of configuration files, by path. Missing files are written before a node starts.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) config: BTreeMap<String, String>,
-    /// Additional processes of each node, by name.
-    #[serde(rename(serialize = "beside"))]
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) sidecars: BTreeMap<String, Sidecar>,
-    /// Placeholders that expand to one entry per node, such as a peer list, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) lists: BTreeMap<String, NodeList>,
-    /// The settings that `--option NAME=VALUE` selects, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) options: BTreeMap<String, TargetOption>,
-    /// Lists of alternative node flags. Each run picks one flag from each list.
-    #[serde(rename(serialize = "vary"))]
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "shapes::nested")]
-    pub(crate) random_flags: Vec<Vec<String>>,
-    #[serde(default = "ClientProgram::absent")]
-    #[serde(skip_serializing_if = "ClientProgram::is_absent")]
-    pub(crate) client: ClientProgram,
-    /// Fault classes that the system is not designed to tolerate, each with the reason.
-    #[serde(rename(serialize = "without"))]
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) unsupported_faults: BTreeMap<FaultClass, String>,
-    /// Input only, like the next two fields: deserialization moves the values to `timing`.
-    #[serde(skip_serializing)]
-    timeouts: Option<Timeouts>,
-    #[serde(skip_serializing)]
-    status_interval: Option<Span>,
-    #[serde(skip_serializing)]
-    settle_time: Option<Span>,
-    #[serde(rename = "times", default, skip_serializing_if = "is_default")]
-    timing: Timing,
-    /// The contents of the target's small text files, by name. [`Description::read`] loads them.
-    #[serde(rename = "texts", default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) embedded_files: BTreeMap<String, String>,
-    /// The paths of the target's binary or large files, by name. In a stored plan, a relative path
-    /// starts at the plan's directory.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) programs: BTreeMap<String, PathBuf>,
-    /// The absolute path of the file that the description was read from. A plan does not store it.
-    #[serde(skip)]
-    pub(crate) source: Option<PathBuf>,
-    #[serde(skip)]
-    spellings: Spellings,
-}
-
+// `remote = "Self"` turns the derived code into inherent functions, which these impls wrap.
 impl Serialize for Description {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         Description::serialize(self, serializer)
@@ -253,109 +92,23 @@ impl<'de> Deserialize<'de> for Description {
         let mut spellings = Spellings::default();
         let table = HIDDEN_KEYS.resolve(deserializer, &mut spellings);
         let mut description = Description::deserialize(table)?;
+
+        // A description that uses any newer key gets the newer client protocol.
         let has_new_timing_key = description.merge_timing()?;
         let has_new_key = has_new_timing_key
             || description.needs_plan()
             || spellings.has_new_name(HIDDEN_KEYS.aliases);
         description.client.resolve_protocol(has_new_key);
+
         description.spellings = spellings;
         description.complete_external();
         Ok(description)
     }
 }
 
-fn yes() -> bool {
-    true
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "required by serde")]
-fn is_true(value: &bool) -> bool {
-    *value
-}
-
-fn one() -> u32 {
-    1
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "required by serde")]
-fn is_one(count: &u32) -> bool {
-    *count == 1
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
-
-/// A process that is started, paused and killed together with a node's main process.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Sidecar {
-    pub(crate) command: Vec<String>,
-}
-
-/// A template that is expanded once per node.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(untagged)]
-pub(crate) enum NodeList {
-    /// Entries separated by commas.
-    Commas(String),
-    /// Entries with further settings.
-    Separated(SeparatedList),
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SeparatedList {
-    pub(crate) each: String,
-    pub(crate) join: Option<String>,
-    /// The role or group whose nodes are listed.
-    pub(crate) role: Option<String>,
-    /// Whether spare nodes are listed.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) spares: bool,
-    /// Whether the node for which the list is expanded is left out.
-    #[serde(default, skip_serializing_if = "is_default")]
-    omit_self: bool,
-    /// Whether an argument that consists of the list becomes one argument per entry.
-    #[serde(default, skip_serializing_if = "is_default")]
-    split: bool,
-}
-
-impl NodeList {
-    fn omits_self(&self) -> bool {
-        matches!(self, NodeList::Separated(list) if list.omit_self)
-    }
-
-    /// Returns the template of one entry, and the separator.
-    pub(super) fn parts(&self) -> (&str, &str) {
-        match self {
-            NodeList::Commas(each) => (each, ","),
-            NodeList::Separated(list) => (&list.each, list.join.as_deref().unwrap_or(",")),
-        }
-    }
-
-    /// Returns the role or group to which the list is limited, and whether it includes spares.
-    fn selection(&self) -> (Option<&str>, bool) {
-        match self {
-            NodeList::Commas(_) => (None, false),
-            NodeList::Separated(list) => (list.role.as_deref(), list.spares),
-        }
-    }
-}
-
-/// A signal that makes a node shut down gracefully.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub(crate) enum StopSignal {
-    #[default]
-    Term,
-    Int,
-    Quit,
-    Usr1,
-    Usr2,
-}
-
 impl Description {
+    // Reading and validating
+
     /// Reads the description at `path` and loads the files that it refers to. `path` is either the
     /// file or a directory that contains a `target.toml`.
     ///
@@ -371,17 +124,21 @@ impl Description {
         let text = fs::read_to_string(&file).map_err(unreadable)?;
         let absolute = file.canonicalize().map_err(unreadable)?;
         let directory = absolute.parent().expect("a file has a parent directory");
+
         let mut description = Description::from_toml(&text, &file)?;
         let checked = description.check();
         checked.map_err(|error| SystemError::at(file.display(), error))?;
-        description.load_files(directory)?;
+        files::load_files(&mut description, directory)?;
         description.source = Some(absolute);
         Ok(description)
     }
 
     /// Returns the name of the target that the regular file `file` describes.
     pub(crate) fn name_in(file: &Path) -> Option<String> {
-        let text = embeddable(Some(file).filter(|file| file.is_file())?).ok()??;
+        if !file.is_file() {
+            return None;
+        }
+        let text = embeddable(file).ok()??;
         Some(Description::from_toml(&text, file).ok()?.name)
     }
 
@@ -402,10 +159,78 @@ impl Description {
             .map_err(|error| SystemError(format!("invalid target description {file}: {error}")))
     }
 
-    /// Returns the list that the argument `arg` consists of, if that list has `split`.
-    fn split_list(&self, arg: &str) -> Option<&NodeList> {
-        let list = self.lists.get(arg.strip_prefix('{')?.strip_suffix('}')?)?;
-        matches!(list, NodeList::Separated(settings) if settings.split).then_some(list)
+    /// Moves `timeouts`, `status_interval` and `settle_time` into `timing`. Returns true if the
+    /// description has any of these three keys.
+    ///
+    /// # Errors
+    /// If `[times]` sets one of the same values.
+    fn merge_timing<E: de::Error>(&mut self) -> Result<bool, E> {
+        let timeouts = self.timeouts.take();
+        let interval = self.status_interval.take();
+        let settle = self.settle_time.take();
+        self.timing
+            .merge(timeouts.unwrap_or_default(), interval, settle)?;
+        Ok(timeouts.is_some() || interval.is_some() || settle.is_some())
+    }
+
+    /// Selects the fault commands of an external cluster, and marks the classes without commands
+    /// as unsupported.
+    fn complete_external(&mut self) {
+        let Some(external) = &mut self.external else {
+            return;
+        };
+        external.select_commands();
+        if let Some((name, text)) = external.script() {
+            self.embedded_files.insert(name.to_owned(), text.to_owned());
+        }
+
+        for class in FaultClass::ALL {
+            if let Some(reason) = external.unsupported_reason(class) {
+                self.unsupported_faults.entry(class).or_insert(reason);
+            }
+        }
+        self.own_host.get_or_insert(false);
+    }
+
+    /// Validates the description without accessing the file system.
+    ///
+    /// # Errors
+    /// The first invalid value, with its key.
+    pub(super) fn check(&self) -> Result<(), SystemError> {
+        validation::check(self)
+    }
+
+    /// Validates the roles and their references to each other, and that they fit into `nodes`
+    /// nodes if that is given.
+    pub(crate) fn check_roles(&self, nodes: Option<u16>) -> Result<(), SystemError> {
+        validation::check_roles(self, nodes)
+    }
+
+    // Options
+
+    /// Returns the value of every option: the one in `options`, or else the default.
+    ///
+    /// # Errors
+    /// If an option is unknown or has an invalid value, or if a value moves a configuration file
+    /// out of the run directory.
+    pub(super) fn resolve_options(
+        &self,
+        options: &BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, SystemError> {
+        let defaults = self.options.iter();
+        let mut resolved: BTreeMap<String, String> = defaults
+            .map(|(name, option)| (name.clone(), option.default_value().to_owned()))
+            .collect();
+
+        for (name, value) in options {
+            let names = self.options.keys().map(String::as_str);
+            crate::config::names::exact("option", name, names)?;
+            self.options[name].check_value(name, value)?;
+            resolved.insert(name.clone(), value.clone());
+        }
+
+        validation::check_config_paths(self, &resolved)?;
+        Ok(resolved)
     }
 
     /// Returns each option with its value in `options`, or else with its default.
@@ -418,13 +243,6 @@ impl Description {
         all.map(move |(name, option)| (option, value(name).unwrap_or(option.default_value())))
     }
 
-    /// Returns the minimum cluster size for `options`. Options that are not set use their defaults.
-    pub(crate) fn min_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
-        let selected = self.selected(options);
-        let needed = selected.map(|(option, value)| option.min_nodes(value));
-        needed.fold(self.min_nodes.max(self.min_role_nodes()), u32::max)
-    }
-
     /// Returns what the system guarantees with `options`.
     pub(crate) fn guarantees_with(&self, options: &BTreeMap<String, String>) -> Guarantees {
         let selected = self.selected(options);
@@ -433,12 +251,156 @@ impl Description {
         self.guarantees.clone().replaced_by(&selected)
     }
 
+    // Roles and topology
+
+    /// Returns the roles in the order of their nodes, with the keys that they inherit.
+    pub(crate) fn roles(&self) -> Vec<Role> {
+        let declared = self.roles.iter().map(|(name, role)| Role {
+            name: name.clone(),
+            prefix: format!("roles.{name}."),
+            ..role.clone()
+        });
+        let mut roles: Vec<Role> = declared.collect();
+        if roles.is_empty() {
+            roles.push(Role {
+                name: Topology::DEFAULT_ROLE.to_owned(),
+                ..keys::top_level_role(self)
+            });
+        }
+
+        for role in &mut roles {
+            self.inherit(role);
+        }
+
+        // The roles that serve clients come first, and so get the lowest node numbers.
+        roles.sort_by_key(|role| !role.serves_clients());
+        roles
+    }
+
+    /// Gives `role` the top-level values of the inherited keys that it does not set.
+    fn inherit(&self, role: &mut Role) {
+        // The keys of `[client]` are defaults only for the roles that serve clients.
+        let client_reports_leader = role.serves_clients() && self.client.reports_leader;
+        let client_has_status = role.serves_clients() && self.client.has_status;
+        let reports_leader = role.reports_leader.unwrap_or(client_reports_leader);
+        let has_status = role.has_status.unwrap_or(client_has_status);
+        role.reports_leader = Some(reports_leader);
+        role.has_status = Some(reports_leader || has_status);
+
+        if role.port == 0 {
+            role.port = self.port;
+        }
+        if role.user.is_none() {
+            role.user.clone_from(&self.user);
+        }
+        if role.protocol_events.is_none() && self.protocol_events {
+            role.protocol_events = Some(true);
+        }
+        for (name, value) in &self.env {
+            role.env
+                .entry(name.clone())
+                .or_insert_with(|| value.clone());
+        }
+    }
+
+    /// Returns true if the description declares roles, each with its number of nodes.
+    pub(crate) fn has_roles(&self) -> bool {
+        !self.roles.is_empty()
+    }
+
+    /// Returns the topology of a cluster of `nodes` nodes. The first role gets all nodes that the
+    /// other roles do not have.
+    pub(crate) fn topology(&self, nodes: u16) -> Topology {
+        let declared = self.roles();
+        let roles = declared.iter().map(|role| internal::Role {
+            name: role.name.clone(),
+            group: role.group_name().to_owned(),
+            count: role.count(),
+            serves_clients: role.serves_clients(),
+            reports_leader: role.reports_leader(),
+            availability: role.availability(),
+        });
+        let mut roles: Vec<internal::Role> = roles.collect();
+
+        let others: u16 = roles[1..].iter().map(|role| role.count).sum();
+        roles[0].count = nodes.saturating_sub(others);
+
+        let is_admin = |role: &Role| self.admin.role.as_ref() == Some(&role.name);
+        Topology {
+            roles,
+            admin_role: declared.iter().position(is_admin).unwrap_or(0),
+            primary: (!self.failover).then_some(Node(1)),
+            has_leader: self.has_leader,
+            sharding: self.sharding(),
+        }
+    }
+
+    /// Returns the rules of the shards, if the nodes report any.
+    fn sharding(&self) -> Option<Sharding> {
+        let groups = self.groups.as_ref()?;
+        Some(groups.sharding(&self.roles()[0].name))
+    }
+
+    /// Returns the topology of a cluster of `nodes` nodes, and the faults that apply to it.
+    pub(crate) fn model(&self, nodes: u16) -> ClusterModel {
+        let roles = self.roles();
+        let custom = (self.faults.iter())
+            .map(|(name, fault)| (name.clone(), fault.declaration(&roles[0].name)));
+        let upgradable = roles.iter().filter(|role| role.upgrade.is_some());
+        let upgrades = upgradable.map(|role| (role.name.clone(), role.can_downgrade));
+        ClusterModel {
+            topology: self.topology(nodes),
+            admin: self.admin.kinds(),
+            events: self.logs.events.keys().cloned().collect(),
+            custom: custom.collect(),
+            upgrades: upgrades.collect(),
+        }
+    }
+
+    /// Returns true if `group` has only `one_shot` roles, which finish before the first fault.
+    pub(crate) fn is_idle(&self, group: &str) -> bool {
+        let is_member = |role: &Role| role.group_name() == group;
+        self.roles()
+            .into_iter()
+            .filter(is_member)
+            .all(|role| role.one_shot)
+    }
+
+    // Cluster sizes
+
+    /// Returns the cluster size if the plan sets none.
+    pub(crate) fn default_nodes(&self) -> u32 {
+        let counts = self.roles.values().map(|role| u32::from(role.count()));
+        counts
+            .reduce(|sum, count| sum + count)
+            .unwrap_or(UNIFORM_COUNT)
+    }
+
+    /// Returns the minimum cluster size for `options`. Options that are not set use their defaults.
+    pub(crate) fn min_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
+        let selected = self.selected(options);
+        let needed = selected.map(|(option, value)| option.min_nodes(value));
+        needed.fold(self.min_nodes.max(self.min_role_nodes()), u32::max)
+    }
+
+    /// Returns the smallest cluster in which every role can be available.
+    fn min_role_nodes(&self) -> u32 {
+        let roles = self.roles();
+        let first_role_min = match roles[0].availability() {
+            Availability::AtLeast(count) => count.max(1),
+            _ => 1,
+        };
+        let other_counts = roles[1..].iter().map(|role| u32::from(role.count()));
+        u32::from(first_role_min) + other_counts.sum::<u32>()
+    }
+
     /// Returns the cluster size for `ordeal target check`: the smallest on which everything that
     /// the description declares can be tried.
     pub(crate) fn check_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
         if self.external.is_some() {
             return self.external_nodes();
         }
+
         let needs_peers = !self.admin.kinds().is_empty()
             || self.first_prepare.is_some()
             || self.roles().iter().any(Role::reports_events)
@@ -448,9 +410,21 @@ impl Description {
             (true, true) => 3,
             (false, _) => self.default_nodes(),
         };
+
         let allowed = needed.min(self.max_nodes.unwrap_or(needed));
         self.min_nodes(options).max(allowed)
     }
+
+    /// Returns the number of nodes in `[external]`, or 0 without that table.
+    pub(crate) fn external_nodes(&self) -> u32 {
+        let count = self
+            .external
+            .as_ref()
+            .map_or(0, |external| external.nodes.len());
+        u32::try_from(count).unwrap_or(u32::MAX)
+    }
+
+    // Capabilities
 
     /// Returns the target's entry in `ordeal list`: its summary, workloads and install command.
     pub(crate) fn describe(&self) -> String {
@@ -470,6 +444,23 @@ impl Description {
         self.roles().iter().any(|role| role.join.is_some())
     }
 
+    /// Returns true if each node has its own host name and temporary directories.
+    pub(crate) fn has_own_hosts(&self) -> bool {
+        self.has_images() || self.own_host.unwrap_or(!self.roles.is_empty())
+    }
+
+    /// Returns the faults under which the target guarantees service, if every role declares how
+    /// many nodes it needs.
+    pub(crate) fn demand(&self) -> Option<Demand> {
+        let mut roles = self.roles().into_iter();
+        let is_declared = roles.all(|role| role.available.is_some() || role.one_shot);
+        is_declared.then_some(if self.partial_partitions {
+            Demand::PartialPartitions
+        } else {
+            Demand::CleanPartitions
+        })
+    }
+
     /// Returns true if the description has keys that the public `Target` trait cannot express.
     pub(super) fn needs_plan(&self) -> bool {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
@@ -484,32 +475,123 @@ impl Description {
             || self.start_in_order
     }
 
-    /// Returns the value of every option: the one in `options`, or else the default.
+    /// Returns the timeout of a lifecycle command, an admin operation or a step of a custom fault.
+    pub(crate) fn command_timeout(&self) -> Duration {
+        self.timing.command_timeout()
+    }
+
+    /// Returns the target's timeouts and intervals, with defaults for those that are not set.
+    pub(crate) fn times(&self) -> Times {
+        self.timing.times()
+    }
+
+    // Templates
+
+    /// Returns every string that may contain placeholders.
+    pub(super) fn templates(&self) -> Vec<Template> {
+        let mut all = templates::arguments(self);
+        all.extend(templates::config_files(self));
+        all
+    }
+
+    /// Returns the commands that are known to run outside a container. `roles` are those of the
+    /// description.
+    pub(super) fn host_commands<'a>(&'a self, roles: &'a [Role]) -> Vec<KeyedArgs<'a>> {
+        let is_on_host = |key: &str| {
+            let mut hosted = roles.iter().filter(|role| role.image.is_none());
+            key == "client.command" || hosted.any(|role| key.starts_with(&role.prefix))
+        };
+        let mut commands = templates::commands(self, roles);
+        if self.has_images() {
+            commands.retain(|command| is_on_host(&command.key));
+        }
+        commands
+    }
+
+    /// Returns the list that the argument `arg` consists of, if that list has `split`.
+    fn split_list(&self, arg: &str) -> Option<&NodeList> {
+        let list = self.lists.get(arg.strip_prefix('{')?.strip_suffix('}')?)?;
+        list.is_split().then_some(list)
+    }
+
+    // Files and images
+
+    /// Copies the files that are not embedded into the plan's `directory` and makes their paths
+    /// relative, so that the directory is self-contained.
     ///
     /// # Errors
-    /// If an option is unknown or has an invalid value, or if a value moves a configuration file
-    /// out of the run directory.
-    pub(super) fn resolve_options(
+    /// If a file cannot be copied.
+    pub(crate) fn copy_programs(&mut self, directory: &Path) -> io::Result<()> {
+        files::copy_programs(&mut self.programs, directory)
+    }
+
+    /// Resolves the relative paths of copied files against the plan's `directory`.
+    ///
+    /// # Errors
+    /// If a path leads out of `directory`, or to a special file.
+    pub(crate) fn resolve_programs(&mut self, directory: &Path) -> Result<(), UnsafePath> {
+        files::resolve_programs(&mut self.programs, directory)
+    }
+
+    /// Returns true if some node runs in a container.
+    pub(crate) fn has_images(&self) -> bool {
+        self.image.is_some() || self.roles.values().any(|role| role.image.is_some())
+    }
+
+    /// Unpacks the images that are not in the cache, and records the digests of all.
+    ///
+    /// # Errors
+    /// If an image is unavailable or invalid, or a mounted path of the machine does not exist.
+    pub(crate) fn fetch_images(&mut self) -> Result<(), SystemError> {
+        images::fetch(self)
+    }
+
+    /// Returns the directory of the image of `role` in the cache.
+    pub(super) fn unpacked_image(&self, role: &Role) -> Option<&Path> {
+        Some(self.unpacked_images.get(role.image.as_ref()?)?)
+    }
+
+    /// Lists the images with the start of their digests, if there are any.
+    pub(super) fn describe_images(&self) -> Option<String> {
+        images::describe(self)
+    }
+
+    // The identity of the build
+
+    /// Returns the digest and the checksums of the description, its own files, and the
+    /// installed programs that its commands name.
+    pub(crate) fn identify(&self, options: &BTreeMap<String, String>) -> (Digest, Checksums) {
+        identity::identify(self, options)
+    }
+
+    /// Returns true if `other` has the same keys and files, apart from the digests of images that a
+    /// run has added to this description.
+    pub(crate) fn has_files_of(&self, other: &Description) -> bool {
+        let mut other = other.clone();
+        other.image_digests.clone_from(&self.image_digests);
+
+        let (_, own_files) = identity::identify_own_files(self);
+        let (_, other_files) = identity::identify_own_files(&other);
+        own_files == other_files
+    }
+
+    /// Returns the files of this machine that the commands and the variables name, by that name.
+    pub(crate) fn installed_files(
         &self,
         options: &BTreeMap<String, String>,
-    ) -> Result<BTreeMap<String, String>, SystemError> {
-        let defaults = self.options.iter();
-        let mut resolved: BTreeMap<String, String> = defaults
-            .map(|(name, option)| (name.clone(), option.default_value().to_owned()))
-            .collect();
-        for (name, value) in options {
-            let names = self.options.keys().map(String::as_str);
-            crate::config::names::exact("option", name, names)?;
-            self.options[name].check_value(name, value)?;
-            resolved.insert(name.clone(), value.clone());
-        }
-        self.check_config_paths(&resolved)?;
-        Ok(resolved)
+    ) -> BTreeMap<String, PathBuf> {
+        identity::installed_files(self, options)
+    }
+
+    /// Returns the programs that the target's own scripts name by an absolute path, which may begin
+    /// with a variable. These include launchers, which exit before a run lists its processes.
+    pub(crate) fn programs_in_scripts(&self) -> BTreeSet<PathBuf> {
+        identity::programs_in_scripts(self)
     }
 }
 
 /// Returns true if `path` has a `..` component.
-fn climbs(path: impl AsRef<Path>) -> bool {
+fn has_parent_component(path: impl AsRef<Path>) -> bool {
     let mut parts = path.as_ref().components();
     parts.any(|part| part == Component::ParentDir)
 }

@@ -1,108 +1,146 @@
 //! Checks that a system is installed on this machine, and determines its version.
 
 use super::description::Role;
+use super::executable::{find_executable, search_path};
 use super::{System, host};
+use crate::store::TemporaryDirectory;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{AccessFlags, Pid, access};
+use nix::unistd::Pid;
 use ordeal_nemesis::process::most_relevant_line;
-use std::env;
-use std::ffi::OsString;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-/// Directories that contain servers but are often missing from an unprivileged user's `PATH`.
-const SERVER_DIRECTORIES: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 /// The timeout of the `version` command, long enough for a JVM on a busy machine.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(20);
 
-impl System {
-    /// Returns an error message if `program`, which the command `key` runs, is not installed.
-    pub(super) fn missing_executable(&self, key: &str, program: &str) -> Option<String> {
-        let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/"]
-            .iter()
-            .any(|prefix| program.starts_with(prefix));
-        let program = self.expand_shared(program);
-        let is_installed = is_own_file || find_executable(&program).is_some();
-        (!is_installed).then(|| format!("{key}: {program} is not installed{}", self.install_hint()))
-    }
+/// Returns the reason why `system` cannot run on this machine, if there is one.
+pub(super) fn first_missing(system: &System) -> Option<String> {
+    let description = &system.description;
+    let roles = description.roles();
 
-    /// Returns an error message if the user of `role` does not exist.
-    pub(super) fn missing_user(&self, role: &Role) -> Option<String> {
-        let user = role
-            .user
-            .as_ref()
-            .filter(|user| role.image.is_none() && host::find_user(user).is_none())?;
-        let prefix = &role.prefix;
-        let hint = self.install_hint();
-        Some(format!(
-            "{prefix}user: this machine has no user {user}{hint}; a number also works"
-        ))
-    }
-
-    fn install_hint(&self) -> String {
-        let install = self.description.install.as_ref();
-        install.map_or_else(String::new, |hint| format!(" (to install: {hint})"))
-    }
-
-    /// Checks that the installed version `found` supports the value of every option.
-    ///
-    /// # Errors
-    /// If it does not. The message has the required and the installed version.
-    pub(super) fn check_version(&self, found: &str) -> Result<(), String> {
-        for (name, value) in &self.options {
-            let option = &self.description.options[name];
-            if let Some(needed) = option.unmet_requirement(value, found) {
-                return Err(format!(
-                    "option {name}={value} requires {needed} or later, but the installed version \
-                     is {found:?}; put a newer version first in PATH, or choose another value"
-                ));
-            }
+    for command in description.host_commands(&roles) {
+        if let Some(program) = command.args.first()
+            && let Some(message) = missing_executable(system, &command.key, program)
+        {
+            return Some(message);
         }
-        Ok(())
     }
 
-    /// Runs the `version` command, if there is one, and returns its first non-empty line of output.
-    /// The target's own files are in `dir`. A `limit` can shorten the command's timeout.
-    ///
-    /// # Errors
-    /// If the command fails. This usually means that the system is not installed, even though the
-    /// executables that start it, such as a shell or a JVM, are.
-    pub(super) fn query_version(
-        &self,
-        dir: &Path,
-        limit: Option<Duration>,
-    ) -> Result<Option<String>, String> {
-        let command = self.description.version.iter();
-        let command: Vec<String> = command.map(|arg| self.expand_in(dir, arg)).collect();
-        let Some((program, args)) = command.split_first() else {
-            return Ok(None);
-        };
-        let failed = |cause: &str| {
-            let name = &self.description.name;
-            let install = self.install_hint();
-            let command = command.join(" ");
-            format!("{name} does not seem to be installed{install}: `{command}` failed: {cause}")
-        };
-        let timeout = limit.map_or(VERSION_TIMEOUT, |limit| limit.min(VERSION_TIMEOUT));
-        let output =
-            run_with_timeout(program, args, timeout).map_err(|error| failed(&error.to_string()))?;
-        let printed = [output.stdout, output.stderr].concat();
-        let printed = String::from_utf8_lossy(&printed);
-        let mut lines = printed
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty());
-        if output.status.success() {
-            return Ok(lines.next().map(str::to_owned));
-        }
-        // The first line may only introduce a traceback.
-        let cause = most_relevant_line(lines).map(str::to_owned);
-        Err(failed(&cause.unwrap_or_else(|| output.status.to_string())))
+    if let Some(message) = roles.iter().find_map(|role| missing_user(system, role)) {
+        return Some(message);
     }
+
+    let (name, path) = description
+        .programs
+        .iter()
+        .find(|(_, path)| !path.exists())?;
+    Some(format!(
+        "{name} was not found at {}; copy the whole run directory, not only its plan.toml",
+        path.display()
+    ))
+}
+
+/// Returns an error message if `program`, which the command `key` runs, is not installed.
+fn missing_executable(system: &System, key: &str, program: &str) -> Option<String> {
+    let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/"]
+        .iter()
+        .any(|prefix| program.starts_with(prefix));
+    let program = system.expand_shared(program);
+    let is_installed = is_own_file || find_executable(&program).is_some();
+    (!is_installed).then(|| format!("{key}: {program} is not installed{}", install_hint(system)))
+}
+
+/// Returns an error message if the user of `role` does not exist.
+fn missing_user(system: &System, role: &Role) -> Option<String> {
+    let user = role
+        .user
+        .as_ref()
+        .filter(|user| role.image.is_none() && host::find_user(user).is_none())?;
+    let prefix = &role.prefix;
+    let hint = install_hint(system);
+    Some(format!(
+        "{prefix}user: this machine has no user {user}{hint}; a number also works"
+    ))
+}
+
+fn install_hint(system: &System) -> String {
+    let install = system.description.install.as_ref();
+    install.map_or_else(String::new, |hint| format!(" (to install: {hint})"))
+}
+
+/// Checks that the installed version `found` supports the value of every option.
+///
+/// # Errors
+/// If it does not. The message has the required and the installed version.
+pub(super) fn check_version(system: &System, found: &str) -> Result<(), String> {
+    for (name, value) in &system.options {
+        let option = &system.description.options[name];
+        if let Some(needed) = option.unmet_requirement(value, found) {
+            return Err(format!(
+                "option {name}={value} requires {needed} or later, but the installed version \
+                 is {found:?}; put a newer version first in PATH, or choose another value"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the version before the run has a directory. Returns `None` if the `version` command
+/// fails, which the start of the run then reports.
+pub(super) fn probe_version(system: &System, limit: Option<Duration>) -> Option<String> {
+    if system.description.version.is_empty() {
+        return system.description.describe_images();
+    }
+    let scratch = TemporaryDirectory::create().ok()?;
+    let files = system.install_files(scratch.path()).ok()?;
+    let version = query_version(system, &files, limit).ok()??;
+    Some(system.version.get_or_init(|| version).clone())
+}
+
+/// Runs the `version` command, if there is one, and returns its first non-empty line of output.
+/// The target's own files are in `dir`. A `limit` can shorten the command's timeout.
+///
+/// # Errors
+/// If the command fails. This usually means that the system is not installed, even though the
+/// executables that start it, such as a shell or a JVM, are.
+pub(super) fn query_version(
+    system: &System,
+    dir: &Path,
+    limit: Option<Duration>,
+) -> Result<Option<String>, String> {
+    let command = system.description.version.iter();
+    let command: Vec<String> = command.map(|arg| system.expand_in(dir, arg)).collect();
+    let Some((program, args)) = command.split_first() else {
+        return Ok(None);
+    };
+    let failed = |cause: &str| {
+        let name = &system.description.name;
+        let install = install_hint(system);
+        let command = command.join(" ");
+        format!("{name} does not seem to be installed{install}: `{command}` failed: {cause}")
+    };
+
+    let timeout = limit.map_or(VERSION_TIMEOUT, |limit| limit.min(VERSION_TIMEOUT));
+    let output =
+        run_with_timeout(program, args, timeout).map_err(|error| failed(&error.to_string()))?;
+
+    let printed = [output.stdout, output.stderr].concat();
+    let printed = String::from_utf8_lossy(&printed);
+    let mut lines = printed
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty());
+    if output.status.success() {
+        return Ok(lines.next().map(str::to_owned));
+    }
+
+    // The first line may only introduce a traceback.
+    let cause = most_relevant_line(lines).map(str::to_owned);
+    Err(failed(&cause.unwrap_or_else(|| output.status.to_string())))
 }
 
 /// Runs a command and returns its output. Kills the command after `timeout`.
@@ -115,6 +153,7 @@ fn run_with_timeout(program: &str, args: &[String], timeout: Duration) -> io::Re
         .stderr(Stdio::piped())
         .spawn()?;
     let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
+
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || drop(sender.send(child.wait_with_output())));
     receiver.recv_timeout(timeout).unwrap_or_else(|_| {
@@ -125,32 +164,12 @@ fn run_with_timeout(program: &str, args: &[String], timeout: Duration) -> io::Re
     })
 }
 
-/// Returns the executable that `program` names, as a path or as a file in [`search_path`].
-pub(super) fn find_executable(program: &str) -> Option<PathBuf> {
-    let can_run = |path: &PathBuf| path.is_file() && access(path, AccessFlags::X_OK).is_ok();
-    if program.contains('/') {
-        return Some(PathBuf::from(program)).filter(can_run);
-    }
-    env::split_paths(&search_path())
-        .map(|directory| directory.join(program))
-        .find(can_run)
-}
-
-/// Returns the `PATH` for all of a target's processes: the user's, followed by the
-/// [`SERVER_DIRECTORIES`] that it lacks.
-pub(crate) fn search_path() -> OsString {
-    let path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
-    let more = SERVER_DIRECTORIES.map(PathBuf::from);
-    let directories: Vec<PathBuf> = env::split_paths(&path).collect();
-    let more = more
-        .into_iter()
-        .filter(|directory| !directories.contains(directory));
-    env::join_paths(directories.iter().cloned().chain(more)).expect("no directory contains a colon")
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::executable::SERVER_DIRECTORIES;
     use super::*;
+    use std::env;
+    use std::path::PathBuf;
 
     #[test]
     fn child_processes_search_the_server_directories() {

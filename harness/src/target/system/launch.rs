@@ -13,9 +13,9 @@ mod children;
 mod supervisor;
 
 use super::container::{self, FINISHED};
-use super::description::{Placeholders, StopSignal};
+use super::description::{Placeholders, StopSignal, prepare_commands, start_flags};
+use super::executable::search_path;
 use super::host::{self, Host};
-use super::installation::search_path;
 use super::reporting::{ASSERTIONS_DIR, Reporting};
 use crate::target::EVENTS_VARIABLE;
 use crate::target::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
@@ -83,7 +83,7 @@ impl Launch {
             (_, Some(join)) if start.joined.is_some() => join,
             _ => &role.command,
         };
-        let flags = values.start_flags(start);
+        let flags = start_flags(values, start);
         let args = command.iter().flat_map(|arg| match arg.as_str() {
             "{flags}" => flags.clone(),
             _ => values.fill_all(std::slice::from_ref(arg)),
@@ -104,7 +104,7 @@ impl Launch {
         }
         let file = |(path, text): (&String, &String)| (values.fill(path).into(), values.fill(text));
         Launch {
-            prepare: values.prepare_commands(start),
+            prepare: prepare_commands(values, start),
             is_returning: start.is_returning,
             config: role.config.iter().map(file).collect(),
             stop_signal: role.stop_signal,
@@ -316,7 +316,9 @@ fn host_of(values: &Placeholders<'_>) -> Host {
     let site = values.site;
     let description = values.description;
     let templates = description.templates().into_iter();
-    let mut texts: Vec<String> = templates.map(|(_, text)| values.fill(&text)).collect();
+    let mut texts: Vec<String> = templates
+        .map(|template| values.fill(&template.text))
+        .collect();
     texts.extend_from_slice(values.flags);
     texts.extend(std::env::vars_os().map(|(_, value)| value.display().to_string()));
     let paths = [site.run_dir.clone()]

@@ -68,7 +68,7 @@ mod tests {
                 !description.summary.is_empty() && description.install.is_some(),
                 "{name}"
             );
-            for file in description.referenced_files() {
+            for file in super::super::description::referenced_files(&description) {
                 let is_embedded = description.embedded_files.contains_key(&file);
                 assert!(is_embedded, "{name} lacks {file}");
             }

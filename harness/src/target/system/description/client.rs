@@ -1,5 +1,6 @@
 //! The `[client]` table of a `target.toml`.
 
+use super::values::{is_one, one};
 use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -41,7 +42,7 @@ pub(crate) struct ClientProgram {
     pub(crate) has_setup: bool,
     /// The number of requests that one client process can have in flight.
     #[serde(rename(serialize = "at_once"))]
-    #[serde(default = "super::one", skip_serializing_if = "super::is_one")]
+    #[serde(default = "one", skip_serializing_if = "is_one")]
     pub(crate) max_concurrent_requests: u32,
     /// Whether the client stores strings unchanged, so that large values can replace some integers.
     #[serde(rename(serialize = "texts"))]

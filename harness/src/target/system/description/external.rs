@@ -3,10 +3,10 @@
 
 mod sets;
 
-use super::{Description, SystemError};
+use super::SystemError;
+use super::values::KeyedArgs;
 use crate::config::span::Span;
 use crate::target::parts::{ExternalAction, ExternalStep};
-use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::network::NODES_MAX;
 use ordeal_nemesis::{FaultClass, Node};
 use serde::{Deserialize, Serialize};
@@ -20,10 +20,6 @@ use std::time::Duration;
 /// The default of `expiry`, and its limits, in seconds.
 const EXPIRY_S: u64 = 30;
 const EXPIRY_LIMITS_S: (u64, u64) = (3, 3600);
-
-/// The keys of a role that do not concern how its nodes are started.
-const ROLE_KEYS: &str = "count port ports serves_clients after available group reports_leader \
-                         has_status ready bootstrap files env unsupported_faults";
 
 /// A cluster that ordeal does not start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,7 +45,7 @@ pub(crate) struct ExternalNode {
     address: String,
     host: Option<String>,
     peer_ip: Option<Ipv4Addr>,
-    role: Option<String>,
+    pub(super) role: Option<String>,
 }
 
 /// The commands of one class of faults.
@@ -117,6 +113,7 @@ impl ExternalNode {
                  optionally with `:PORT`, got {address:?}"
             );
         }
+
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@:/".contains(c);
         if !host.starts_with(|c: char| c.is_ascii_alphanumeric()) || !host.chars().all(is_plain) {
             bail!(
@@ -129,7 +126,28 @@ impl ExternalNode {
 }
 
 impl External {
-    /// Returns the time after its last renewal at which a fault ends by itself, in whole seconds.
+    /// Selects the commands of each fault class: its own table, or else a built-in set.
+    pub(super) fn select_commands(&mut self) {
+        for (class, own) in [
+            (FaultClass::Kill, &self.kill),
+            (FaultClass::Pause, &self.pause),
+            (FaultClass::Partition, &self.partition),
+        ] {
+            let commands = (own.clone())
+                .or_else(|| self.ssh.as_ref()?.commands(class))
+                .or_else(|| Some(self.containers.as_ref()?.commands(class)));
+            if let Some(commands) = commands {
+                self.commands.insert(class, commands);
+            }
+        }
+    }
+
+    /// Returns the name and the contents of the script that the built-in sets run, if one is used.
+    pub(super) fn script(&self) -> Option<(&'static str, &'static str)> {
+        (self.ssh.is_some() || self.containers.is_some()).then_some(sets::SCRIPT)
+    }
+
+    /// Returns the time after its last renewal at which a fault expires, in whole seconds.
     pub(crate) fn expiry(&self) -> Duration {
         Duration::from_secs(self.expiry.map_or(EXPIRY_S, |span| span.0.as_secs()))
     }
@@ -144,7 +162,7 @@ impl External {
         !self.commands.is_empty()
     }
 
-    /// Returns true if faults of `class` end by themselves unless they are renewed.
+    /// Returns true if faults of `class` expire unless they are renewed.
     pub(crate) fn expires(&self, class: FaultClass) -> bool {
         let commands = self.commands.get(&class);
         commands.is_some_and(|commands| commands.renew.is_some())
@@ -171,12 +189,13 @@ impl External {
     }
 
     /// Returns all commands, each with its key.
-    pub(super) fn commands(&self) -> Vec<(String, &[String])> {
+    pub(super) fn commands(&self) -> Vec<KeyedArgs<'_>> {
         let mut all = Vec::new();
         for (class, commands) in &self.commands {
             for action in ExternalAction::ALL {
-                if let Some(command) = commands.get(action) {
-                    all.push((key(*class, action), command));
+                if let Some(args) = commands.get(action) {
+                    let key = key(*class, action);
+                    all.push(KeyedArgs { key, args });
                 }
             }
         }
@@ -201,6 +220,7 @@ impl External {
         let sources = |show: &dyn Fn(Node) -> String| {
             Vec::from_iter(step.sources.iter().copied().map(show)).join(",")
         };
+
         let values = [
             ("{fault}", step.name.clone()),
             ("{expiry}", self.expiry().as_secs().to_string()),
@@ -208,6 +228,7 @@ impl External {
             ("{sources}", sources(&peer_ip)),
             ("{source_hosts}", sources(&host)),
         ];
+
         let expand = |text: &str| {
             let replace = |text: String, (name, value): &(&str, String)| text.replace(name, value);
             values.iter().fold(text.to_owned(), replace)
@@ -219,7 +240,7 @@ impl External {
     }
 
     /// Returns the reason why faults of `class` cannot be injected, if there is one.
-    fn obstacle(&self, class: FaultClass) -> Option<String> {
+    pub(super) fn unsupported_reason(&self, class: FaultClass) -> Option<String> {
         let needed = match class {
             FaultClass::Admin => return None,
             FaultClass::Kill | FaultClass::CrashLoop => FaultClass::Kill,
@@ -234,7 +255,7 @@ impl External {
         (!self.commands.contains_key(&needed)).then(|| format!("no {needed} commands; {remedy}"))
     }
 
-    fn check(&self) -> Result<(), SystemError> {
+    pub(super) fn check(&self) -> Result<(), SystemError> {
         let count = self.nodes.len();
         let (least, most) = EXPIRY_LIMITS_S;
         if !(1..=NODES_MAX.into()).contains(&count) {
@@ -243,6 +264,7 @@ impl External {
         for (number, node) in (1..).zip(&self.nodes) {
             node.check(Node(number))?;
         }
+
         let expiry = self.expiry().as_secs();
         if !(least..=most).contains(&expiry) {
             bail!("external.expiry: must be between {least}s and {most}s, got {expiry}s");
@@ -250,8 +272,12 @@ impl External {
         if self.ssh.is_some() && self.containers.is_some() {
             bail!("external.containers: cannot be combined with [external.ssh]; remove one");
         }
-        match self.commands().iter().find(|(_, args)| args.is_empty()) {
-            Some((key, _)) => bail!("{key}: the command is empty"),
+        match self
+            .commands()
+            .iter()
+            .find(|command| command.args.is_empty())
+        {
+            Some(KeyedArgs { key, .. }) => bail!("{key}: the command is empty"),
             None => Ok(()),
         }
     }
@@ -268,121 +294,4 @@ pub(crate) fn key_prefix(run_dir: &Path) -> String {
     let mut hasher = DefaultHasher::new();
     (run_dir, nix::unistd::gethostname().ok(), std::process::id()).hash(&mut hasher);
     format!("ordeal_{:012x}_", hasher.finish() >> 16)
-}
-
-impl Description {
-    /// Returns the number of nodes in `[external]`, or 0 without that table.
-    pub(crate) fn external_nodes(&self) -> u32 {
-        let count = self
-            .external
-            .as_ref()
-            .map_or(0, |external| external.nodes.len());
-        u32::try_from(count).unwrap_or(u32::MAX)
-    }
-
-    /// Determines the commands of each fault class of an external cluster, and marks the classes
-    /// without commands as unsupported.
-    pub(super) fn complete_external(&mut self) {
-        let Some(external) = &mut self.external else {
-            return;
-        };
-        for (class, own) in [
-            (FaultClass::Kill, &external.kill),
-            (FaultClass::Pause, &external.pause),
-            (FaultClass::Partition, &external.partition),
-        ] {
-            let commands = (own.clone())
-                .or_else(|| external.ssh.as_ref()?.commands(class))
-                .or_else(|| Some(external.containers.as_ref()?.commands(class)));
-            if let Some(commands) = commands {
-                external.commands.insert(class, commands);
-            }
-        }
-        if external.ssh.is_some() || external.containers.is_some() {
-            let (name, text) = sets::SCRIPT;
-            self.embedded_files.insert(name.to_owned(), text.to_owned());
-        }
-        for class in FaultClass::ALL {
-            if let Some(reason) = external.obstacle(class) {
-                self.unsupported_faults.entry(class).or_insert(reason);
-            }
-        }
-        self.own_host.get_or_insert(false);
-    }
-
-    /// Validates `[external]`, and that the other keys fit an external cluster.
-    pub(super) fn check_external(&self) -> Result<(), SystemError> {
-        let Some(external) = &self.external else {
-            return Ok(());
-        };
-        external.check()?;
-        if let Some(key) = self.key_for_own_nodes() {
-            bail!("{key}: this key is for nodes that ordeal starts; remove it, or [external]");
-        }
-        let client_args = &self.client.command;
-        if !client_args.iter().any(|arg| arg.contains("{prefix}")) {
-            let message = "the client of an external cluster must put a prefix before all keys, \
-                           so that a run touches no other data; pass it {prefix}";
-            return Err(SystemError::at("client.command", message));
-        }
-        self.check_external_placeholders()?;
-        let count = u16::try_from(external.nodes.len()).expect("the length is valid");
-        self.check_roles(Some(count))?;
-        let topology = self.topology(count);
-        for (node, listed) in Node::first(count).zip(&external.nodes) {
-            let expected = &topology.role_of(node).name;
-            if self.roles.is_empty() && listed.role.is_some() {
-                bail!("external.nodes: {node} has a role, but there are no [roles]");
-            } else if !self.roles.is_empty() && listed.role.as_ref() != Some(expected) {
-                let roles = topology.roles.iter();
-                let order =
-                    Vec::from_iter(roles.map(|role| format!("{} {}", role.count, role.name)));
-                bail!(
-                    "external.nodes: {node} must have `role = \"{expected}\"`; the roles' counts \
-                     and order are: {}",
-                    order.join(", ")
-                );
-            }
-        }
-        Ok(())
-    }
-
-    /// Rejects definitions that hide `{host}` or `{prefix}`, and placeholders in `heal` commands
-    /// that have another value in `ordeal heal`.
-    fn check_external_placeholders(&self) -> Result<(), SystemError> {
-        let lists = self.lists.keys().map(|name| ("lists", name));
-        let mut names = lists.chain(self.options.keys().map(|name| ("options", name)));
-        if let Some((table, name)) = names.find(|(_, name)| *name == "host" || *name == "prefix") {
-            let message = "an external cluster defines this placeholder; choose another name";
-            return Err(SystemError::at(format!("{table}.{name}"), message));
-        }
-        let commands = self.operation_commands();
-        for (key, args) in commands.iter().filter(|(key, _)| key.ends_with(".heal")) {
-            let mut of_run = ["{prefix}", "{cluster}", "{home}", "{data}", "{shared}"].into_iter();
-            if let Some(name) = of_run.find(|name| args.iter().any(|arg| arg.contains(*name))) {
-                bail!("{key}: {name} has another value in `ordeal heal`; do not use it");
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns a key that is set although it applies only to nodes that ordeal starts.
-    fn key_for_own_nodes(&self) -> Option<String> {
-        let has_members = self.admin.kinds().contains(&AdminCommandKind::Membership);
-        let general = [
-            ("own_host", self.has_own_hosts()),
-            ("random_flags", !self.random_flags.is_empty()),
-            ("protocol_events", self.protocol_events),
-            ("logs", !super::is_default(&self.logs)),
-            ("admin.add_member", has_members),
-        ];
-        if let Some((key, _)) = general.iter().find(|(_, is_set)| *is_set) {
-            return Some((*key).to_owned());
-        }
-        self.roles().iter().find_map(|role| {
-            let is_allowed = |key: &str| ROLE_KEYS.split(' ').any(|known| known == key);
-            let key = role.keys().find(|key| !is_allowed(key))?;
-            Some(format!("{}{key}", role.prefix))
-        })
-    }
 }

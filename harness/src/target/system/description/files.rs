@@ -2,13 +2,15 @@
 //! copied next to it.
 
 use super::super::{DIR, prepare_path, template};
-use super::{Description, Placeholders, SHARED, Site, SystemError, climbs};
+use super::keys::Description;
+use super::templates::{self, Template};
+use super::{SystemError, has_parent_component, images};
 use crate::store::confined::{self, UnsafePath};
 use nix::unistd::{AccessFlags, access};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The size of the largest text file that a plan embeds.
 const TEXT_BYTES_MAX: u64 = 256 << 10;
@@ -22,162 +24,151 @@ const BUILD: &str = "Build it first: ";
 /// The number of bytes at the start of a source file that are searched for [`BUILD`].
 const HEAD_BYTES: u64 = 4096;
 
-impl Description {
-    /// Loads the referenced files from `directory`: embeds small text files, and records the paths
-    /// of all others.
-    pub(super) fn load_files(&mut self, directory: &Path) -> Result<(), SystemError> {
-        self.check_bare_file_names(directory)?;
-        self.locate_images(directory);
-        let names = self.referenced_files();
-        if names.len() > FILES_MAX {
+/// Loads the referenced files from `directory`: embeds small text files, and records the paths
+/// of all others.
+pub(super) fn load_files(
+    description: &mut Description,
+    directory: &Path,
+) -> Result<(), SystemError> {
+    check_bare_file_names(description, directory)?;
+    images::locate(description, directory);
+
+    let names = referenced_files(description);
+    if names.len() > FILES_MAX {
+        bail!(
+            "the description refers to more than {FILES_MAX} files, counting every \
+             combination of option values"
+        );
+    }
+
+    for name in names {
+        if description.embedded_files.contains_key(&name)
+            || description.programs.contains_key(&name)
+        {
+            continue;
+        }
+        if has_parent_component(&name) {
+            bail!("file {name} must be inside the target directory, without `..`");
+        }
+
+        let path = directory.join(&name);
+        let missing = |source: io::Error| match source.kind() {
+            io::ErrorKind::NotFound => SystemError(format!(
+                "the description refers to {}, which does not exist; {}",
+                path.display(),
+                build_advice(&path)
+            )),
+            _ => SystemError::unreadable(&path, &source),
+        };
+        if path.is_dir() {
             bail!(
-                "the description refers to more than {FILES_MAX} files, counting every \
-                 combination of option values"
+                "{name} is a directory, but only files are copied into a run; refer to a \
+                 server that needs a directory by its absolute path"
             );
         }
-        for name in names {
-            if self.embedded_files.contains_key(&name) || self.programs.contains_key(&name) {
-                continue;
+        match embeddable(&path).map_err(missing)? {
+            Some(text) => {
+                description.embedded_files.insert(name, text);
             }
-            if climbs(&name) {
-                bail!("file {name} must be inside the target directory, without `..`");
-            }
-            let path = directory.join(&name);
-            let missing = |source: io::Error| match source.kind() {
-                io::ErrorKind::NotFound => SystemError(format!(
-                    "the description refers to {}, which does not exist; {}",
-                    path.display(),
-                    build_advice(&path)
-                )),
-                _ => SystemError::unreadable(&path, &source),
-            };
-            if path.is_dir() {
-                bail!(
-                    "{name} is a directory, but only files are copied into a run; refer to a \
-                     server that needs a directory by its absolute path"
-                );
-            }
-            match embeddable(&path).map_err(missing)? {
-                Some(text) => drop(self.embedded_files.insert(name, text)),
-                None => drop(self.programs.insert(name, path)),
+            None => {
+                description.programs.insert(name, path);
             }
         }
-        Ok(())
+    }
+    Ok(())
+}
+
+/// Implements [`Description::copy_programs`].
+pub(super) fn copy_programs(
+    programs: &mut BTreeMap<String, PathBuf>,
+    directory: &Path,
+) -> io::Result<()> {
+    for (name, program) in programs {
+        if fs::metadata(&*program)?.len() > PROGRAM_BYTES_MAX {
+            continue;
+        }
+
+        let copy = prepare_path(&directory.join(DIR), name)?;
+        if copy.canonicalize().ok() != program.canonicalize().ok() {
+            // An earlier copy may be read-only, so remove it instead of overwriting it.
+            confined::remove(&copy)?;
+            fs::copy(&*program, &copy)?;
+        }
+
+        // Keep using the original if the copy is not executable, as on a `noexec` mount.
+        let is_executable = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
+        if is_executable(&copy) == is_executable(program) {
+            *program = Path::new(DIR).join(name);
+        } else {
+            fs::remove_file(copy)?;
+        }
+    }
+    Ok(())
+}
+
+/// Implements [`Description::resolve_programs`].
+pub(super) fn resolve_programs(
+    programs: &mut BTreeMap<String, PathBuf>,
+    directory: &Path,
+) -> Result<(), UnsafePath> {
+    for program in programs.values_mut().filter(|path| path.is_relative()) {
+        let path = confined::inside(directory, &*program)?;
+        // Resolve symlinks, because `latest` will soon point to another run.
+        *program = path.canonicalize().unwrap_or(path);
+    }
+    Ok(())
+}
+
+/// Rejects an argument that is the bare name of a file in `directory`. Processes run in other
+/// working directories, so they would not find the file.
+fn check_bare_file_names(description: &Description, directory: &Path) -> Result<(), SystemError> {
+    for Template { key, text: arg } in templates::arguments(description) {
+        let is_bare = arg.contains('.') && !arg.contains(['/', '{']);
+        if is_bare && directory.join(&arg).is_file() {
+            bail!("{key}: {arg} is a file in the target directory; write {{dir}}/{arg}");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the names in `files` and those that a template mentions as `{dir}/NAME`.
+pub(in crate::target::system) fn referenced_files(description: &Description) -> BTreeSet<String> {
+    let of_roles = description.roles.values().flat_map(|role| &role.files);
+    let mut names = BTreeSet::from_iter(description.files.iter().chain(of_roles).cloned());
+    for Template { text, .. } in description.templates() {
+        for name in template::files_in(&text) {
+            names.extend(expand_options(description, name));
+        }
+    }
+    names.retain(|name| !name.is_empty());
+    names
+}
+
+/// Expands the options in the file name `name` with every combination of their values.
+fn expand_options(description: &Description, name: &str) -> Vec<String> {
+    let is_named = |option: &str| name.contains(&format!("{{{option}}}"));
+    let named = description
+        .options
+        .iter()
+        .filter(|(option, _)| is_named(option));
+
+    let mut all: Vec<BTreeMap<&str, &str>> = vec![BTreeMap::new()];
+    for (option, definition) in named {
+        let values = || definition.values.iter();
+        let extended = all.iter().flat_map(|assignment| {
+            values().map(|value| {
+                let mut assignment = assignment.clone();
+                assignment.insert(option, value);
+                assignment
+            })
+        });
+        // One more than the limit suffices for `load_files` to reject the description.
+        all = extended.take(FILES_MAX + 1).collect();
     }
 
-    /// Copies the files that are not embedded into the plan's `directory` and makes their paths
-    /// relative, so that the directory is self-contained.
-    ///
-    /// # Errors
-    /// If a file cannot be copied.
-    pub(crate) fn copy_programs(&mut self, directory: &Path) -> io::Result<()> {
-        for (name, program) in &mut self.programs {
-            if fs::metadata(&*program)?.len() > PROGRAM_BYTES_MAX {
-                continue;
-            }
-            let copy = prepare_path(&directory.join(DIR), name)?;
-            if copy.canonicalize().ok() != program.canonicalize().ok() {
-                // An earlier copy may be read-only, so remove it instead of overwriting it.
-                confined::remove(&copy)?;
-                fs::copy(&*program, &copy)?;
-            }
-            // Keep using the original if the copy is not executable, as on a `noexec` mount.
-            let is_executable = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
-            if is_executable(&copy) == is_executable(program) {
-                *program = Path::new(DIR).join(name);
-            } else {
-                fs::remove_file(copy)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Resolves the relative paths of copied files against the plan's `directory`.
-    ///
-    /// # Errors
-    /// If a path leads out of `directory`, or to a special file.
-    pub(crate) fn resolve_programs(&mut self, directory: &Path) -> Result<(), UnsafePath> {
-        for program in self.programs.values_mut().filter(|path| path.is_relative()) {
-            let path = confined::inside(directory, &*program)?;
-            // Resolve symlinks, because `latest` will soon point to another run.
-            *program = path.canonicalize().unwrap_or(path);
-        }
-        Ok(())
-    }
-
-    /// Rejects an argument that is the bare name of a file in `directory`. Processes run in other
-    /// working directories, so they would not find the file.
-    fn check_bare_file_names(&self, directory: &Path) -> Result<(), SystemError> {
-        for (key, arg) in self.argument_templates() {
-            let is_bare = arg.contains('.') && !arg.contains(['/', '{']);
-            if is_bare && directory.join(&arg).is_file() {
-                bail!("{key}: {arg} is a file in the target directory; write {{dir}}/{arg}");
-            }
-        }
-        Ok(())
-    }
-
-    /// Rejects configuration files outside the run directory. They would never be removed, and an
-    /// existing file of the host would be mistaken for the system's configuration.
-    pub(super) fn check_config_paths(
-        &self,
-        options: &BTreeMap<String, String>,
-    ) -> Result<(), SystemError> {
-        let site = Site::example(self, Path::new("/run/target"));
-        for role in &site.roles {
-            let node = site.topology.members(Some(&role.name))[0];
-            let values = Placeholders::new(self, options, &site, node);
-            for text in role.config.keys() {
-                let home = site.home(node);
-                let shared = site.run_dir.join(SHARED);
-                let path = home.join(values.fill(text));
-                let roots = [&home, &shared, &site.dir];
-                if !roots.iter().any(|root| path.starts_with(root)) || climbs(&path) {
-                    bail!(
-                        "{}config.{text}: the path is outside the run directory; start it with \
-                         {{data}}/, {{home}}/ or {{dir}}/, and do not use `..`",
-                        role.prefix
-                    );
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the names in `files` and those that a template mentions as `{dir}/NAME`.
-    pub(in crate::target::system) fn referenced_files(&self) -> BTreeSet<String> {
-        let of_roles = self.roles.values().flat_map(|role| &role.files);
-        let mut names = BTreeSet::from_iter(self.files.iter().chain(of_roles).cloned());
-        for (_, text) in self.templates() {
-            for name in template::files_in(&text) {
-                names.extend(self.expand_options(name));
-            }
-        }
-        names.retain(|name| !name.is_empty());
-        names
-    }
-
-    /// Expands the options in the file name `name` with every combination of their values.
-    fn expand_options(&self, name: &str) -> Vec<String> {
-        let is_named = |option: &str| name.contains(&format!("{{{option}}}"));
-        let named = self.options.iter().filter(|(option, _)| is_named(option));
-        let mut all: Vec<BTreeMap<&str, &str>> = vec![BTreeMap::new()];
-        for (option, definition) in named {
-            let values = || definition.values.iter();
-            let extended = all.iter().flat_map(|assignment| {
-                values().map(|value| {
-                    let mut assignment = assignment.clone();
-                    assignment.insert(option, value);
-                    assignment
-                })
-            });
-            // One more than the limit suffices for `load_files` to reject the description.
-            all = extended.take(FILES_MAX + 1).collect();
-        }
-        all.iter()
-            .map(|assignment| fill_known(name, assignment))
-            .collect()
-    }
+    all.iter()
+        .map(|assignment| fill_known(name, assignment))
+        .collect()
 }
 
 /// Returns the contents of the file at `path`, if it is a text that is small enough for a plan.
@@ -202,12 +193,14 @@ fn build_advice(program: &Path) -> String {
     let mut sources = entries
         .map(|entry| entry.path())
         .filter(|path| path.file_stem() == program.file_name());
+
     let command = sources.find_map(|source| {
         let mut head = Vec::new();
         let file = File::open(source).ok()?;
         file.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
         build_command(&String::from_utf8_lossy(&head)).map(str::to_owned)
     });
+
     match command {
         Some(command) => format!("build it in that directory with: {command}"),
         None => "create or build it first".to_owned(),
@@ -240,7 +233,7 @@ mod tests {
         let text = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['{dir}/server']\n\
                     [client]\ncommand = ['{dir}/bin/client']\n";
         let mut description = Description::parse(text).unwrap();
-        description.load_files(&from).unwrap();
+        load_files(&mut description, &from).unwrap();
         description.copy_programs(&to).unwrap();
         let programs = ["bin/client", "server"].map(|name| description.programs[name].clone());
         assert_eq!(programs, ["target/bin/client".into(), from.join("server")]);

@@ -2,7 +2,8 @@
 
 use super::super::template;
 use super::external::{ExternalNode, key_prefix};
-use super::{Description, NodeList, Role};
+use super::keys::{Description, Role};
+use super::values::NodeList;
 use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Topology;
@@ -172,7 +173,7 @@ impl<'a> Placeholders<'a> {
     /// because it may be older than some predefined ones.
     pub(crate) fn value(&self, name: &str) -> String {
         if let Some(list) = self.description.lists.get(name) {
-            return self.entries(list).join(list.parts().1);
+            return self.entries(list).join(list.separator());
         }
         self.options
             .get(name)
@@ -182,7 +183,7 @@ impl<'a> Placeholders<'a> {
 
     fn entries(&self, list: &NodeList) -> Vec<String> {
         let nodes = self.site.nodes().filter(|node| self.is_listed(list, *node));
-        let entry = |node| Placeholders { node, ..*self }.fill_predefined(list.parts().0);
+        let entry = |node| Placeholders { node, ..*self }.fill_predefined(list.entry());
         nodes.map(entry).collect()
     }
 
@@ -190,15 +191,16 @@ impl<'a> Placeholders<'a> {
         if node == self.node && list.omits_self() {
             return false;
         }
+
         let topology = &self.site.topology;
-        let (role, includes_spares) = list.selection();
         let is_member = match self.members {
             Some(members) if topology.contains(topology.admin_group(), node) => {
                 members.contains(&node)
             }
             _ => node.0 <= topology.count(),
         };
-        (is_member || includes_spares) && role.is_none_or(|role| topology.contains(role, node))
+        let has_role = list.role().is_none_or(|role| topology.contains(role, node));
+        has_role && (is_member || list.includes_spares())
     }
 
     fn fill_predefined(&self, text: &str) -> String {
@@ -213,6 +215,7 @@ impl<'a> Placeholders<'a> {
         let subjects = |show: &dyn Fn(Node) -> String| {
             Vec::from_iter(self.subjects.iter().copied().map(show)).join(",")
         };
+
         match name {
             "id" => node.0.to_string(),
             "ip" => site.ip(node).to_string(),

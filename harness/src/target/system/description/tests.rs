@@ -1,7 +1,6 @@
 //! Tests of parsing, validation and renamed keys.
 
 use super::*;
-use std::time::Duration;
 
 const MINIMAL: &str = "name = 'kv'\nworkloads = ['register']\nport = 80\n\
                        command = ['kv', '{id}']\n\
@@ -40,7 +39,7 @@ fn store(description: &Description) -> String {
 
 #[test]
 fn referenced_files_expand_option_values() {
-    let files = |text: &str| Vec::from_iter(Description::parse(text).unwrap().referenced_files());
+    let files = |text: &str| Vec::from_iter(referenced_files(&Description::parse(text).unwrap()));
     assert_eq!(files(MINIMAL), ["client.py"]);
     let text = MINIMAL.replace("client.py", "{mode}.py") + "options.mode.values = ['a', 'b']\n";
     assert_eq!(files(&text), ["a.py", "b.py"]);

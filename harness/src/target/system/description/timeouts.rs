@@ -3,7 +3,6 @@
 //! Users write `[timeouts]`, `status_interval` and `settle_time`. Stored plans and older files have
 //! these values in one table, `[times]`. Deserialization merges both forms into [`Timing`].
 
-use super::Description;
 use crate::config::alias::Alias;
 use crate::config::span::Span;
 use crate::target::Times;
@@ -51,29 +50,27 @@ pub(super) struct Timing {
     command: Option<Span>,
 }
 
-impl Description {
-    /// Moves `timeouts`, `status_interval` and `settle_time` into `timing`. Returns true if the
-    /// description has any of these three keys.
+impl Timing {
+    /// Adds the values of the keys `timeouts`, `status_interval` and `settle_time`.
     ///
     /// # Errors
     /// If `[times]` sets one of the same values.
-    pub(super) fn merge_timing<E: Error>(&mut self) -> Result<bool, E> {
-        let timeouts = self.timeouts.take();
-        let interval = self.status_interval.take();
-        let settle = self.settle_time.take();
-        let has_new_key = timeouts.is_some() || interval.is_some() || settle.is_some();
-        let from = timeouts.unwrap_or_default();
-        let to = &mut self.timing;
+    pub(super) fn merge<E: Error>(
+        &mut self,
+        timeouts: Timeouts,
+        status_interval: Option<Span>,
+        settle_time: Option<Span>,
+    ) -> Result<(), E> {
         #[rustfmt::skip]
         let values = [
-            ("times.start", "timeouts.startup", from.startup, &mut to.startup),
-            ("times.serve", "timeouts.restart", from.restart, &mut to.restart),
-            ("times.elect", "timeouts.election", from.election, &mut to.election),
-            ("times.look", "timeouts.status", from.status, &mut to.status),
-            ("times.every", "status_interval", interval, &mut to.status_interval),
-            ("times.settle", "settle_time", settle, &mut to.settle_time),
-            ("times.stop", "timeouts.stop", from.stop, &mut to.stop),
-            ("times.command", "timeouts.command", from.command, &mut to.command),
+            ("times.start", "timeouts.startup", timeouts.startup, &mut self.startup),
+            ("times.serve", "timeouts.restart", timeouts.restart, &mut self.restart),
+            ("times.elect", "timeouts.election", timeouts.election, &mut self.election),
+            ("times.look", "timeouts.status", timeouts.status, &mut self.status),
+            ("times.every", "status_interval", status_interval, &mut self.status_interval),
+            ("times.settle", "settle_time", settle_time, &mut self.settle_time),
+            ("times.stop", "timeouts.stop", timeouts.stop, &mut self.stop),
+            ("times.command", "timeouts.command", timeouts.command, &mut self.command),
         ];
         for (old_key, new_key, value, merged) in values {
             if value.is_some() && merged.is_some() {
@@ -81,30 +78,25 @@ impl Description {
             }
             *merged = merged.or(value);
         }
-        Ok(has_new_key)
+        Ok(())
     }
 
-    /// Returns the timeout of a lifecycle command, an admin operation or a step of a custom fault.
-    pub(crate) fn command_timeout(&self) -> Duration {
-        self.timing
-            .command
-            .map_or(COMMAND, |span| span.0.min(COMMAND_MAX))
+    pub(super) fn command_timeout(self) -> Duration {
+        self.command.map_or(COMMAND, |span| span.0.min(COMMAND_MAX))
     }
 
     /// Returns the target's timeouts and intervals, with defaults for those that are not set.
-    pub(crate) fn times(&self) -> Times {
-        let declared = self.timing;
+    pub(super) fn times(self) -> Times {
         let default = Times::default();
         let duration_or = |value: Option<Span>, default| value.map_or(default, |span| span.0);
         Times {
-            start: duration_or(declared.startup, default.start),
-            serve: duration_or(declared.restart, default.serve),
-            look: duration_or(declared.status, default.look),
-            every: duration_or(declared.status_interval, default.every)
-                .max(Duration::from_millis(1)),
-            elect: duration_or(declared.election, ELECTION),
-            settle: duration_or(declared.settle_time, default.settle),
-            stop: duration_or(declared.stop, default.stop),
+            start: duration_or(self.startup, default.start),
+            serve: duration_or(self.restart, default.serve),
+            look: duration_or(self.status, default.look),
+            every: duration_or(self.status_interval, default.every).max(Duration::from_millis(1)),
+            elect: duration_or(self.election, ELECTION),
+            settle: duration_or(self.settle_time, default.settle),
+            stop: duration_or(self.stop, default.stop),
         }
     }
 }

@@ -140,7 +140,7 @@ fn descriptions_fuzzed() {
             description,
             "{stored}"
         );
-        description.referenced_files();
+        super::super::description::referenced_files(&description);
         let launch = last_node(&description, &[]);
         let json = launch.to_json();
         assert_eq!(serde_json::from_str::<Launch>(&json).unwrap(), launch);

@@ -1,6 +1,6 @@
 //! The operating-system process of a client program, and its pipes.
 
-use super::super::installation::search_path;
+use super::super::executable::search_path;
 use super::ClientOutput;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;

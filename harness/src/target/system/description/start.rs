@@ -1,4 +1,4 @@
-//! The order in which roles start, and the arguments that depend on how a node starts.
+//! The commands and arguments that depend on how a node starts.
 //!
 //! - The *first* node of a group has the lowest number. It gets `first_flags` at every start,
 //!   and `first_prepare` initializes its data directory until the group has been founded.
@@ -9,76 +9,56 @@
 //!   command, the node runs that instead of `command`. Without one, spares run `command` from the
 //!   beginning, and a removed node keeps running with its data.
 
-use super::super::{Placeholders, SystemError};
-use super::Role;
+use super::placeholder::Placeholders;
 use crate::target::parts::Start;
-use std::collections::BTreeSet;
 
-impl Placeholders<'_> {
-    /// Returns the commands that initialize the node's data directory.
-    pub(in crate::target::system) fn prepare_commands(&self, start: &Start) -> Vec<Vec<String>> {
-        let role = self.site.role(self.node);
-        // A first node that is wiped, or removed and added again, must not create a second cluster.
-        let is_founded = start.is_returning || start.joined.is_some();
-        let is_first = self.node == self.site.first_of_group(self.node);
-        let commands = match &role.first_prepare {
-            Some(commands) if is_first && !is_founded => commands,
-            _ => &role.prepare,
-        };
-        commands.iter().map(|args| self.fill_all(args)).collect()
-    }
+/// Returns the commands that initialize the node's data directory.
+pub(in crate::target::system) fn prepare_commands(
+    values: &Placeholders<'_>,
+    start: &Start,
+) -> Vec<Vec<String>> {
+    let role = values.site.role(values.node);
+    // A first node that is wiped, or removed and added again, must not create a second cluster.
+    let is_founded = start.is_returning || start.joined.is_some();
+    let is_first = values.node == values.site.first_of_group(values.node);
 
-    /// Returns the arguments that replace `{flags}` in the node's command.
-    pub(in crate::target::system) fn start_flags(&self, start: &Start) -> Vec<String> {
-        let role = self.site.role(self.node);
-        let runs_join_command = start.joined.is_some() && role.join.is_some();
-        let first_or_joiner_flags: &[String] = if runs_join_command {
-            // That command already says how to join.
-            &[]
-        } else if self.node == self.site.first_of_group(self.node) {
-            &role.first_flags
-        } else {
-            &role.joiner_flags
-        };
-        let mut flags = self.fill_all(first_or_joiner_flags);
-        flags.extend_from_slice(self.flags);
-        if start.is_founder {
-            flags.extend(self.fill_all(&role.founder_flags));
-        }
-        flags
-    }
+    let commands = match &role.first_prepare {
+        Some(commands) if is_first && !is_founded => commands,
+        _ => &role.prepare,
+    };
+    commands.iter().map(|args| values.fill_all(args)).collect()
 }
 
-/// Checks that no role waits for itself through `after`. Each round removes the roles that cannot
-/// be part of a cycle. If roles remain and a round removes none, there is one.
-pub(super) fn check_order(roles: &[Role]) -> Result<(), SystemError> {
-    let mut candidates: Vec<&Role> = roles.iter().collect();
-    loop {
-        let names: BTreeSet<&str> = candidates.iter().map(|role| role.name.as_str()).collect();
-        // A role is not part of a cycle if it waits for no role, or if no role waits for it.
-        let awaited: BTreeSet<&String> = candidates.iter().flat_map(|role| &role.after).collect();
-        candidates.retain(|role| {
-            awaited.contains(&role.name)
-                && role.after.iter().any(|name| names.contains(name.as_str()))
-        });
-        match candidates.first() {
-            None => return Ok(()),
-            Some(role) if candidates.len() == names.len() => {
-                let prefix = &role.prefix;
-                let names = Vec::from_iter(names).join(", ");
-                bail!("{prefix}after: the start order of {names} is circular; remove an entry");
-            }
-            Some(_) => {}
-        }
+/// Returns the arguments that replace `{flags}` in the node's command.
+pub(in crate::target::system) fn start_flags(
+    values: &Placeholders<'_>,
+    start: &Start,
+) -> Vec<String> {
+    let role = values.site.role(values.node);
+    let runs_join_command = start.joined.is_some() && role.join.is_some();
+    let first_or_joiner_flags: &[String] = if runs_join_command {
+        // That command already says how to join.
+        &[]
+    } else if values.node == values.site.first_of_group(values.node) {
+        &role.first_flags
+    } else {
+        &role.joiner_flags
+    };
+
+    let mut flags = values.fill_all(first_or_joiner_flags);
+    flags.extend_from_slice(values.flags);
+    if start.is_founder {
+        flags.extend(values.fill_all(&role.founder_flags));
     }
+    flags
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{Description, Site};
+    use super::super::{Description, Site};
     use super::*;
     use ordeal_nemesis::Node;
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, BTreeSet};
     use std::path::Path;
 
     #[test]
@@ -111,12 +91,12 @@ mod tests {
                 members: start.joined.as_ref(),
                 ..Placeholders::new(&description, &options, &site, Node(node))
             };
-            assert_eq!(values.prepare_commands(&start)[0].join("|"), expected);
+            assert_eq!(prepare_commands(&values, &start)[0].join("|"), expected);
             let wiped = Start {
                 is_returning: true,
                 ..start.clone()
             };
-            assert_eq!(values.prepare_commands(&wiped)[0][0], "join");
+            assert_eq!(prepare_commands(&values, &wiped)[0][0], "join");
         }
     }
 
@@ -142,7 +122,7 @@ mod tests {
                 ..Start::default()
             };
             let values = Placeholders::new(&description, &options, &site, Node(node));
-            assert_eq!(values.start_flags(&start).join(" "), expected);
+            assert_eq!(start_flags(&values, &start).join(" "), expected);
         }
     }
 }

@@ -1,0 +1,288 @@
+//! The keys of a `target.toml`: those of a [`Role`], and those at the top level.
+//!
+//! A description without `[roles]` has a single role, whose keys are at the top level. Such a key
+//! is declared in [`Role`] only, and a `from_role` block of [`Description`] names it.
+//!
+//! Do not reorder the keys. A plan stores them in this order, and the digest of a build is computed
+//! from that text.
+
+mod macros;
+
+use super::client::ClientProgram;
+use super::external::External;
+use super::groups::Groups;
+use super::operations::{Admin, CustomFault, Logs};
+use super::option::TargetOption;
+use super::timeouts::{Timeouts, Timing};
+use super::values::{self, Available, Commands, NodeList, Sidecar, StopSignal};
+use super::values::{is_default, is_one, is_true, one, yes};
+use crate::config::alias::Spellings;
+use crate::config::capacity::Capacity;
+use crate::config::guarantees::Guarantees;
+use crate::config::span::Span;
+use macros::{declare_description, declare_role};
+use ordeal_nemesis::FaultClass;
+use ordeal_workloads::WorkloadName;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+declare_role! {
+    /// A kind of node. `docs/reference/cluster.md` documents the keys.
+    #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct Role {
+        pub(super) count: Option<u8>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) port: u16,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) ports: BTreeMap<String, u16>,
+        pub(super) serves_clients: Option<bool>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) after: Vec<String>,
+        pub(super) available: Option<Available>,
+        pub(crate) group: Option<String>,
+        pub(super) reports_leader: Option<bool>,
+        pub(crate) has_status: Option<bool>,
+        pub(super) protocol_events: Option<bool>,
+        pub(crate) image: Option<String>,
+        pub(crate) entrypoint: Option<Vec<String>>,
+        pub(crate) workdir: Option<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) volumes: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) volumes_from: BTreeMap<String, String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) scratch: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) mounts: BTreeMap<String, String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) hostnames: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) one_shot: bool,
+        /// The command that runs one node.
+        pub(crate) command: Vec<String>,
+        /// Commands that initialize an empty data directory before the node starts.
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) prepare: Commands,
+        pub(super) first_prepare: Option<Commands>,
+        pub(crate) user: Option<String>,
+        /// The signal that makes a node shut down gracefully.
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) stop_signal: StopSignal,
+        /// Exit codes other than 0 that indicate a graceful shutdown.
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) stop_codes: Vec<i32>,
+        pub(crate) ready: Option<Vec<String>>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) bootstrap: Commands,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) founder_flags: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) first_flags: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) joiner_flags: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) start_in_order: bool,
+        pub(crate) recover: Option<Vec<String>>,
+        pub(crate) join: Option<Vec<String>>,
+        pub(crate) upgrade: Option<Vec<String>>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) can_downgrade: bool,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) files: Vec<String>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) env: BTreeMap<String, String>,
+        /// Templates of configuration files, by path. Missing ones are written before a start.
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) config: BTreeMap<String, String>,
+        /// Additional processes of each node, by name.
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) sidecars: BTreeMap<String, Sidecar>,
+        #[serde(skip_serializing_if = "is_default")]
+        pub(crate) unsupported_faults: BTreeMap<FaultClass, String>,
+        /// The role's name. It is not a key: [`Description::roles`] sets it.
+        #[serde(skip)]
+        pub(crate) name: String,
+        /// The text that precedes the role's keys in messages, such as `roles.db.`.
+        #[serde(skip)]
+        pub(crate) prefix: String,
+    }
+}
+
+declare_description! {
+    /// The configuration of an external target: how to start its nodes and its client.
+    ///
+    /// `docs/reference/target-toml.md` documents the keys.
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(remote = "Self")]
+    pub(crate) struct Description;
+
+    own {
+        /// The target's name on the command line and in reports.
+        pub(crate) name: String,
+        /// A one-line description of the system.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        pub(crate) summary: String,
+        /// Installation instructions, shown if one of the system's executables is missing.
+        pub(crate) install: Option<String>,
+        /// A command whose first line of output is the system's version.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub(crate) version: Vec<String>,
+        /// The workloads that the client implements.
+        #[serde(default)]
+        pub(crate) workloads: Vec<WorkloadName>,
+        /// What the system guarantees, unless an option says otherwise.
+        #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
+        pub(super) guarantees: Guarantees,
+        /// The TCP port on which each node serves clients.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) port: u16,
+        /// The minimum cluster size.
+        #[serde(rename(serialize = "nodes"))]
+        #[serde(default = "one", skip_serializing_if = "is_one")]
+        pub(super) min_nodes: u32,
+        /// The largest cluster size that a seed may select.
+        pub(crate) max_nodes: Option<u32>,
+        /// Whether `available` also holds under partitions that do not split the nodes into sides.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(super) partial_partitions: bool,
+        /// Whether another node takes over if `n1` is unavailable.
+        #[serde(default = "yes", skip_serializing_if = "is_true")]
+        pub(crate) failover: bool,
+        /// Whether any node ever leads the others, even if the client does not report that.
+        #[serde(default = "yes", skip_serializing_if = "is_true")]
+        pub(super) has_leader: bool,
+        /// The capacity of each node's disk, if the default is too small.
+        pub(crate) disk_capacity: Option<Capacity>,
+        /// The default request rate in operations per second, for a system that is slow.
+        pub(crate) rate: Option<std::num::NonZeroU16>,
+        /// This key and the next four are the defaults of the plan's keys with the same names.
+        pub(crate) op_timeout: Option<Span>,
+        pub(crate) full_read_timeout: Option<Span>,
+        pub(crate) concurrency: Option<u32>,
+        pub(crate) long_timeout_clients: Option<u32>,
+        pub(crate) readers: Option<u32>,
+    }
+    from_role {
+        command,
+        stop_signal,
+        stop_codes,
+        prepare,
+    }
+    own {
+        /// The user that runs the nodes, unless their role names another.
+        pub(super) user: Option<String>,
+    }
+    from_role {
+        first_prepare,
+        available,
+        ready,
+        founder_flags,
+        first_flags,
+        joiner_flags,
+        start_in_order,
+        recover,
+        join,
+        upgrade,
+        can_downgrade,
+        image,
+        entrypoint,
+        workdir,
+        volumes,
+        scratch,
+        mounts,
+        hostnames,
+    }
+    own {
+        /// The digest of each image, by the value of `image`. A run records them in its plan.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(in crate::target::system) image_digests: BTreeMap<String, String>,
+        /// The directory of each image in the cache, once it is unpacked.
+        #[serde(skip)]
+        pub(super) unpacked_images: BTreeMap<String, PathBuf>,
+        /// Whether the images' Antithesis test commands replace the client and the workload.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) test_commands: bool,
+        /// The template whose test commands run. Without it, the seed selects one.
+        pub(crate) test_template: Option<String>,
+        /// Commands that initialize the cluster once all nodes are ready.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) bootstrap: Commands,
+        /// Whether each node has its own host name and temporary directories.
+        pub(super) own_host: Option<bool>,
+        /// Whether the system checksums its files and syncs their directories.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) detects_corruption: bool,
+        /// Whether the nodes report protocol events, unless their role says otherwise.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(super) protocol_events: bool,
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(super) roles: BTreeMap<String, Role>,
+        /// The rules of the shards, if the nodes report any.
+        pub(super) groups: Option<Groups>,
+        /// The nodes, if they already run elsewhere.
+        pub(crate) external: Option<External>,
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) admin: Admin,
+        /// The custom faults, by name.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) faults: BTreeMap<String, CustomFault>,
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) logs: Logs,
+        /// Files that the target needs, other than those that a template mentions as `{dir}/NAME`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub(crate) files: Vec<String>,
+        /// Environment variables for all processes of a node.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) env: BTreeMap<String, String>,
+    }
+    from_role {
+        config,
+        #[serde(rename(serialize = "beside"))]
+        sidecars,
+    }
+    own {
+        /// Placeholders that expand to one entry per node, such as a peer list, by name.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) lists: BTreeMap<String, NodeList>,
+        /// The settings that `--option NAME=VALUE` selects, by name.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) options: BTreeMap<String, TargetOption>,
+        /// Lists of alternative node flags. Each run picks one flag from each list.
+        #[serde(rename(serialize = "vary"))]
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[serde(deserialize_with = "values::nested")]
+        pub(crate) random_flags: Vec<Vec<String>>,
+        #[serde(default = "ClientProgram::absent")]
+        #[serde(skip_serializing_if = "ClientProgram::is_absent")]
+        pub(crate) client: ClientProgram,
+        /// Fault classes that the system is not designed to tolerate, each with the reason.
+        #[serde(rename(serialize = "without"))]
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) unsupported_faults: BTreeMap<FaultClass, String>,
+        /// This key and the next two are only read. Deserialization moves them to `timing`.
+        #[serde(skip_serializing)]
+        pub(super) timeouts: Option<Timeouts>,
+        #[serde(skip_serializing)]
+        pub(super) status_interval: Option<Span>,
+        #[serde(skip_serializing)]
+        pub(super) settle_time: Option<Span>,
+        #[serde(rename = "times", default, skip_serializing_if = "is_default")]
+        pub(super) timing: Timing,
+        /// The contents of the target's small text files, by name.
+        #[serde(rename = "texts", default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) embedded_files: BTreeMap<String, String>,
+        /// The paths of the target's binary or large files, by name. In a stored plan, a relative
+        /// path starts at the plan's directory.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub(crate) programs: BTreeMap<String, PathBuf>,
+        /// The absolute path of the file that the description was read from. A plan does not store
+        /// it.
+        #[serde(skip)]
+        pub(crate) source: Option<PathBuf>,
+        /// The name under which the file has each renamed key, for error messages.
+        #[serde(skip)]
+        pub(super) spellings: Spellings,
+    }
+}

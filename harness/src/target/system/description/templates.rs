@@ -1,0 +1,118 @@
+//! Lists the commands and the other templates of a description, each with its key in the file.
+
+use super::SIDECARS;
+use super::keys::{Description, Role};
+use super::values::KeyedArgs;
+use std::collections::BTreeMap;
+
+/// A string that may contain placeholders, with the key that error messages name.
+pub(in crate::target::system) struct Template {
+    pub(crate) key: String,
+    pub(crate) text: String,
+}
+
+/// Returns all commands except `version`. `roles` are those of `description`.
+pub(super) fn commands<'a>(description: &'a Description, roles: &'a [Role]) -> Vec<KeyedArgs<'a>> {
+    let sidecars_key = description.spellings.name(SIDECARS);
+    let of_roles = roles
+        .iter()
+        .flat_map(|role| role.templates(sidecars_key).commands);
+    let mut commands = Vec::from_iter(of_roles);
+    if !description.client.is_absent() {
+        // An error in the client's command is reported right after one in the first node's.
+        let key = "client.command".to_owned();
+        let args = &description.client.command;
+        commands.insert(1, KeyedArgs { key, args });
+    }
+
+    // A role with an image needs no command, because the image has its own.
+    for role in roles.iter().filter(|role| role.image.is_some()) {
+        let key = format!("{}command", role.prefix);
+        commands.retain(|command| command.key != key || !command.args.is_empty());
+    }
+
+    for args in description.bootstrap.iter() {
+        let key = "bootstrap".to_owned();
+        commands.push(KeyedArgs { key, args });
+    }
+    commands.extend(operation_commands(description));
+
+    // The nodes of an external cluster have no command.
+    if description.external.is_some() {
+        commands.retain(|command| !command.args.is_empty());
+    }
+    commands
+}
+
+/// Returns the commands of all admin operations and faults.
+pub(super) fn operation_commands(description: &Description) -> Vec<KeyedArgs<'_>> {
+    let mut commands = description.admin.commands();
+    for (name, fault) in &description.faults {
+        commands.extend(fault.commands(name));
+    }
+    if let Some(external) = &description.external {
+        commands.extend(external.commands());
+    }
+    commands
+}
+
+/// Returns the templates of command arguments, container settings and environment variables.
+pub(super) fn arguments(description: &Description) -> Vec<Template> {
+    let roles = description.roles();
+    let sidecars_key = description.spellings.name(SIDECARS);
+
+    let mut lists = commands(description, &roles);
+    lists.push(KeyedArgs {
+        key: "version".to_owned(),
+        args: &description.version,
+    });
+    lists.extend(
+        roles
+            .iter()
+            .flat_map(|role| role.templates(sidecars_key).flags),
+    );
+
+    let mut templates = split(&lists);
+    templates.extend(variables("", &description.env));
+    for role in &roles {
+        templates.extend(split(&role.templates(sidecars_key).container));
+        templates.extend(variables(&role.prefix, &role.env));
+    }
+    templates
+}
+
+/// Returns the templates of the paths and the contents of configuration files.
+pub(super) fn config_files(description: &Description) -> Vec<Template> {
+    let mut templates = Vec::new();
+    for role in description.roles() {
+        for (path, contents) in role.config {
+            let key = format!("{}config.{path}", role.prefix);
+            for text in [path, contents] {
+                let key = key.clone();
+                templates.push(Template { key, text });
+            }
+        }
+    }
+    templates
+}
+
+/// Returns one template for each argument in `lists`.
+fn split(lists: &[KeyedArgs<'_>]) -> Vec<Template> {
+    let mut templates = Vec::new();
+    for list in lists {
+        templates.extend(list.args.iter().map(|arg| Template {
+            key: list.key.clone(),
+            text: arg.clone(),
+        }));
+    }
+    templates
+}
+
+/// Returns the templates of the `env` table whose key starts with `prefix`.
+fn variables(prefix: &str, env: &BTreeMap<String, String>) -> Vec<Template> {
+    let templates = env.iter().map(|(name, text)| Template {
+        key: format!("{prefix}env.{name}"),
+        text: text.clone(),
+    });
+    templates.collect()
+}
