@@ -5,8 +5,9 @@
 //!   Input ──one pass──▶ failures ──the table of excuses──▶ Survey ──checks──▶ findings ──▶ Verdict
 //! ```
 //!
-//! `checks/list.rs` has every check with its precondition. A check only adds findings, and sees
-//! none of another's. Only `checks/excuses.rs` says which failures do not count.
+//! `finding/check.rs` declares the checks, and `checks/list.rs` says when each one runs. A check
+//! only adds findings, and sees none of another's. Only `checks/excuses.rs` says which failures do
+//! not count. `checks/starvation.rs` is a small example of a check.
 
 mod assertions;
 mod baseline;
@@ -20,6 +21,7 @@ mod disturbances;
 mod episodes;
 mod excuses;
 mod exercised;
+mod final_reads;
 mod history;
 pub(crate) mod invariants;
 mod list;
@@ -29,6 +31,7 @@ mod progress;
 mod recovery;
 mod ruling;
 mod stalls;
+mod starvation;
 mod steps;
 mod survey;
 mod symptom;
@@ -93,6 +96,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
     let survey = Survey::of(input)?;
     let plan = &input.evidence.plan;
     let record = &input.evidence.record;
+
     let mut rulings = survey.rulings.clone();
     let mut axis = |axis| findings(axis, &survey, &mut rulings).map(AxisVerdict::of);
     let optional = |axis: AxisVerdict| (!axis.findings.is_empty()).then_some(axis);
@@ -101,6 +105,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
     } else {
         None
     };
+
     let mut verdict = Verdict {
         format: FORMAT,
         ordeal: version::NUMBER.to_owned(),
@@ -145,6 +150,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         own_commands: record.own_commands,
         not_exercised: Some(survey.not_exercised.clone()),
     };
+
     verdict.excuses = ruling::applied_excuses(&rulings);
     attach_witnesses(&mut verdict, input)?;
     verdict.groups = groups(
@@ -157,8 +163,8 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
     Ok(verdict)
 }
 
-/// Groups the anomalies of `verdict`. Without the `workload`, the writes of all its components are
-/// taken to be checked alike.
+/// Groups the anomalies of `verdict`. If `workload` is `None`, the writes of a mix are not
+/// distinguished by component.
 ///
 /// # Errors
 /// If the history cannot be read.
@@ -174,11 +180,13 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         is_write.then_some(part.unwrap_or_default())
     };
+
     let course = Course {
         faults: &FaultView::joined(&FaultView::all(&evidence.record)),
         observations: &evidence.cluster,
         nodes: evidence.plan.cluster.nodes.into(),
     };
+
     let has_built_in_operations = evidence.plan.capabilities().has_built_in_operations;
     let diagnoses = diagnose(verdict, has_built_in_operations, &history)?;
     let witnesses = Witnesses::of(&diagnoses, &history, &write_class)?;
@@ -192,6 +200,7 @@ fn attach_witnesses(verdict: &mut Verdict, input: &Input<'_>) -> Result<(), Fail
     if verdict.exit() != Exit::Valid {
         verdict.lost_files.clone_from(&record.lost_files);
     }
+
     let axes = [
         &mut verdict.consistency,
         &mut verdict.durability,
@@ -202,6 +211,7 @@ fn attach_witnesses(verdict: &mut Verdict, input: &Input<'_>) -> Result<(), Fail
         .chain(&mut verdict.assertions)
         .chain(&mut verdict.trace);
     let mut findings: Vec<&mut Finding> = axes.flat_map(|axis| &mut axis.findings).collect();
+
     attach_operations(
         findings.iter_mut().map(|finding| &mut **finding),
         input.history,

@@ -4,20 +4,16 @@ use super::excuses::Ground;
 use super::survey::Survey;
 use super::symptom::Symptom;
 use crate::finding::check::Check;
-use crate::finding::facts::{ClockDoubts, DeniedCalls, StarvedConvergence};
+use crate::finding::facts::{ClockDoubts, DeniedCalls};
 use ordeal_checker::finding::{Finding, Validity};
 
 /// Returns a finding that names the calls that the relay refused, if there are any.
 pub(super) fn denied_calls(survey: &Survey<'_>) -> Option<Finding> {
     let denials = survey.evidence.record.denials.clone();
-    let facts = DeniedCalls { denials };
-    (!facts.denials.is_empty()).then(|| Check::DeniedCalls.finding(Validity::Unknown, &facts))
-}
-
-/// Returns a finding if the nodes lacked the CPU time to converge.
-pub(super) fn starved_convergence(survey: &Survey<'_>) -> Option<Finding> {
-    let overload = survey.evidence.record.starvation_in_convergence()?;
-    Some(Check::StarvedConvergence.finding(Validity::Unknown, &StarvedConvergence { overload }))
+    if denials.is_empty() {
+        return None;
+    }
+    Some(Check::DeniedCalls.finding(Validity::Unknown, &DeniedCalls { denials }))
 }
 
 /// Returns a finding that names the clock faults that have left failures undecided, if any have.

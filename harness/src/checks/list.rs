@@ -1,83 +1,106 @@
-//! The list of all checks, and the conditions under which each applies. `docs/verdicts.md` explains
-//! their rules.
+//! Says for every check to which axis it belongs, when it applies, and which function runs it.
+//! `docs/verdicts.md` explains the checks.
 
-use super::coverage;
 use super::ruling::{Ruling, worst};
-use super::survey::{Survey, final_reads};
+use super::survey::Survey;
 use super::symptom::Symptom;
-use super::{assertions, conditions, page_cache, progress, steps, test_commands};
+use super::{
+    assertions, conditions, coverage, final_reads, page_cache, progress, starvation, steps,
+    test_commands,
+};
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
+use crate::finding::check::Check;
 use crate::finding::facts::Baseline;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
-use Rule::{Fsyncs, Maybe, One, Workload};
+use Function::{Fsyncs, Maybe, One};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Axis as WorkloadAxis;
 use serde_json::json;
 
-/// A function that returns the findings of one check.
-#[derive(Clone, Copy)]
-pub(super) enum Rule {
+/// One way in which a check adds a finding to a verdict.
+pub(super) struct Rule {
+    pub(super) axis: Axis,
+    /// Returns true if the rule applies to the run.
+    applies: fn(&Survey<'_>) -> bool,
+    function: Function,
+}
+
+/// The function that produces the finding of a rule.
+enum Function {
     /// Always has a finding.
     One(fn(&Survey<'_>) -> Finding),
     /// Has a finding only if there is something to report.
     Maybe(fn(&Survey<'_>) -> Option<Finding>),
-    /// Takes the findings of the workload's own checks, which the workload names.
-    Workload(WorkloadAxis),
     /// Looks for failed fsyncs that may have cost the writes that the workload found missing.
     Fsyncs(WorkloadAxis),
 }
 
-/// The axis of a check, the name of its finding, its precondition and its rule.
-type Row = (Axis, &'static str, fn(&Survey<'_>) -> bool, Rule);
-
-/// All checks, in the order of their findings.
+/// Returns the rules of `check`.
 #[rustfmt::skip]
-pub(super) const CHECKS: &[Row] = &[
-    // axis       name                applies if         rule
-    (Consistency, "*",                has_history,       Workload(WorkloadAxis::Consistency)),
-    (Consistency, "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Consistency)),
-    (Consistency, "no_history",       lacks_history,     One(test_commands::no_history)),
+pub(super) fn rules(check: Check) -> Vec<Rule> {
+    match check {
+        // Workloads produce these findings themselves.
+        Check::Linearizability | Check::Nothing => Vec::new(),
+        // Only stored verdicts have this finding.
+        Check::Rate => Vec::new(),
 
-    (Durability,  "*",                has_history,       Workload(WorkloadAxis::Durability)),
-    (Durability,  "loss_window",      has_loss_window,   Maybe(permitted_losses)),
-    (Durability,  "final_reads",      reads_under_fault, Maybe(final_reads)),
-    (Durability,  "starvation",       has_history,       Maybe(conditions::starved_convergence)),
-    (Durability,  "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Durability)),
-    (Durability,  "no_history",       lacks_history,     One(test_commands::no_history)),
+        Check::FailedFsyncs => vec![
+            on(Consistency, knows_operations, Fsyncs(WorkloadAxis::Consistency)),
+            on(Durability, knows_operations, Fsyncs(WorkloadAxis::Durability)),
+            on(Progress, always, Maybe(progress::crash_cause)),
+        ],
+        Check::NoHistory => vec![
+            on(Consistency, lacks_history, One(test_commands::no_history)),
+            on(Durability, lacks_history, One(test_commands::no_history)),
+        ],
 
-    (Progress,    "recovery",         needs_probe,       One(progress::recovery)),
-    (Progress,    "groups",           always,            Maybe(progress::groups)),
-    (Progress,    "stalls",           has_history,       Maybe(progress::stalls)),
-    (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
-    (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
-    (Progress,    "clock_faults",     always,            Maybe(conditions::clock_faults)),
-    (Progress,    "denied_calls",     always,            Maybe(conditions::denied_calls)),
-    (Progress,    "outages",          always,            Maybe(super::episodes::outages)),
-    (Progress,    "expectations",     always,            Maybe(steps::expectations)),
-    (Progress,    "availability",     is_measured,       Maybe(availability)),
-    (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
+        Check::LossWindow => vec![on(Durability, has_loss_window, Maybe(permitted_losses))],
+        Check::FinalReads => vec![on(Durability, reads_under_fault, Maybe(final_reads::check))],
+        Check::StarvedConvergence => vec![on(Durability, has_history, Maybe(starvation::check))],
 
-    (Coverage,    "faults",           always,            One(faults)),
-    (Coverage,    "operations",       has_history,       One(operations)),
-    (Coverage,    "failover",         must_fail_over,    Maybe(failover)),
-    (Coverage,    "failover",         is_default_run,    Maybe(data_failover)),
-    (Coverage,    "reported_groups",  always,            Maybe(shards)),
-    (Coverage,    "scenario",         needs_every_step,  Maybe(steps::completion)),
-    (Coverage,    "triggers",         needs_every_step,  Maybe(triggers)),
-    (Coverage,    "episodes",         records_rounds,    One(episodes)),
-    (Coverage,    "cut_short",        always,            Maybe(cut_short)),
-    (Coverage,    "activity",         has_history,       Maybe(activity)),
-    (Coverage,    "events",           always,            Maybe(assertions::reached)),
-    (Coverage,    "crash_points",     always,            Maybe(crash_points)),
-    (Coverage,    "closing",          always,            Maybe(closing)),
-    (Coverage,    "messages",         is_measured,       Maybe(messages)),
-    (Coverage,    "stability",        is_measured,       Maybe(stability)),
-    (Coverage,    "test_commands",    has_test_commands, One(test_commands::coverage)),
+        Check::Recovery => vec![on(Progress, needs_probe, One(progress::recovery))],
+        Check::Groups => vec![on(Progress, always, Maybe(progress::groups))],
+        Check::Stalls => vec![on(Progress, has_history, Maybe(progress::stalls))],
+        Check::UnplannedDeaths => vec![on(Progress, always, Maybe(progress::deaths))],
+        Check::ClockFaults => vec![on(Progress, always, Maybe(conditions::clock_faults))],
+        Check::DeniedCalls => vec![on(Progress, always, Maybe(conditions::denied_calls))],
+        Check::Outages => vec![on(Progress, always, Maybe(super::episodes::outages))],
+        Check::Expectations => vec![on(Progress, always, Maybe(steps::expectations))],
+        Check::Availability => vec![on(Progress, is_measured, Maybe(availability))],
+        Check::NodesUp => vec![on(Progress, needs_only_polls, Maybe(test_commands::nodes_up))],
 
-    (Assertions,  "assertions",       always,            Maybe(assertions::check)),
-    (Trace,       "trace",            always,            Maybe(trace)),
-];
+        Check::Faults => vec![on(Coverage, always, One(faults))],
+        Check::Operations => vec![on(Coverage, has_history, One(operations))],
+        Check::Failover => vec![
+            on(Coverage, must_fail_over, Maybe(failover)),
+            on(Coverage, is_default_run, Maybe(data_failover)),
+        ],
+        Check::ReportedGroups => vec![on(Coverage, always, Maybe(shards))],
+        Check::Scenario => vec![on(Coverage, needs_every_step, Maybe(steps::completion))],
+        Check::Triggers => vec![on(Coverage, needs_every_step, Maybe(triggers))],
+        Check::Episodes => vec![on(Coverage, records_rounds, One(episodes))],
+        Check::CutShort => vec![on(Coverage, always, Maybe(cut_short))],
+        Check::Activity => vec![on(Coverage, has_history, Maybe(activity))],
+        Check::Events => vec![on(Coverage, always, Maybe(assertions::reached))],
+        Check::CrashPoints => vec![on(Coverage, always, Maybe(crash_points))],
+        Check::Closing => vec![on(Coverage, always, Maybe(closing))],
+        Check::Messages => vec![on(Coverage, is_measured, Maybe(messages))],
+        Check::Stability => vec![on(Coverage, is_measured, Maybe(stability))],
+        Check::TestCommands => vec![on(Coverage, has_test_commands, One(test_commands::coverage))],
+
+        Check::Assertions => vec![on(Assertions, always, Maybe(assertions::check))],
+        Check::Trace => vec![on(Trace, always, Maybe(trace))],
+    }
+}
+
+fn on(axis: Axis, applies: fn(&Survey<'_>) -> bool, function: Function) -> Rule {
+    Rule {
+        axis,
+        applies,
+        function,
+    }
+}
 
 /// Runs the checks of `axis` that apply, and adds the ruling on each violation to `rulings`.
 ///
@@ -89,15 +112,14 @@ pub(super) fn findings(
     rulings: &mut Vec<Ruling<'_>>,
 ) -> Result<Vec<Finding>, Failure> {
     let input = survey.input;
-    let mut found = Vec::new();
-    for (row_axis, _, applies, rule) in CHECKS {
-        if *row_axis != axis || !applies(survey) {
+    let mut found = workload_findings(axis, survey);
+    for rule in Check::ALL.iter().copied().flat_map(rules) {
+        if rule.axis != axis || !(rule.applies)(survey) {
             continue;
         }
-        match *rule {
-            One(rule) => found.push(rule(survey)),
-            Maybe(rule) => found.extend(rule(survey)),
-            Workload(axis) => found.extend(input.results.findings(axis).cloned()),
+        match rule.function {
+            One(function) => found.push(function(survey)),
+            Maybe(function) => found.extend(function(survey)),
             Fsyncs(axis) => {
                 let own = input.results.findings(axis);
                 let faults = &input.evidence.record.faults;
@@ -106,7 +128,7 @@ pub(super) fn findings(
         }
     }
 
-    // Invalid coverage is a defect of the run, and no failure of the target.
+    // Invalid coverage is a defect of the run, not a failure of the target.
     for finding in &mut found {
         if axis != Coverage && finding.validity == Validity::Invalid {
             let ruling = Ruling::on(Symptom::Violation(axis), survey.evidence);
@@ -116,6 +138,18 @@ pub(super) fn findings(
     }
     Ok(found)
 }
+
+/// Returns the findings of the workload's own checks on `axis`.
+fn workload_findings(axis: Axis, survey: &Survey<'_>) -> Vec<Finding> {
+    let axis = match axis {
+        Consistency if has_history(survey) => WorkloadAxis::Consistency,
+        Durability if has_history(survey) => WorkloadAxis::Durability,
+        _ => return Vec::new(),
+    };
+    survey.input.results.findings(axis).cloned().collect()
+}
+
+// Preconditions
 
 fn always(_: &Survey<'_>) -> bool {
     true
@@ -186,6 +220,8 @@ fn is_measured(survey: &Survey<'_>) -> bool {
     survey.measurements.is_some()
 }
 
+// Checks that take their result from the survey or from the evidence
+
 fn availability(survey: &Survey<'_>) -> Option<Finding> {
     let has_faults = !survey.evidence.record.faults.is_empty();
     survey.measurements.as_ref()?.availability(has_faults)
@@ -203,7 +239,7 @@ fn stability(survey: &Survey<'_>) -> Option<Finding> {
 /// Returns the result of checking the nodes' protocol events during the run.
 fn trace(survey: &Survey<'_>) -> Option<Finding> {
     let mut finding = survey.evidence.record.trace.clone()?;
-    // The checker only sets these violations apart. The table of excuses judges them.
+    // The checker lists violations after disk damage separately. The excuses decide if they count.
     let after_damage = survey.rulings_on(|symptom| {
         matches!(symptom, Symptom::ViolationAfterDamage { .. }).then_some(())
     });

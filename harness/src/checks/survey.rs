@@ -11,12 +11,10 @@ use super::symptom::{self, Symptom};
 use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
-use crate::finding::check::Check;
-use crate::finding::facts::{Baseline, FinalReads, Outcomes};
+use crate::finding::facts::{Baseline, Outcomes};
 use crate::maelstrom::Measurements;
 use crate::plan::Capabilities;
 use crate::verdict::{NotExercised, OperationCounts};
-use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::pairing::{Operation, Pairing};
 
@@ -38,6 +36,10 @@ pub(super) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
+    /// Reads the history once, detects the failures of the run, and looks up their excuses.
+    ///
+    /// # Errors
+    /// If the history cannot be read.
     pub(super) fn of(input: &'a Input<'a>) -> Result<Self, Failure> {
         let evidence = input.evidence;
         let mut outcomes = OutcomeCounts::default();
@@ -48,6 +50,7 @@ impl<'a> Survey<'a> {
         let mut stalls = StallObserver::new(evidence);
         let mut exercised = Exercised::new(evidence, input.workload);
         let mut measurements = evidence.plan.measurements();
+
         let mut record = |operation: &Operation| {
             coverage.record(operation);
             recovery.record(operation);
@@ -55,6 +58,7 @@ impl<'a> Survey<'a> {
             baseline.record(operation);
             exercised.record(operation);
         };
+
         let mut pairing = Pairing::default();
         for event in (input.history)()? {
             let event = event?;
@@ -62,19 +66,21 @@ impl<'a> Survey<'a> {
             tally.count(&event);
             if let Some(operation) = pairing.observe(event) {
                 record(&operation);
-                measurements
-                    .iter_mut()
-                    .for_each(|measurement| measurement.record(&operation));
+                if let Some(measurements) = &mut measurements {
+                    measurements.record(&operation);
+                }
             }
         }
-        pairing.into_pending().for_each(|pending| record(&pending));
+        for pending in pairing.into_pending() {
+            record(&pending);
+        }
 
         let recovery = recovery.finish();
         let mut symptoms = symptom::detect(evidence);
         if evidence.plan.capabilities().has_history {
             symptoms.extend(recovery.symptom(evidence.record.phases.last_heal));
         }
-        let has_missed_recovery = symptoms.iter().any(|it| it.is_missed_recovery());
+        let has_missed_recovery = symptoms.iter().any(|symptom| symptom.is_missed_recovery());
         symptoms.extend(stalls.finish(has_missed_recovery));
 
         let rule = |symptom| Ruling::on(symptom, evidence);
@@ -103,32 +109,12 @@ impl<'a> Survey<'a> {
     }
 }
 
-/// Checks the final reads of a run in which a fault was still active. Reads that succeeded are
-/// still evidence, but if none did, durability is unknown.
-pub(super) fn final_reads(survey: &Survey<'_>) -> Option<Finding> {
-    let facts = FinalReads {
-        answered: survey.outcomes.final_reads_ok,
-        unanswered: survey.outcomes.final_reads_failed,
-        unhealed: survey.evidence.record.unhealed()?,
-    };
-    let validity = match facts.answered {
-        0 => Validity::Unknown,
-        _ => Validity::Valid,
-    };
-    let mut finding = Check::FinalReads.finding(validity, &facts);
-    finding.statistics.extend([
-        ("answered".into(), facts.answered.into()),
-        ("unanswered".into(), facts.unanswered.into()),
-    ]);
-    Some(finding)
-}
-
 /// The number of operations with each outcome, in total and among the final reads.
 #[derive(Debug, Default)]
 pub(super) struct OutcomeCounts {
     pub(super) all: OperationCounts,
-    final_reads_ok: u64,
-    final_reads_failed: u64,
+    pub(super) final_reads_ok: u64,
+    pub(super) final_reads_failed: u64,
 }
 
 impl OutcomeCounts {

@@ -21,7 +21,7 @@ pub(super) fn no_history(survey: &Survey<'_>) -> Finding {
 /// Returns a valid finding if every group worked after the last heal. Otherwise `groups` fails.
 pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
     let has_recovered = survey.evidence.record.stalled_groups.is_empty();
-    has_recovered.then(|| Check::Recovery.finding(Validity::Valid, &WithoutHistory::NodesUp))
+    has_recovered.then(|| Check::NodesUp.finding(Validity::Valid, &WithoutHistory::NodesUp))
 }
 
 /// Counts the commands. The result is unknown if no driver succeeded after the first fault began,

@@ -10,9 +10,10 @@ mod preconditions;
 mod rules;
 mod stalls;
 
-use super::list::CHECKS;
+use super::list;
 use super::{Events, History, Input, WorkloadResults, check_history};
 use crate::evidence::{Evidence, Milestones, Observation, RunRecord};
+use crate::finding::check::Check;
 use crate::maelstrom::MessageCounts;
 use crate::plan::Faults;
 use crate::tests::{MS, evidence, observation, parse, plan, record};
@@ -191,9 +192,9 @@ impl Run {
 fn outline(verdict: &Verdict) -> Vec<String> {
     let mut outline = Vec::new();
     for (axis, result) in verdict.all_axes() {
-        let rows = CHECKS.iter();
-        let rows = rows.filter(|row| row.0 == axis);
-        let names = Vec::from_iter(rows.map(|row| row.1));
+        let is_on_axis = |check: &Check| list::rules(*check).iter().any(|rule| rule.axis == axis);
+        let checks = Check::ALL.iter().copied().filter(is_on_axis);
+        let names = Vec::from_iter(checks.map(Check::name));
         for finding in &result.findings {
             let name = names.iter().find(|name| finding.check == **name);
             let mark = match finding.validity {

@@ -1,7 +1,8 @@
 //! The typed facts behind the harness's own findings.
 //!
 //! These types are stored as `details` in `verdict.json`, so their field and variant names are part
-//! of that format. `crate::finding::wording` supplies their wording.
+//! of that format. `crate::finding::wording` supplies their wording. A check whose facts no other
+//! code reads may keep them in its own file instead, as `checks/starvation.rs` does.
 
 mod assertions;
 mod clock;
@@ -90,12 +91,6 @@ pub(crate) struct Convergence {
     pub(crate) elapsed_ms: u64,
     /// The number of reads on which the nodes still differed, or that a node did not answer.
     pub(crate) differing_reads: usize,
-}
-
-/// The result of the `starvation` check, which exists only if the nodes did not converge.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct StarvedConvergence {
-    pub(crate) overload: Overload,
 }
 
 /// The violations that a loss window permits.

@@ -17,7 +17,7 @@ mod trace;
 
 use crate::finding::facts::{
     CacheLoss, Closing, Convergence, CrashPointCoverage, FailedFsyncs, FailedStep, FaultRef,
-    FinalReads, Overload, PermittedLosses, StarvedConvergence, Unhealed,
+    FinalReads, Overload, PermittedLosses, Unhealed,
 };
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
@@ -128,17 +128,6 @@ impl Display for PermittedLosses {
         }
         let all = counted(self.operations, "operation");
         write!(f, " (it covers {} of {all})", grouped(self.in_window))
-    }
-}
-
-impl Display for StarvedConvergence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "the nodes did not converge before the final reads, but {}; repeat the run with less \
-             load",
-            self.overload
-        )
     }
 }
 
