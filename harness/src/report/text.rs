@@ -1,7 +1,9 @@
 //! Renders a verdict for the terminal.
 //!
 //! A verdict must fit on one screen, and a valid one on half of that. It is therefore rendered with
-//! less and less detail until it does. A [`Layout`] says which details remain.
+//! less and less detail until it does. A [`Brevity`] says which details remain.
+
+mod brevity;
 
 use super::figure::at;
 use super::sentence::{outcomes, title};
@@ -10,6 +12,7 @@ use super::{Report, RunView};
 use crate::output::printable;
 use crate::output::shell::shell_quote;
 use crate::verdict::Exit;
+use brevity::Brevity;
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
@@ -18,58 +21,26 @@ use std::fmt::Write as _;
 const COLUMNS: usize = 100;
 /// The width of the label column.
 const INDENT: usize = 12;
-/// The number of lines of the verdict of a run.
+/// The maximum length of a word about an anomaly, from [`Brevity::ShortWords`] on.
+const WORD_CHARS_MAX: usize = COLUMNS - INDENT - 2;
+/// The maximum number of lines of the verdict of a run.
 const LINES_MAX: usize = 30;
-/// The same for a valid run.
+/// The maximum number of lines of the verdict of a valid run.
 const VALID_LINES_MAX: usize = LINES_MAX / 2;
 
-/// How much of a verdict is printed. The report has everything.
+/// The anomalies that a text describes.
 #[derive(Clone, Copy)]
-struct Layout {
-    /// The number of anomalies.
-    anomalies: usize,
-    /// Whether the first anomaly omits redundant details, and each other one is a single sentence.
-    is_brief: bool,
-    /// Whether workloads that passed share one line.
-    merges_rows: bool,
-    /// Whether checks that passed are left out, except for the essential ones.
-    hides_passed: bool,
-    /// Whether a failed run omits the notes on its coverage, and has one line for undecided checks.
-    hides_limits: bool,
-    /// Whether each workload has a status line, which is wider than a cell of the table.
-    flattens_table: bool,
-    /// The number of lines of each paragraph about an anomaly. In a brief layout, it also limits
-    /// the number of paragraphs of details.
-    anomaly_lines: usize,
-    /// The number of lines of each check that failed.
-    failed_lines: usize,
-    /// The number of lines of each other paragraph.
-    lines: usize,
-    /// The number of characters of a word about an anomaly, such as a path in a node's output.
-    word_chars: usize,
+struct AnomalyLimit<'a> {
+    max: usize,
+    /// The place to which the text refers for the others, such as `verdict.json`.
+    source: &'a str,
 }
 
-const FULL: Layout = Layout {
-    anomalies: 3,
-    is_brief: false,
-    merges_rows: false,
-    hides_passed: false,
-    hides_limits: false,
-    flattens_table: false,
-    anomaly_lines: usize::MAX,
-    failed_lines: usize::MAX,
-    lines: usize::MAX,
-    word_chars: usize::MAX,
-};
-
-impl Layout {
-    /// Returns the number of lines of a check that has this result.
-    fn lines_of(self, validity: Validity) -> usize {
-        match validity {
-            Validity::Invalid => self.failed_lines,
-            Validity::Valid | Validity::Unknown => self.lines,
-        }
-    }
+/// The columns of a line that gives the result of one check or workload.
+struct CheckLine<'a> {
+    label: &'a str,
+    validity: Validity,
+    text: &'a str,
 }
 
 /// Renders the verdict of a run in at most [`LINES_MAX`] lines. The last is the command that
@@ -81,49 +52,30 @@ pub(crate) fn text(report: &Report<'_>) -> String {
         Exit::Valid => VALID_LINES_MAX,
         _ => LINES_MAX,
     };
-    let room = lines_max - 1 - footer.lines().count();
+    // One blank line separates the body from the footer.
+    let body_lines_max = lines_max - 1 - footer.lines().count();
 
-    // Each cut leaves out more detail. They are applied in order until the text fits.
-    let cuts: [fn(&mut Layout); 13] = [
-        |layout| layout.word_chars = COLUMNS - INDENT - 2,
-        |layout| layout.merges_rows = true,
-        |layout| layout.is_brief = true,
-        |layout| layout.hides_passed = true,
-        |layout| layout.hides_limits = true,
-        |layout| layout.flattens_table = true,
-        |layout| layout.lines = 2,
-        |layout| layout.lines = 1,
-        |layout| layout.failed_lines = 3,
-        |layout| {
-            layout.anomalies = 2;
-            layout.anomaly_lines = 4;
-        },
-        |layout| {
-            layout.anomalies = 1;
-            layout.anomaly_lines = 3;
-        },
-        |layout| layout.failed_lines = 1,
-        |layout| layout.anomaly_lines = 1,
-    ];
-    let mut layout = FULL;
     let mut text = String::new();
-    for cut in cuts {
-        cut(&mut layout);
-        text = body(summary, layout, "the report and verdict.json");
-        if text.lines().count() <= room {
+    for brevity in Brevity::LEVELS {
+        let anomalies = AnomalyLimit {
+            max: brevity.anomalies(),
+            source: "the report and verdict.json",
+        };
+        text = body(summary, brevity, anomalies);
+        if text.lines().count() <= body_lines_max {
             break;
         }
     }
-    clip(&text, room) + "\n" + &footer
+    clip(&text, body_lines_max) + "\n" + &footer
 }
 
 /// Renders the verdict of a run with all of its checks and explained anomalies.
 pub(crate) fn full_text(report: &Report<'_>) -> String {
-    let layout = Layout {
-        anomalies: usize::MAX,
-        ..FULL
+    let anomalies = AnomalyLimit {
+        max: usize::MAX,
+        source: "verdict.json",
     };
-    body(&report.summary, layout, "verdict.json") + "\n" + &footer(report)
+    body(&report.summary, Brevity::Full, anomalies) + "\n" + &footer(report)
 }
 
 /// Renders the totals of a run, and the paths and commands with which to continue.
@@ -135,7 +87,10 @@ fn footer(report: &Report<'_>) -> String {
         ..
     } = report.run;
 
-    let mut lines = Vec::from_iter(verdict.build.iter().map(|it| ("build", it.to_string())));
+    let mut lines = Vec::new();
+    if let Some(build) = &verdict.build {
+        lines.push(("build", build.to_string()));
+    }
     lines.push(("operations", outcomes(verdict)));
     lines.push(("report", format!("{directory}/report.html")));
 
@@ -156,20 +111,13 @@ fn footer(report: &Report<'_>) -> String {
     footer_lines(&lines)
 }
 
-/// Renders `summary` with at most `max_anomalies` anomalies, and refers to `source` for the others.
+/// Renders `summary` with at most `max` anomalies, and refers to `source` for the others.
 pub(crate) fn summary_text(
     summary: &Summary,
-    (max_anomalies, source): (usize, &str),
+    (max, source): (usize, &str),
     footer: &[(&str, String)],
 ) -> String {
-    let body = body(
-        summary,
-        Layout {
-            anomalies: max_anomalies,
-            ..FULL
-        },
-        source,
-    );
+    let body = body(summary, Brevity::Full, AnomalyLimit { max, source });
     joined(vec![body, footer_lines(footer)])
 }
 
@@ -179,74 +127,103 @@ fn footer_lines(footer: &[(&str, String)]) -> String {
     footer.iter().map(line).collect()
 }
 
+/// Joins the blocks that are not empty, with a blank line between them.
 fn joined(mut blocks: Vec<String>) -> String {
     blocks.retain(|block| !block.is_empty());
     blocks.join("\n")
 }
 
-fn body(summary: &Summary, layout: Layout, source: &str) -> String {
-    let word = title(summary.exit).to_uppercase();
+/// Renders everything but the footer.
+fn body(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) -> String {
+    let result = title(summary.exit).to_uppercase();
     let exit = summary.exit_code.map(|code| format!(" (exit {code})"));
-    let mut blocks = vec![
-        wrap(
-            "",
-            &format!("{word}: {}{}", summary.headline, exit.unwrap_or_default()),
-        ),
-        clip(
-            &summary.lead().map_or(String::new(), |lead| wrap("", lead)),
-            layout.anomaly_lines.max(5),
-        ),
-    ];
-    let mut anomalies = anomaly_blocks(summary, layout, source);
-    // The sequence of a violation continues its lead.
-    if summary.lead().is_some() && !summary.anomalies[0].sequence.is_empty() {
-        blocks.append(&mut anomalies);
+    let headline = format!("{result}: {}{}", summary.headline, exit.unwrap_or_default());
+    let mut blocks = vec![wrap("", &headline)];
+
+    let mut anomalies = anomaly_blocks(summary, brevity, limit);
+    if let Some(lead) = summary.lead() {
+        blocks.push(clip(&wrap("", lead), brevity.anomaly_lines().max(5)));
+        // The sequence of events continues the lead, so the anomalies then precede the checks.
+        if !summary.anomalies[0].sequence.is_empty() {
+            blocks.append(&mut anomalies);
+        }
     }
-    let hides_limits = layout.hides_limits && summary.lead().is_some();
-    let is_hidden = |label| match label {
-        "points" => layout.hides_passed,
-        "early stop" | "tested" | "not tested" => hides_limits,
-        _ => false,
-    };
-    let notes = summary.notes.iter().filter(|(label, _)| !is_hidden(label));
-    let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines.max(2)));
-    blocks.push(notes.collect());
-    blocks.extend(check_blocks(summary, layout, hides_limits));
+
+    blocks.push(notes(summary, brevity));
+    blocks.extend(check_blocks(summary, brevity));
     blocks.extend(anomalies);
     joined(blocks)
 }
 
-/// Renders the table of workloads and the status lines. With `merges_undecided`, the undecided
-/// checks share one line, except for that of the faults.
-fn check_blocks(summary: &Summary, layout: Layout, merges_undecided: bool) -> Vec<String> {
-    let mut blocks = Vec::new();
-    let is_merged = |row: &&Row| layout.merges_rows && row.is_plain && summary.rows.len() > 1;
-    let (merged, rows): (Vec<_>, Vec<_>) = summary.rows.iter().partition(is_merged);
-    let mut checks = Vec::new();
-    if layout.flattens_table {
-        checks.extend(rows.iter().map(|row| {
-            let text = row.detail.as_ref().unwrap_or(&row.property);
-            (row.name.as_str(), row.validity, text.as_str())
-        }));
-    } else {
-        blocks.push(table(summary, &rows, layout));
+/// Returns true if the text omits what a failed run did not cover.
+fn hides_coverage(summary: &Summary, brevity: Brevity) -> bool {
+    brevity >= Brevity::NoCoverageNotes && summary.lead().is_some()
+}
+
+fn notes(summary: &Summary, brevity: Brevity) -> String {
+    let mut block = String::new();
+    for (label, text) in &summary.notes {
+        let is_hidden = match *label {
+            "points" => brevity >= Brevity::NoPassedChecks,
+            "early stop" | "tested" | "not tested" => hides_coverage(summary, brevity),
+            _ => false,
+        };
+        if !is_hidden {
+            block += &clip(&wrap(&margin(label), text), brevity.other_lines().max(2));
+        }
     }
-    let merged = merged_rows(&merged);
-    let is_essential = |line: &StatusLine| match line.label {
-        "workloads" | "faults" => true,
+    block
+}
+
+/// Returns true if `line` is shown on its own at every level of brevity.
+fn is_essential(line: &StatusLine, summary: &Summary) -> bool {
+    match line.label {
+        "faults" => true,
         "groups" | "trace" => summary.exit == Exit::Valid,
         _ => false,
-    };
-    let lines = merged.iter().chain(&summary.lines).filter(|line| {
-        line.validity != Validity::Valid || !layout.hides_passed || is_essential(line)
-    });
-    let (undecided, lines): (Vec<_>, Vec<_>) = lines.partition(|line| {
-        merges_undecided && line.validity == Validity::Unknown && !is_essential(line)
-    });
+    }
+}
+
+/// Renders the table of workloads and the status lines.
+fn check_blocks(summary: &Summary, brevity: Brevity) -> Vec<String> {
+    let mut blocks = Vec::new();
+    let mut checks = Vec::new();
+
+    let merges_rows = brevity >= Brevity::MergedRows && summary.rows.len() > 1;
+    let (merged, rows): (Vec<&Row>, Vec<&Row>) = summary
+        .rows
+        .iter()
+        .partition(|row| merges_rows && row.is_plain);
+    if brevity >= Brevity::NoTable {
+        checks.extend(rows.iter().map(|row| CheckLine {
+            label: &row.name,
+            validity: row.validity,
+            text: row.detail.as_ref().unwrap_or(&row.property),
+        }));
+    } else {
+        blocks.push(table(summary, &rows, brevity));
+    }
+
+    let passed_workloads = merged_rows(&merged);
+    let mut shown = Vec::from_iter(&passed_workloads);
+    let mut undecided = Vec::new();
+    for line in &summary.lines {
+        match line.validity {
+            _ if is_essential(line, summary) => shown.push(line),
+            Validity::Valid if brevity >= Brevity::NoPassedChecks => {}
+            Validity::Unknown if hides_coverage(summary, brevity) => undecided.push(line),
+            _ => shown.push(line),
+        }
+    }
     let undecided = merged_lines(&undecided);
-    let lines = lines.into_iter().chain(&undecided);
-    checks.extend(lines.map(|line| (line.label, line.validity, line.text.as_str())));
-    blocks.push(status_lines(&checks, layout));
+    shown.extend(&undecided);
+
+    checks.extend(shown.into_iter().map(|line| CheckLine {
+        label: line.label,
+        validity: line.validity,
+        text: &line.text,
+    }));
+    blocks.push(status_lines(&checks, brevity));
     blocks
 }
 
@@ -266,51 +243,60 @@ fn without_run_directory(word: &str) -> String {
     }
 }
 
-/// Renders the first anomalies, and refers to `source` for the others.
-fn anomaly_blocks(summary: &Summary, layout: Layout, source: &str) -> Vec<String> {
-    let paragraph = |label: &str, text: &str| {
-        let words = Vec::from_iter(text.split(' ').map(without_run_directory));
-        let words = words
-            .iter()
-            .map(|word| printable::excerpt(word, layout.word_chars));
-        let text = wrap(&margin(label), &Vec::from_iter(words).join(" "));
-        clip(&text, layout.anomaly_lines)
-    };
-    let mut anomalies = Vec::new();
-    for (number, mut paragraphs) in summary.anomaly_paragraphs(layout.anomalies) {
-        let text = &summary.anomalies[number - 1];
-        if layout.is_brief && number > 1 {
-            paragraphs = vec![text.brief.clone()];
-        } else if layout.is_brief {
-            let details = text.details.len();
-            let kept = if text.is_complete {
+/// Renders the first anomalies, and says where the others are.
+fn anomaly_blocks(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) -> Vec<String> {
+    let is_brief = brevity >= Brevity::BriefAnomalies;
+    let mut blocks = Vec::new();
+    for (number, mut paragraphs) in summary.anomaly_paragraphs(limit.max) {
+        let anomaly = &summary.anomalies[number - 1];
+        if is_brief && number > 1 {
+            paragraphs = vec![anomaly.brief.clone()];
+        } else if is_brief {
+            // The details come last. The limit on lines also limits their number.
+            let kept = if anomaly.is_complete {
                 0
             } else {
-                layout.anomaly_lines
+                brevity.anomaly_lines()
             };
-            paragraphs.truncate(paragraphs.len() - details.saturating_sub(kept));
+            let dropped = anomaly.details.len().saturating_sub(kept);
+            paragraphs.truncate(paragraphs.len() - dropped);
         }
-        let labels = [format!("anomaly {number}")].into_iter();
-        let labeled = labels
-            .chain(std::iter::repeat(String::new()))
-            .zip(paragraphs);
-        anomalies.push(
-            labeled
-                .map(|(label, text)| paragraph(&label, &text))
-                .collect(),
-        );
+
+        let label = format!("anomaly {number}");
+        let mut block = String::new();
+        for (index, text) in paragraphs.iter().enumerate() {
+            let label = if index == 0 { &label } else { "" };
+            block += &anomaly_paragraph(label, text, brevity);
+        }
+        blocks.push(block);
     }
-    let more = summary.anomalies_after(layout.anomalies);
+
+    let more = summary.anomalies_after(limit.max);
     if more > 0 && more < summary.anomaly_count {
-        anomalies.push(paragraph(
-            "",
-            &format!("… and {} more in {source}", grouped(more)),
-        ));
+        let text = format!("… and {} more in {}", grouped(more), limit.source);
+        blocks.push(anomaly_paragraph("", &text, brevity));
     }
-    if layout.is_brief {
-        anomalies = vec![anomalies.concat()];
+
+    // A single block has no blank lines.
+    if is_brief {
+        vec![blocks.concat()]
+    } else {
+        blocks
     }
-    anomalies
+}
+
+fn anomaly_paragraph(label: &str, text: &str, brevity: Brevity) -> String {
+    let word_chars = if brevity >= Brevity::ShortWords {
+        WORD_CHARS_MAX
+    } else {
+        usize::MAX
+    };
+    let words = Vec::from_iter(text.split(' ').map(without_run_directory));
+    let words = words
+        .iter()
+        .map(|word| printable::excerpt(word, word_chars));
+    let text = wrap(&margin(label), &Vec::from_iter(words).join(" "));
+    clip(&text, brevity.anomaly_lines())
 }
 
 /// Returns the first `max` lines of `text`, and marks the last if there were more.
@@ -320,6 +306,7 @@ fn clip(text: &str, max: usize) -> String {
     if lines.next().is_none() {
         return kept;
     }
+
     let start = kept.trim_end().rfind('\n').map_or(0, |index| index + 1);
     let (full, last) = kept.trim_end().split_at(start);
     format!("{full}{last:.width$}…\n", width = COLUMNS - 1)
@@ -330,6 +317,7 @@ fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
     let mut properties = Vec::from_iter(rows.iter().map(|row| &row.property));
     properties.sort();
     properties.dedup();
+
     let parts = properties.into_iter().map(|property| {
         let names = rows.iter().filter(|row| row.property == *property);
         let names = Vec::from_iter(names.map(|row| row.name.as_str()));
@@ -362,17 +350,20 @@ fn merged_lines(lines: &[&StatusLine]) -> Option<StatusLine> {
     })
 }
 
-fn table(summary: &Summary, rows: &[&Row], layout: Layout) -> String {
+/// Renders `rows` below the headings. Only the last column is wrapped.
+fn table(summary: &Summary, rows: &[&Row], brevity: Brevity) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    let limits = rows.iter().map(|row| layout.lines_of(row.validity));
-    let limits = std::iter::once(layout.lines).chain(limits);
+
+    let limits = rows.iter().map(|row| brevity.check_lines(row.validity));
+    let limits = std::iter::once(brevity.other_lines()).chain(limits);
     let rows = rows
         .iter()
         .map(|row| row.cells().map(|cell| printable::line(&cell).into_owned()));
     let headings = summary.headings().map(str::to_owned);
     let rows = Vec::from_iter([headings].into_iter().chain(rows));
+
     let width = |column: usize| {
         let widths = rows.iter().map(|row| row[column].chars().count());
         widths.max().unwrap_or(0)
@@ -380,6 +371,7 @@ fn table(summary: &Summary, rows: &[&Row], layout: Layout) -> String {
     let name_width = INDENT.max(width(0) + 2);
     let property_width = width(1);
     let count_width = width(2);
+
     let lines = rows.iter().zip(limits).map(|(row, lines_max)| {
         let [name, property, operations, result] = row;
         let cells = format!(
@@ -390,16 +382,17 @@ fn table(summary: &Summary, rows: &[&Row], layout: Layout) -> String {
     lines.collect()
 }
 
-/// Renders the label, the result and the text of each of `checks`.
-fn status_lines(checks: &[(&str, Validity, &str)], layout: Layout) -> String {
-    let widths = checks
-        .iter()
-        .map(|(_, validity, _)| status(*validity).len());
+/// Renders `checks` with their columns aligned.
+fn status_lines(checks: &[CheckLine<'_>], brevity: Brevity) -> String {
+    let widths = checks.iter().map(|check| status(check.validity).len());
     let width = widths.max().unwrap_or(0);
-    let lines = checks.iter().map(|&(label, validity, text)| {
-        let label = margin(&format!("{} ", printable::line(label)));
-        let text = wrap(&format!("{label}{:<width$}   ", status(validity)), text);
-        clip(&text, layout.lines_of(validity))
+    let lines = checks.iter().map(|check| {
+        let label = margin(&format!("{} ", printable::line(check.label)));
+        let prefix = format!("{label}{:<width$}   ", status(check.validity));
+        clip(
+            &wrap(&prefix, check.text),
+            brevity.check_lines(check.validity),
+        )
     });
     lines.collect()
 }
@@ -412,6 +405,7 @@ fn margin(label: &str) -> String {
 fn wrap(prefix: &str, text: &str) -> String {
     let indent = prefix.chars().count();
     let text = printable::line(text);
+
     // Keep each time unit on the same line as its number.
     let mut tokens: Vec<String> = Vec::new();
     for token in text.split(' ') {
@@ -424,6 +418,7 @@ fn wrap(prefix: &str, text: &str) -> String {
             _ => tokens.push(token.to_owned()),
         }
     }
+
     let mut out = String::new();
     let mut line = prefix.to_owned();
     for token in tokens {
