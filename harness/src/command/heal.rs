@@ -13,6 +13,7 @@ use crate::target::Targets;
 use crate::target::system::{COMMANDS_LOCK, Description, System};
 use crate::verdict::Exit;
 use ordeal_nemesis::Node;
+use std::fmt::Display;
 use std::fs::TryLockError;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -26,21 +27,18 @@ pub(super) fn heal(args: &HealArgs, targets: &Targets) -> ExitCode {
     exit.code().into()
 }
 
+/// Heals the faults that the run's undo log lists. Returns [`Exit::Harness`] if one may remain.
 fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
-    let invalid = |message: &dyn ToString| Failure::in_file(&args.run, message.to_string());
-    let run = resolve_run(&args.run).ok_or_else(|| invalid(&"this is not a run directory"))?;
-    let held = lock_directory(&run).map_err(|error| invalid(&error))?;
-    let busy = "the run is still in progress; interrupt it, and it heals its own faults";
-    let _held = held.ok_or_else(|| invalid(&busy))?;
-    let mut plan = Plan::stored(&run.join("plan.toml"))?;
-    let local = "the run's cluster was not external, so its faults ended with it";
-    let count = plan.external().ok_or_else(|| invalid(&local))?.nodes.len();
-    if count != usize::from(plan.cluster.nodes) {
-        return Err(invalid(
-            &"the plan's `nodes` differs from its list of nodes",
-        ));
-    }
-    let pending = UndoLog::read(&run, plan.cluster.nodes).map_err(|error| invalid(&error))?;
+    let run =
+        resolve_run(&args.run).ok_or_else(|| invalid_run(args, "this is not a run directory"))?;
+    let Some(_lock) = lock_directory(&run).map_err(|error| invalid_run(args, error))? else {
+        let message = "the run is still in progress; interrupt it, and it heals its own faults";
+        return Err(invalid_run(args, message));
+    };
+
+    let mut plan = external_plan(args, &run)?;
+    let pending =
+        UndoLog::read(&run, plan.cluster.nodes).map_err(|error| invalid_run(args, error))?;
     if pending.is_empty() {
         let printed = print("nothing to heal\n");
         return Ok(exit_after_printing(printed, Exit::Valid));
@@ -50,39 +48,72 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
             "ordeal: line {number} of undo.jsonl is invalid; heal its fault by hand, and delete it"
         ));
     }
-    if let Some(system) = &mut plan.cluster.system {
-        system.resolve_programs(&run)?;
-        System::new(system.clone(), &plan.cluster.options).map_err(|error| invalid(&error))?;
-    }
-    approval::require(&plan, args.yes)?;
 
-    // The run directory is untrusted, so the commands and their files get a new one.
+    approve_commands(args, &run, &mut plan)?;
+
+    // The commands and their files get a new directory, because the run's own is untrusted.
     let scratch = TemporaryDirectory::create()?;
     let runtime = Runtime::new().map_err(runtime_failure)?;
-    let addresses = addresses(&plan);
-    let are_all_resolved = addresses.iter().all(|ip| ip.octets()[0] != 0);
-    // A heal with a substitute address may miss its fault, and a command that still runs may inject
-    // the fault later. In both cases, the entry must stay in the undo log.
-    let is_certain = await_commands(&run, &plan) && are_all_resolved;
-    let commands = commands(plan, addresses, targets, scratch.path(), &runtime)?;
+
+    // A heal may miss its fault if an address is unknown, and a command that still runs may inject
+    // the fault later. In both cases, the entries must stay in the undo log.
+    let addresses = resolve_addresses(&plan);
+    let have_commands_ended = await_commands(&run, &plan);
+    let is_certain = have_commands_ended && addresses.iter().all(Option::is_some);
+
+    let commands = commands(
+        plan,
+        with_substitutes(addresses),
+        targets,
+        scratch.path(),
+        &runtime,
+    )?;
     let log = UndoLog::open(&run).and_then(|log| log.end_line().map(|()| log));
     let mut exit = Exit::Valid;
-    for undo in pending.faults {
-        match commands.heal(&undo) {
-            Ok(_) => {
-                // A read-only log must not keep the cluster from being healed.
-                let log = if is_certain { log.as_ref().ok() } else { None };
-                drop(log.map(|log| log.remove(&undo)));
-                exit = exit_after_printing(print(&format!("healed {undo}\n")), exit);
-            }
-            Err(error) => {
-                print_error_line(format_args!("ordeal: cannot heal {undo}: {error}"));
-                exit = Exit::Harness;
-            }
+    for undo in &pending.faults {
+        if let Err(error) = commands.heal(undo) {
+            print_error_line(format_args!("ordeal: cannot heal {undo}: {error}"));
+            exit = Exit::Harness;
+            continue;
         }
+        // Errors are ignored, because a read-only log must not keep the cluster from being healed.
+        if is_certain && let Ok(log) = &log {
+            let _ = log.remove(undo);
+        }
+        exit = exit_after_printing(print(&format!("healed {undo}\n")), exit);
     }
+
     let is_complete = is_certain && pending.invalid_lines.is_empty();
     Ok(if is_complete { exit } else { Exit::Harness })
+}
+
+fn invalid_run(args: &HealArgs, message: impl Display) -> Failure {
+    Failure::in_file(&args.run, message.to_string())
+}
+
+/// Reads the plan in the directory `run`, and checks that it is for an external cluster.
+fn external_plan(args: &HealArgs, run: &Path) -> Result<Plan, Failure> {
+    let plan = Plan::stored(&run.join("plan.toml"))?;
+    let Some(external) = plan.external() else {
+        let message = "the run's cluster was not external, so its faults ended with it";
+        return Err(invalid_run(args, message));
+    };
+    if external.nodes.len() != usize::from(plan.cluster.nodes) {
+        let message = "the plan's `nodes` differs from its list of nodes";
+        return Err(invalid_run(args, message));
+    }
+    Ok(plan)
+}
+
+/// Validates the commands of `plan`, and has the user approve them. The directory `run` may have
+/// come from someone else.
+fn approve_commands(args: &HealArgs, run: &Path, plan: &mut Plan) -> Result<(), Failure> {
+    if let Some(system) = &mut plan.cluster.system {
+        system.resolve_programs(run)?;
+        System::new(system.clone(), &plan.cluster.options)
+            .map_err(|error| invalid_run(args, error))?;
+    }
+    approval::require(plan, args.yes)
 }
 
 /// Waits for the commands that have outlived the run. Returns false if one exceeds its timeout.
@@ -90,12 +121,14 @@ fn await_commands(run: &Path, plan: &Plan) -> bool {
     let Ok(lock) = confined::open(&run.join(COMMANDS_LOCK)) else {
         return true;
     };
+
     let timeout = plan
         .cluster
         .system
         .as_ref()
         .map(Description::command_timeout);
     let deadline = Instant::now() + timeout.unwrap_or_default();
+
     while matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
         if Instant::now() >= deadline {
             print_error_line(
@@ -108,23 +141,32 @@ fn await_commands(run: &Path, plan: &Plan) -> bool {
     true
 }
 
-/// Returns the address of each node. The name of a node that is down may not resolve, so node N
-/// then gets the substitute `0.0.0.N`.
-fn addresses(plan: &Plan) -> Vec<Ipv4Addr> {
-    let nodes = plan
+/// Looks up the address of each node. The name of a node that is down may not resolve.
+fn resolve_addresses(plan: &Plan) -> Vec<Option<Ipv4Addr>> {
+    let mut addresses = Vec::new();
+    for node in plan
         .external()
         .into_iter()
-        .flat_map(|external| &external.nodes);
-    let mut addresses = Vec::new();
-    for (number, node) in (1_u32..).zip(nodes) {
-        addresses.push(node.resolve().unwrap_or_else(|error| {
+        .flat_map(|external| &external.nodes)
+    {
+        let resolved = node.resolve();
+        if let Err(error) = &resolved {
             print_error_line(format_args!(
                 "ordeal: {error}; healing without that address, so repeat this command afterward"
             ));
-            Ipv4Addr::from(number)
-        }));
+        }
+        addresses.push(resolved.ok());
     }
     addresses
+}
+
+/// Replaces the unknown address of node N by `0.0.0.N`, because the commands need a distinct
+/// address for every node.
+fn with_substitutes(addresses: Vec<Option<Ipv4Addr>>) -> Vec<Ipv4Addr> {
+    let numbered = (1_u32..).zip(addresses);
+    numbered
+        .map(|(number, address)| address.unwrap_or(Ipv4Addr::from(number)))
+        .collect()
 }
 
 /// Prepares `directory` for the commands of the valid `plan`.
@@ -136,17 +178,22 @@ fn commands(
     runtime: &Runtime,
 ) -> Result<Commands, Failure> {
     // The faults may keep the version command from working.
-    plan.cluster
-        .system
-        .iter_mut()
-        .for_each(|system| system.version.clear());
+    if let Some(system) = &mut plan.cluster.system {
+        system.version.clear();
+    }
+
     let parts = plan.resolve_target(targets);
     let begun = parts
         .programs
         .begin(directory, &addresses, plan.cluster.nodes);
     begun.map_err(Failure::harness)?;
+
+    // Each command runs in the directory of its node, which this creates.
     let directory = RunDirectory::existing(directory.to_owned());
-    Node::first(plan.cluster.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+    for node in Node::first(plan.cluster.nodes) {
+        directory.node(node)?;
+    }
+
     Ok(Commands {
         driver: parts.driver,
         addresses,
