@@ -38,6 +38,7 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         let why = format!("--expires {date} is in the past; today is {today}");
         return Err(Failure::usage(why));
     }
+
     let mut runs = failed_runs(args)?;
     let destination = destination(args, &runs)?;
     let path = &destination.path;
@@ -47,14 +48,19 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         Err(_) => KnownFile::default(),
     };
     let old_length = file.text().trim_end().len();
+
     let mut text = String::new();
     let observed = uncovered(&mut runs, &file, args);
     for (entry, signatures) in propose(&observed, &template(args)) {
-        let comment = format!("{today}: {}", seen(&signatures));
+        let comment = match circumstances(&signatures) {
+            Some(circumstances) => format!("{today}: seen {circumstances}"),
+            None => format!("{today}: seen"),
+        };
         file = (file.with(&entry, &comment))
             .map_err(|why| Failure::usage(format!("cannot accept into {shown}: {why}")))?;
         text += &describe(&entry, &signatures);
     }
+
     // The new entries still miss a finding if the pattern of `--log` does not match near it.
     if let Some(missed) = uncovered(&mut runs, &file, args).first() {
         let pattern = args.log.as_deref().unwrap_or_default();
@@ -64,6 +70,7 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
              `ordeal logs`, or select other findings with --finding"
         )));
     }
+
     if observed.is_empty() {
         text = format!("{shown} already covers these findings\n");
     } else if args.dry_run {
@@ -75,6 +82,7 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         confined::replace(&resolved, file.text()).map_err(Failure::writing(path))?;
         text += &closing_advice(&destination);
     }
+
     text.insert_str(0, &narrowings(&runs));
     Ok(exit_after_printing(print(&text), Exit::Valid))
 }
@@ -98,6 +106,7 @@ fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
             }
         }
     }
+
     let findings = runs.iter().flat_map(|run| &run.verdict.findings);
     let kinds = BTreeSet::from_iter(findings.map(|finding| &finding.signature.kind));
     if kinds.is_empty() {
@@ -105,6 +114,7 @@ fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
         let why = format!("{path} has no finding to accept; name a run that found a violation");
         return Err(Failure::usage(why));
     }
+
     let mut wanted = args.kinds.iter();
     match wanted.find(|name| !kinds.contains(&AnomalyKind::named(name))) {
         None => Ok(runs),
@@ -116,11 +126,16 @@ fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
     }
 }
 
+/// Selects the file for the new entries: that of `--known`, or else the one next to the target.
+///
+/// # Errors
+/// If the runs would need different files.
 fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Failure> {
     let destination_of = |run: &FailedRun| {
         let adjacent = super::known::file_of_run(&run.evidence);
         let path = args.known.clone().or_else(|| adjacent.clone());
         let path = path.unwrap_or_else(|| KNOWN_FILE.into());
+
         let directory = std::path::absolute(&path).ok();
         let directory = directory.and_then(|path| path.parent()?.canonicalize().ok());
         let is_beside_target =
@@ -129,6 +144,7 @@ fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Fai
             || is_beside_target && path.file_name() == Some(KNOWN_FILE.as_ref());
         Destination { path, is_automatic }
     };
+
     let mut all = BTreeSet::from_iter(runs.iter().map(destination_of));
     match all.pop_first() {
         Some(only) if all.is_empty() => Ok(only),
@@ -150,7 +166,8 @@ fn uncovered(runs: &mut [FailedRun], file: &KnownFile, args: &AcceptArgs) -> Vec
         identify_findings(verdict, evidence, &entries);
 
         let new = new_occurrences(verdict, evidence, &entries).into_iter();
-        let selected = new.filter(|it| kinds.is_empty() || kinds.contains(&it.signature.kind));
+        let selected =
+            new.filter(|found| kinds.is_empty() || kinds.contains(&found.signature.kind));
         observed.extend(selected.map(|occurrence| Observed {
             run: index,
             target: plan.cluster.target.clone(),
@@ -173,19 +190,20 @@ fn template(args: &AcceptArgs) -> KnownEntry {
     }
 }
 
-/// Lists the circumstances in which the runs met a finding.
-fn seen(signatures: &BTreeSet<Signature>) -> String {
+/// Lists the circumstances in which the findings with these `signatures` occurred, if any is known.
+fn circumstances(signatures: &BTreeSet<Signature>) -> Option<String> {
     let mut each = Vec::from_iter(signatures.iter().map(Signature::circumstances));
     each.retain(|circumstances| !circumstances.is_empty());
-    format!("seen {}", each.join("; ")).trim_end().to_owned()
+    (!each.is_empty()).then(|| each.join("; ").trim_end().to_owned())
 }
 
 /// Describes a new entry, and what it hides.
 fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
     let mut text = format!("{}\n", entry.kind);
-    if let Some(circumstances) = seen(signatures).strip_prefix("seen ") {
+    if let Some(circumstances) = circumstances(signatures) {
         let _ = writeln!(text, "  seen    {circumstances}");
     }
+
     let breadth = match (&entry.message, entry.workload.is_empty()) {
         (Some(_), _) => "",
         (None, true) => ", in any workload and after any fault, even if another bug causes it",
@@ -199,7 +217,12 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
         text += "          and, in a run with such a loss, other anomalies under faults whose \
                  write has vanished\n";
     }
-    if entry.log.is_none() && signatures.iter().any(|it| it.remarks.is_vague) {
+
+    if entry.log.is_none()
+        && signatures
+            .iter()
+            .any(|signature| signature.remarks.is_vague)
+    {
         text += "  warning the entry may hide other crashes, because the log names no function;\n\
                  \x20         enable stack traces, or narrow it with --log and a line that only \
                  this bug prints\n";
@@ -210,11 +233,13 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
 /// Says how to narrow the entries that cover findings of `runs` by a less exact message.
 fn narrowings(runs: &[FailedRun]) -> String {
     let findings = runs.iter().flat_map(|run| &run.verdict.findings);
-    let advice = findings.filter_map(|it| it.known.as_ref()?.narrowing(&it.signature));
+    let advice =
+        findings.filter_map(|finding| finding.known.as_ref()?.narrowing(&finding.signature));
     let lines = advice.map(|advice| format!("note: {}\n", printable::line(&advice)));
     String::from_iter(BTreeSet::from_iter(lines))
 }
 
+/// Says where the entries were added, and how to apply them.
 fn closing_advice(destination: &Destination) -> String {
     let path = destination.path.to_string_lossy();
     let use_it = if destination.is_automatic {
