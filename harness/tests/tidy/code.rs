@@ -1,81 +1,20 @@
-//! A minimal Rust lexer that separates code from comments and literals, and expands `use` trees.
+//! Finds the paths that Rust code mentions.
+//!
+//! This is a text search and not a parser. A path in a string literal counts like one in code.
 
-/// Returns `text` with comments and literals replaced by spaces. Lines and columns are preserved.
+/// Splits `line` into its code and its comment, either of which may be empty. A comment follows a
+/// space or starts the line, so the `//` of a URL does not start one.
+pub(crate) fn split_comment(line: &str) -> (&str, &str) {
+    if line.starts_with("//") {
+        return ("", line);
+    }
+    line.split_once(" //").unwrap_or((line, ""))
+}
+
+/// Returns `text` without its comments. Line numbers are preserved.
 pub(crate) fn code_of(text: &str) -> String {
-    let chars: Vec<char> = text.chars().collect();
-    let mut code = String::with_capacity(text.len());
-    let mut at = 0;
-    while at < chars.len() {
-        let blank = blank_at(&chars, at);
-        if blank == 0 {
-            code.push(chars[at]);
-            at += 1;
-            continue;
-        }
-        code.extend(
-            chars[at..at + blank]
-                .iter()
-                .map(|c| if *c == '\n' { '\n' } else { ' ' }),
-        );
-        at += blank;
-    }
-    code
-}
-
-/// Returns the length of the comment or literal that starts at `at`, or 0 if none does.
-fn blank_at(chars: &[char], at: usize) -> usize {
-    let rest = &chars[at..];
-    let inside_word = || at > 0 && (chars[at - 1].is_alphanumeric() || chars[at - 1] == '_');
-    match rest {
-        ['/', '/', ..] => rest.iter().position(|c| *c == '\n').unwrap_or(rest.len()),
-        ['/', '*', ..] => block_comment(rest),
-        ['"', ..] => quoted(rest, '"'),
-        ['r', '"' | '#', ..] if !inside_word() => raw_string(rest),
-        ['b', 'r', '"' | '#', ..] if !inside_word() => 1 + raw_string(&rest[1..]),
-        ['\'', '\\', ..] => quoted(rest, '\''),
-        ['\'', _, '\'', ..] => 3,
-        _ => 0,
-    }
-}
-
-fn block_comment(rest: &[char]) -> usize {
-    let (mut depth, mut at) = (0_usize, 0);
-    while at < rest.len() {
-        match rest[at..] {
-            ['/', '*', ..] => (depth, at) = (depth + 1, at + 2),
-            ['*', '/', ..] => (depth, at) = (depth - 1, at + 2),
-            _ => at += 1,
-        }
-        if depth == 0 {
-            return at;
-        }
-    }
-    rest.len()
-}
-
-fn quoted(rest: &[char], quote: char) -> usize {
-    let mut at = 1;
-    while at < rest.len() {
-        match rest[at] {
-            '\\' => at += 2,
-            c if c == quote => return at + 1,
-            _ => at += 1,
-        }
-    }
-    rest.len()
-}
-
-/// Returns the length of the raw string at the start of `rest`, or 0 for a raw identifier.
-fn raw_string(rest: &[char]) -> usize {
-    let hashes = rest[1..].iter().take_while(|c| **c == '#').count();
-    if rest.get(1 + hashes) != Some(&'"') {
-        return 0;
-    }
-    let end = |at: &usize| {
-        rest[*at] == '"' && rest[at + 1..].iter().take_while(|c| **c == '#').count() >= hashes
-    };
-    let close = (2 + hashes..rest.len()).find(end);
-    close.map_or(rest.len(), |at| (at + 1 + hashes).min(rest.len()))
+    let lines = text.lines().map(|line| split_comment(line).0);
+    lines.flat_map(|code| [code, "\n"]).collect()
 }
 
 /// Returns every path in `code` with its line number. `use a::{b, c::d}` yields `a::b` and
@@ -111,19 +50,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comments_and_literals_are_blanked() {
-        let text = "a(\"b\\\"c\", 'd', '\\'', r#\"e\"f\"#); // g\n/* h /* i */ */ j::<'k>(r#l);\n";
-        let blank = |n: usize| " ".repeat(n);
-        let code = format!(
-            "a({}, {}, {}, {}); {}\n{} j::<'k>(r#l);\n",
-            blank(6),
-            blank(3),
-            blank(4),
-            blank(8),
-            blank(4),
-            blank(15),
-        );
-        assert_eq!(code_of(text), code);
+    fn comments_are_removed_but_urls_are_kept() {
+        let text = "//! a::b\nc(\"http://d\"); // e::f\n";
+        assert_eq!(code_of(text), "\nc(\"http://d\");\n");
     }
 
     #[test]

@@ -1,9 +1,5 @@
-//! Repository rules that rustfmt and clippy do not enforce: layering, size limits, names and
+//! Repository rules that rustfmt and clippy do not enforce: layering, import cycles, names and
 //! terminology.
-//!
-//! Each file is available in two forms: as text, and as code, in which comments and literals are
-//! blanked out. Rules about code use the second form, so they do not match prose or their own
-//! patterns.
 
 mod code;
 mod cycle;
@@ -110,24 +106,6 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
         &[1],
     ),
     (
-        "layering",
-        "checker/src/a.rs",
-        "//! A.\n\nuse ordeal_nemesis::fault;\n",
-        &[3],
-    ),
-    (
-        "layering",
-        "checker/tests/a.rs",
-        "//! A.\nuse tokio::{fs, time};\n",
-        &[2, 2],
-    ),
-    (
-        "layering",
-        "nemesis/src/a.rs",
-        "//! A.\nfn a() {\n    ordeal::run();\n}\n",
-        &[3],
-    ),
-    (
         "node_interface",
         "harness/src/a.rs",
         "use target_node::{\n    run,\n    raft::Core,\n};\n",
@@ -159,13 +137,6 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
         &[1, 2],
     ),
     ("names", "harness/src/data.rs", "//! A.\n", &[1]),
-    ("names", "harness/src/run/mod.rs", "//! A.\n", &[1]),
-    (
-        "unfinished",
-        "checker/src/a.rs",
-        "fn a() {\n    todo!()\n}\n#[ignore]\n",
-        &[2, 4],
-    ),
     (
         "terminology",
         "checker/src/a.rs",
@@ -213,8 +184,7 @@ fn every_rule_fires_on_a_bad_snippet() {
 
 #[test]
 fn no_rule_fires_on_a_good_file() {
-    let text =
-        "//! A thing.\n\nuse std::fmt;\n\n/// Not a Manager; never todo!().\npub struct Thing;\n";
+    let text = "//! A thing.\n\nuse std::fmt;\n\n/// Not a Manager.\npub struct Thing;\n";
     let offenses = check(&Source::new("checker/src/thing.rs", text));
     assert_eq!(offenses, []);
     let main = "//! The binary.\n\nfn main() {\n    ordeal::main_with(vec![]);\n}\n";

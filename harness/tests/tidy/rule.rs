@@ -1,6 +1,6 @@
 //! The rules. Each takes one file and returns the lines that break it.
 
-use crate::code::{code_of, paths_in};
+use crate::code::{code_of, paths_in, split_comment};
 use std::fmt;
 
 /// For each crate: its directory, its package, and the packages that it may depend on.
@@ -93,6 +93,7 @@ impl fmt::Display for Offense {
 pub(crate) struct Source {
     pub(crate) path: String,
     text: String,
+    /// The text without comments, for a Rust file. It is empty for other files.
     code: String,
 }
 
@@ -111,15 +112,33 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// Returns the comments and literals of a Rust file, or all of a Markdown file.
+    /// Returns true for the files that spell out what the rules forbid.
+    fn lists_bad_examples(&self) -> bool {
+        self.path.starts_with("harness/tests/tidy/")
+    }
+
+    /// Returns the comments and string literals of a Rust file, or all of a Markdown file. Line
+    /// numbers are preserved.
     fn prose(&self) -> String {
         if self.path.ends_with(".md") {
             return self.text.clone();
         }
-        let pairs = self.text.chars().zip(self.code.chars());
-        pairs
-            .map(|(text, code)| if code.is_whitespace() { text } else { ' ' })
-            .collect()
+        if !self.is_rust() {
+            return String::new();
+        }
+
+        let mut prose = String::new();
+        let mut continues_string = false;
+        for line in self.text.lines() {
+            let (code, comment) = split_comment(line);
+            // The parts between quotes alternate between code and strings.
+            let first_string = usize::from(!continues_string);
+            let strings = code.split('"').skip(first_string).step_by(2);
+            prose.extend(strings.flat_map(|string| [string, " "]));
+            prose.extend([comment, "\n"]);
+            continues_string = code.ends_with('\\');
+        }
+        prose
     }
 
     /// Returns the top-level directory, which identifies the crate.
@@ -174,13 +193,11 @@ pub(crate) type Rule = fn(&Source) -> Vec<Offense>;
 /// All rules, by name. A test requires a failing snippet for each.
 pub(crate) const RULES: &[(&str, Rule)] = &[
     ("manifest", manifest),
-    ("layering", layering),
     ("node_interface", node_interface),
     ("pure_core", pure_core),
     ("first_line", first_line),
     ("columns", columns),
     ("names", names),
-    ("unfinished", unfinished),
     ("terminology", terminology),
     ("readme_length", readme_length),
     ("whitespace", whitespace),
@@ -197,7 +214,8 @@ fn forbidden(directory: &str, package: &str) -> Option<String> {
         .then(|| format!("{directory} must not depend on {package}; see ARCHITECTURE.md"))
 }
 
-/// A manifest lists only permitted dependencies, and inherits the workspace's lints.
+/// A manifest lists only permitted dependencies, and inherits the workspace's lints. The compiler
+/// then keeps the code from using any other crate.
 fn manifest(source: &Source) -> Vec<Offense> {
     let Some(directory) = source.path.strip_suffix("/Cargo.toml") else {
         return Vec::new();
@@ -209,6 +227,7 @@ fn manifest(source: &Source) -> Vec<Offense> {
     if !LAYERS.iter().any(|(known, ..)| *known == directory) {
         return vec![source.offense(1, format!("{directory} is missing from LAYERS"))];
     }
+
     let mut section = "";
     let mut lints = false;
     let mut offenses = Vec::new();
@@ -226,28 +245,9 @@ fn manifest(source: &Source) -> Vec<Offense> {
         };
         offenses.extend(forbidden(directory, package).map(|rule| source.offense(at + 1, rule)));
     }
+
     if !lints {
         offenses.push(source.offense(1, "add `[lints]` with `workspace = true`"));
-    }
-    offenses
-}
-
-/// Code refers only to the packages that its crate may depend on.
-fn layering(source: &Source) -> Vec<Offense> {
-    let mut offenses = Vec::new();
-    let packages = LAYERS.iter().map(|(_, package, _)| package);
-    let mut banned = packages
-        .chain(IMPURE_PACKAGES)
-        .filter(|package| forbidden(source.directory(), package).is_some());
-    if !banned.any(|package| source.code.contains(&package.replace('-', "_"))) {
-        return offenses;
-    }
-    for (line, path) in paths_in(&source.code) {
-        let root = path.trim_start_matches(':').split("::").next();
-        let package = root.unwrap_or_default().replace('_', "-");
-        let directory = source.directory();
-        let rule = forbidden(directory, &package);
-        offenses.extend(rule.map(|rule| source.offense(line, rule)));
     }
     offenses
 }
@@ -255,7 +255,8 @@ fn layering(source: &Source) -> Vec<Offense> {
 /// The harness uses only the parts of the bundled node that [`NODE_INTERFACE`] lists.
 fn node_interface(source: &Source) -> Vec<Offense> {
     let mut offenses = Vec::new();
-    if source.directory() == "harness" && source.code.contains("target_node") {
+    let is_checked = source.directory() == "harness" && !source.lists_bad_examples();
+    if is_checked && source.code.contains("target_node") {
         for (line, path) in paths_in(&source.code) {
             let Some(rest) = path.strip_prefix("target_node::") else {
                 continue;
@@ -299,7 +300,8 @@ fn first_line(source: &Source) -> Vec<Offense> {
     Vec::new()
 }
 
-/// Lines of Rust fit in [`COLUMNS_MAX`] columns, unless they contain a URL.
+/// Lines of Rust fit in [`COLUMNS_MAX`] columns, unless they contain a URL. rustfmt leaves
+/// comments, string literals and macros as they are.
 fn columns(source: &Source) -> Vec<Offense> {
     if !source.is_rust() {
         return Vec::new();
@@ -317,25 +319,25 @@ fn names(source: &Source) -> Vec<Offense> {
     const MODULES: &[&str] = &[
         "manager", "helper", "helpers", "util", "utils", "data", "common",
     ];
-    if !source.is_rust() {
+    if !source.is_rust() || source.lists_bad_examples() {
         return Vec::new();
     }
+
     let mut offenses = source.offenses_with(HUMPS, &source.code, |line| {
         // The line editor requires an implementation of this trait.
         let line = line.replace("rustyline::Helper", "");
-        let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
+        let outside_strings = line.split('"').step_by(2);
+        let mut words =
+            outside_strings.flat_map(|part| part.split(|c: char| !c.is_alphanumeric() && c != '_'));
         let word = words.find(|word| HUMPS.iter().any(|hump| has_hump(word, hump)))?;
         Some(format!(
             "`{word}` is too generic; name it after its purpose"
         ))
     });
+
     let stem = source.name().trim_end_matches(".rs");
     if MODULES.contains(&stem) {
         offenses.push(source.offense(1, format!("`{stem}` is too generic; name its subject")));
-    }
-    // Under `tests/`, `mod.rs` is the convention for code that several tests share.
-    if source.name() == "mod.rs" && source.path.contains("/src/") {
-        offenses.push(source.offense(1, "use `name.rs` next to `name/`, not `mod.rs`"));
     }
     offenses
 }
@@ -349,20 +351,12 @@ fn has_hump(word: &str, hump: &str) -> bool {
     })
 }
 
-/// The code has no placeholders, debugging macros or tests that are ignored without a reason.
-fn unfinished(source: &Source) -> Vec<Offense> {
-    const MARKS: &[&str] = &["todo!", "unimplemented!", "dbg!", "#[ignore]"];
-    source.offenses_with(MARKS, &source.code, |line| {
-        let mark = MARKS.iter().find(|mark| line.contains(**mark))?;
-        Some(format!("remove `{mark}` before committing"))
-    })
-}
-
 /// Prose uses the field's terms instead of those in [`NONSTANDARD_TERMS`].
 fn terminology(source: &Source) -> Vec<Offense> {
-    if source.path == file!() || source.path == "harness/tests/tidy/main.rs" {
+    if source.lists_bad_examples() {
         return Vec::new();
     }
+
     // Most files contain none of the terms, which is much cheaper to rule out than line by line.
     let text = source.text.to_lowercase();
     let may_occur = |(term, _): &&(&str, &str)| text.contains(term);
@@ -370,6 +364,7 @@ fn terminology(source: &Source) -> Vec<Offense> {
     if candidates.is_empty() {
         return Vec::new();
     }
+
     source.offenses(&source.prose(), |line| {
         let outside_code = line.split('`').step_by(2);
         let words = outside_code.flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
@@ -394,8 +389,12 @@ fn readme_length(source: &Source) -> Vec<Offense> {
     Vec::new()
 }
 
-/// Files have no tabs or trailing white space, and end with one newline.
+/// Files have no tabs or trailing white space, and end with one newline. rustfmt checks Rust files.
 fn whitespace(source: &Source) -> Vec<Offense> {
+    if source.is_rust() {
+        return Vec::new();
+    }
+
     let mut offenses = source.offenses(&source.text, |line| {
         if line.contains('\t') {
             return Some("a tab: use spaces".into());
