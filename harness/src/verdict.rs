@@ -70,7 +70,7 @@ pub(crate) struct Verdict {
     pub(crate) assertions: Option<AxisVerdict>,
     /// The number of operations with each outcome.
     pub(crate) operations: OperationCounts,
-    /// The same by function, and the most frequent errors. Older versions did not store them.
+    /// The outcomes by function, and the most frequent errors. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) outcomes: Option<Outcomes>,
     /// The failures that do not count as violations, by excuse. Older versions did not store them.
@@ -82,7 +82,7 @@ pub(crate) struct Verdict {
     /// The distinct violations, new ones first. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) findings: Vec<DistinctFinding>,
-    /// The status that remains if all `findings` are known. The axes keep the true result.
+    /// The status that remains if all `findings` are known. The axes still count them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) with_known: Option<WithKnown>,
     /// The build that was tested. Older versions did not store it.
@@ -115,7 +115,7 @@ pub(crate) struct Verdict {
     /// Set if the user ran programs from a prompt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) own_commands: Option<OwnCommands>,
-    /// What the verdict says nothing about. Older versions did not store it.
+    /// The faults and workloads that the run did not test. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_exercised: Option<NotExercised>,
 }
@@ -129,7 +129,7 @@ pub(crate) struct DistinctFinding {
     pub(crate) axis: Axis,
     /// The number of anomalies.
     pub(crate) count: usize,
-    /// The time at which the first came about.
+    /// The time at which the first occurred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<Time>,
     /// The entry that covers them, if they are known.
@@ -252,7 +252,7 @@ impl Verdict {
         version::label(&self.ordeal, self.ordeal_commit.as_deref())
     }
 
-    /// Returns the verdict as it is shown, in which the nodes have their `names`.
+    /// Returns a copy for display, in which the nodes have their `names`.
     pub(crate) fn with_names(&self, names: &mut NodeNames) -> Self {
         Verdict {
             progress: names.apply(&self.progress),
@@ -301,7 +301,9 @@ impl Verdict {
     /// Returns the axis of `group`, its example, and the finding that has it.
     pub(crate) fn example(&self, group: &Group) -> Option<(Axis, &Finding, &Anomaly)> {
         let (finding_index, anomaly_index) = group.first.example;
-        let (axis, result) = self.all_axes().find(|(it, _)| *it == group.first.axis)?;
+        let (axis, result) = self
+            .all_axes()
+            .find(|(axis, _)| *axis == group.first.axis)?;
         let finding = result.findings.get(finding_index)?;
         Some((axis, finding, finding.anomalies.get(anomaly_index)?))
     }
@@ -338,11 +340,12 @@ impl Verdict {
         self.with_known.map_or_else(|| self.exit(), Exit::from)
     }
 
-    /// Returns the true result. A violation takes precedence over a lack of progress, which
-    /// takes precedence over an undecided result.
+    /// Returns the result in which known findings count too. A violation takes precedence over a
+    /// lack of progress, which takes precedence over an undecided result.
     pub(crate) fn exit(&self) -> Exit {
         let invalid = |axis: &AxisVerdict| axis.validity == Validity::Invalid;
         let valid = |axis: &AxisVerdict| axis.validity == Validity::Valid;
+
         let is_trace_invalid = self.trace.as_ref().is_some_and(invalid);
         // If the trace violates only liveness invariants, it explains the lack of progress.
         let has_no_safety_violation = |finding: &Finding| safety_violations(finding) == Some(0);
@@ -350,6 +353,7 @@ impl Verdict {
         let trace_explains_stall = is_trace_invalid
             && !valid(&self.progress)
             && trace_findings.any(has_no_safety_violation);
+
         let has_violation = [&self.consistency, &self.durability]
             .into_iter()
             .chain(&self.assertions)

@@ -6,6 +6,7 @@ mod crash_points;
 mod cut_short;
 mod data_failover;
 mod majority;
+mod operations;
 mod request;
 mod rounds;
 mod rule;
@@ -74,7 +75,11 @@ impl<'a> Coverage<'a> {
     }
 
     pub(super) fn episodes(&self) -> Finding {
-        self.service.rounds_finding()
+        rounds::finding(&self.service)
+    }
+
+    pub(super) fn operations(&self) -> Finding {
+        operations::finding(&self.service)
     }
 
     pub(super) fn cut_short(&self) -> Option<Finding> {
@@ -98,11 +103,11 @@ pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
 
 /// Checks that every required fault class has a confirmed fault, and that all faults were healed.
 ///
-/// An `unhealed` fault invalidates coverage, because it overlapped every later fault and so the run
+/// An unhealed fault invalidates coverage, because it overlapped every later fault and so the run
 /// did not follow its plan.
 pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     let evidence = coverage.evidence;
-    let series = coverage.service.classes();
+    let series = rounds::classes(&coverage.service);
     let records = &evidence.record.faults;
     let classes = series.iter().map(|class| {
         let planned = class.rounds.len();
@@ -113,11 +118,13 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
             .count();
         (class.subject, ClassCount { planned, confirmed })
     });
+
     let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|class| class.subject));
     let unhealed = evidence.record.unhealed().or_else(|| {
         let failed_heals = Unhealed::new(records, ActiveFaults::default());
         (!failed_heals.faults.is_empty()).then_some(failed_heals)
     });
+
     let (validity, outcome) = if let Some(unhealed) = unhealed {
         (Validity::Invalid, FaultOutcome::NotHealed { unhealed })
     } else if records.is_empty() {
@@ -129,17 +136,20 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     } else {
         (Validity::Invalid, FaultOutcome::Unconfirmed { missing })
     };
+
     let facts = FaultCoverage {
         classes: classes.collect(),
         outcome,
         short_time: timing::short_time(evidence),
     };
     let mut finding = Check::Faults.finding(validity, &facts);
+
     let started = records
         .iter()
         .filter(|report| !timing::is_unstarted(evidence, report));
     let failed = started.filter(|report| !report.effect.is_installed() || !report.healed);
     finding.anomalies = failed.map(fault_anomaly).collect();
+
     for (class, count) in facts.classes {
         let counts = json!({ "planned": count.planned, "proven": count.confirmed });
         finding.statistics.insert(class.to_string(), counts);

@@ -38,14 +38,14 @@ use serde::Deserialize;
 /// The number of an anomaly's operations for which a proof is sought.
 const WITNESSES_MAX: usize = 16;
 
-/// One anomaly of a verdict, and what it is.
+/// One anomaly of a verdict, with its kind and the operations that prove it.
 pub(crate) struct Diagnosis<'a> {
     pub(crate) axis: Axis,
     /// The index of the finding in its axis, and that of the anomaly in the finding.
     pub(crate) position: (usize, usize),
     pub(crate) finding: &'a Finding,
     pub(crate) anomaly: &'a Anomaly,
-    /// What the anomaly shows by itself.
+    /// The kind of the anomaly, without regard to the other anomalies.
     pub(crate) kind: AnomalyKind,
     /// The invocations of the writes that were lost or duplicated, as far as they are known.
     pub(crate) writes: Vec<u64>,
@@ -71,6 +71,7 @@ pub(crate) fn diagnose<'a, E, I: Iterator<Item = Result<Event, E>>>(
     if !has_built_in_operations {
         return Ok(diagnoses);
     }
+
     let anomalies = Vec::from_iter(diagnoses.iter().map(|diagnosis| diagnosis.anomaly));
     let excerpt = Excerpt::read(&anomalies, history)?;
     for diagnosis in &mut diagnoses {
@@ -108,12 +109,14 @@ pub(crate) fn prove<'a>(
         let mut blamed = anomaly.events.iter().take(blamed_count);
         blamed.any(|index| *index == operation.invocation.index)
     };
+
     let proofs = witnesses.iter().take(WITNESSES_MAX).filter_map(|&witness| {
         let proof = prove_one(witness, witnesses, history)?;
         let write = proof.other().filter(|other| other.invocation.f != "read");
         let fits = blamed_count == 0 || is_blamed(witness) || write.is_some_and(is_blamed);
         fits.then_some((witness, proof))
     });
+
     let earliest =
         proofs.min_by_key(|(witness, _)| (witness.completed(), witness.invocation.index));
     earliest.or_else(|| proof_by_search(anomaly, history))
@@ -126,7 +129,11 @@ fn proof_by_search<'a>(
     history: &'a [Operation],
 ) -> Option<(&'a Operation, Proof<'a>)> {
     let (read, write) = details::stale_read(anomaly)?;
-    let find = |index: u64| history.iter().find(|it| it.invocation.index == index);
+    let find = |index: u64| {
+        history
+            .iter()
+            .find(|operation| operation.invocation.index == index)
+    };
     Some((find(read)?, Proof::Stale(find(write)?)))
 }
 
@@ -145,6 +152,7 @@ fn prove_one<'a>(
             && is_on_lock(other) == is_on_lock(operation)
     };
     let on_key = Vec::from_iter(history.iter().filter(same_object));
+
     let has_only = |functions: &[&str]| {
         let mut operations = on_key.iter();
         operations.all(|operation| functions.contains(&operation.invocation.f.as_str()))
@@ -208,6 +216,7 @@ impl<'a> Diagnosis<'a> {
             kind if kind.is_loss() => self.writes.extend(anomaly.events.iter().min()),
             _ => {}
         }
+
         // A write that the final read of another node reflects is late, and not lost.
         if self.kind.is_loss() && details::is_write_kept(anomaly) {
             self.kind = AnomalyKind::StaleRead;
@@ -227,9 +236,12 @@ impl<'a> Diagnosis<'a> {
         let Some((observer, proof)) = prove(self.anomaly, &witnesses, on_key) else {
             return;
         };
+
         self.kind = proof.kind(observer);
         let operations = std::iter::once(observer).chain(proof.other());
-        self.proved_by = operations.map(|it| it.invocation.index).collect();
+        self.proved_by = operations
+            .map(|operation| operation.invocation.index)
+            .collect();
 
         match proof {
             Proof::AppliedTwice(write) => self.writes.push(write.invocation.index),

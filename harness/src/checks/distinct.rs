@@ -17,13 +17,30 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Outage;
 use std::collections::BTreeSet;
 
-/// An occurrence, and its place in the verdict.
-struct Placed {
+/// An occurrence, and its position in the verdict.
+struct Located {
     occurrence: Occurrence,
     axis: Axis,
+    /// The number of its anomalies.
     count: usize,
-    /// The index of its group, and that of its incident there, if it has them.
-    place: Option<(usize, usize)>,
+    /// The position of its incident, if it has one.
+    position: Option<Position>,
+}
+
+/// The position of an incident in `Verdict::groups`. Positions sort in reporting order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    group: usize,
+    /// The index of the incident in its group.
+    incident: usize,
+}
+
+/// An incident, and its position in the verdict.
+struct LocatedIncident<'a> {
+    incident: &'a Incident,
+    /// The number of its anomalies.
+    count: usize,
+    position: Position,
 }
 
 /// Fills in the distinct findings of `verdict`, and its status if `known` covers all of them. Moves
@@ -34,14 +51,16 @@ pub(crate) fn identify_findings(
     known: &[KnownEntry],
     search: LogSearch<'_>,
 ) {
-    let all = placed_occurrences(verdict, evidence);
+    let all = located_occurrences(verdict, evidence);
     let entries = covering_entries(&all, known, search);
 
     let mut findings = Vec::<DistinctFinding>::new();
-    let mut new_places = BTreeSet::new();
-    for (placed, entry) in all.into_iter().zip(entries) {
-        let occurrence = &placed.occurrence;
-        new_places.extend(placed.place.filter(|_| entry.is_none()));
+    let mut new_positions = BTreeSet::new();
+    for (located, entry) in all.into_iter().zip(entries) {
+        let occurrence = &located.occurrence;
+        if entry.is_none() {
+            new_positions.extend(located.position);
+        }
 
         let is_same = |finding: &&mut DistinctFinding| {
             finding.signature.symptom() == occurrence.signature.symptom()
@@ -49,26 +68,29 @@ pub(crate) fn identify_findings(
                 && finding.known.as_ref() == entry
         };
         if let Some(finding) = findings.iter_mut().find(is_same) {
-            finding.count = finding.count.saturating_add(placed.count);
+            finding.count = finding.count.saturating_add(located.count);
             continue;
         }
 
         let mut missed_entries = known.iter().filter(|_| entry.is_none());
         findings.push(DistinctFinding {
             signature: occurrence.signature.clone(),
-            axis: placed.axis,
-            count: placed.count,
+            axis: located.axis,
+            count: located.count,
             time: occurrence.time,
             known: entry.cloned(),
-            near_miss: missed_entries.find_map(|it| it.near_miss(occurrence, search)),
+            near_miss: missed_entries.find_map(|entry| entry.near_miss(occurrence, search)),
             example: None,
         });
     }
 
     findings.sort_by_key(|finding| finding.known.is_some());
-    let known_count = findings.iter().filter(|it| it.known.is_some()).count();
+    let known_count = findings
+        .iter()
+        .filter(|finding| finding.known.is_some())
+        .count();
     if known_count > 0 {
-        verdict.groups = new_ones_first(std::mem::take(&mut verdict.groups), &new_places);
+        verdict.groups = new_ones_first(std::mem::take(&mut verdict.groups), &new_positions);
         verdict.episode = culprit(verdict, evidence);
     }
 
@@ -84,19 +106,28 @@ pub(crate) fn new_occurrences(
     known: &[KnownEntry],
     search: LogSearch<'_>,
 ) -> Vec<Occurrence> {
-    let all = placed_occurrences(verdict, evidence);
+    let all = located_occurrences(verdict, evidence);
     let entries = covering_entries(&all, known, search);
-    let new = all.into_iter().zip(entries).filter(|(_, it)| it.is_none());
-    new.map(|(placed, _)| placed.occurrence).collect()
+    let new = all
+        .into_iter()
+        .zip(entries)
+        .filter(|(_, entry)| entry.is_none());
+    new.map(|(located, _)| located.occurrence).collect()
 }
 
-/// Moves the incidents at `new_places` to the front. A group that also has others is split.
-fn new_ones_first(groups: Vec<Group>, new_places: &BTreeSet<(usize, usize)>) -> Vec<Group> {
+/// Moves the incidents at `new_positions` to the front. A group that also has others is split.
+fn new_ones_first(groups: Vec<Group>, new_positions: &BTreeSet<Position>) -> Vec<Group> {
     let (mut front, mut back) = (Vec::new(), Vec::new());
     for (index, group) in groups.into_iter().enumerate() {
         let part = |is_new: bool| {
             let numbered = group.incidents().enumerate();
-            let own = numbered.filter(|(it, _)| new_places.contains(&(index, *it)) == is_new);
+            let own = numbered.filter(|&(incident, _)| {
+                let position = Position {
+                    group: index,
+                    incident,
+                };
+                new_positions.contains(&position) == is_new
+            });
             Group::of(own.map(|(_, incident)| incident.clone()))
         };
         match (part(true), part(false)) {
@@ -115,11 +146,11 @@ fn new_ones_first(groups: Vec<Group>, new_places: &BTreeSet<(usize, usize)>) -> 
 
 /// Returns the entry of `known` that covers each of `all`, if there is one.
 fn covering_entries<'a>(
-    all: &[Placed],
+    all: &[Located],
     known: &'a [KnownEntry],
     search: LogSearch<'_>,
 ) -> Vec<Option<&'a KnownEntry>> {
-    let occurrences = all.iter().map(|placed| &placed.occurrence);
+    let occurrences = all.iter().map(|located| &located.occurrence);
     let covering = |occurrence| known.iter().find(|entry| entry.covers(occurrence, search));
     let direct = Vec::from_iter(occurrences.clone().map(covering));
 
@@ -127,7 +158,7 @@ fn covering_entries<'a>(
     let matched = BTreeSet::from_iter(direct.iter().flatten().copied());
     let with_effects = occurrences.zip(direct).map(|(occurrence, entry)| {
         let mut candidates = matched.iter().copied();
-        entry.or_else(|| candidates.find(|it| it.covers_as_effect(occurrence, search)))
+        entry.or_else(|| candidates.find(|other| other.covers_as_effect(occurrence, search)))
     });
     with_effects.collect()
 }
@@ -150,12 +181,13 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     };
     let is_decided = verdict.coverage.validity == Validity::Valid
         && checks.all(|check| check.validity != Validity::Unknown || has_finding(check));
+
     let faults = &evidence.record.faults;
     let has_begun = evidence.plan.possible_faults().faults.is_empty()
         || faults.iter().any(|fault| fault.effect.is_installed());
     let lacks_minimum = [Check::CutShort, Check::Failover].into_iter().any(|check| {
         let finding = verdict.coverage.finding(check);
-        finding.is_some_and(|it| it.validity != Validity::Valid)
+        finding.is_some_and(|finding| finding.validity != Validity::Valid)
     });
     let is_explained =
         verdict.progress.validity == Validity::Invalid && has_begun && !lacks_minimum;
@@ -165,7 +197,7 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
         || verdict
             .excuses
             .iter()
-            .any(|it| it.effect == Effect::Undecided);
+            .any(|excuse| excuse.effect == Effect::Undecided);
     if (is_decided || is_explained) && !has_open_failure && !verdict.lacks_events() {
         WithKnown::Passed
     } else {
@@ -174,7 +206,7 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
 }
 
 /// Returns the violations of `verdict` that are not a consequence of another, in reporting order.
-fn placed_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Placed> {
+fn located_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Located> {
     if !matches!(verdict.exit(), Exit::Violated | Exit::NoProgress) {
         return Vec::new();
     }
@@ -187,33 +219,43 @@ fn placed_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Placed> {
             if finding.validity != Validity::Invalid || Check::FailedFsyncs.produced(finding) {
                 continue;
             }
-            all.extend(of_finding(verdict, (axis, index), finding, evidence));
+            all.extend(of_finding(verdict, axis, index, finding, evidence));
         }
     }
-    all.sort_by_key(|placed| placed.place.unwrap_or((usize::MAX, 0)));
+
+    // Occurrences without an incident come last.
+    all.sort_by_key(|located| (located.position.is_none(), located.position));
     all
 }
 
 /// Returns the occurrences of the invalid `finding`, which has the position `index` on `axis`.
 fn of_finding(
     verdict: &Verdict,
-    (axis, index): (Axis, usize),
+    axis: Axis,
+    index: usize,
     finding: &Finding,
     evidence: &Evidence,
-) -> Vec<Placed> {
-    let mut incidents = placed_incidents(verdict);
-    incidents.retain(|(.., incident)| (incident.axis, incident.example.0) == (axis, index));
+) -> Vec<Located> {
+    let mut incidents = located_incidents(verdict);
+    incidents.retain(|LocatedIncident { incident, .. }| {
+        let (finding_index, _) = incident.example;
+        incident.axis == axis && finding_index == index
+    });
 
     let single = |signature: Signature, time: Option<Time>| {
-        let alike = (incidents.iter()).filter(|(.., it)| it.anomaly_kind() == signature.kind);
-        let closest = alike.min_by_key(|(.., incident)| incident.time != time);
-        Placed {
-            place: closest.map(|(place, ..)| *place),
+        let alike =
+            (incidents.iter()).filter(|other| other.incident.anomaly_kind() == signature.kind);
+
+        // An incident with the same time is preferred, because `false` sorts first.
+        let closest = alike.min_by_key(|other| other.incident.time != time);
+        Located {
+            position: closest.map(|other| other.position),
             occurrence: Occurrence::at(signature, time),
             axis,
             count: 1,
         }
     };
+
     let reported = reported_errors(finding, evidence);
     if !reported.is_empty() {
         let errors = reported.into_iter();
@@ -238,27 +280,45 @@ fn of_finding(
         return vec![single(signature, None)];
     }
 
-    let placed = incidents
-        .into_iter()
-        .map(|(place, count, incident)| Placed {
+    let located = incidents.into_iter().map(
+        |LocatedIncident {
+             incident,
+             count,
+             position,
+         }| Located {
             occurrence: of_incident(incident, evidence),
             axis,
             count,
-            place: Some(place),
-        });
-    placed.collect()
+            position: Some(position),
+        },
+    );
+    located.collect()
 }
 
-/// Returns each incident of `verdict`, after its place and the number of its anomalies.
-fn placed_incidents(verdict: &Verdict) -> Vec<((usize, usize), usize, &Incident)> {
+/// Returns all incidents of `verdict`, in reporting order.
+fn located_incidents(verdict: &Verdict) -> Vec<LocatedIncident<'_>> {
     let mut all = Vec::new();
     for (index, group) in verdict.groups.iter().enumerate() {
-        // In an older verdict, the first incident stands for the whole group.
-        let later = (group.later.iter().map(Incident::anomalies)).fold(0, usize::saturating_add);
-        all.push(((index, 0), group.count.saturating_sub(later), &group.first));
+        let position = |incident| Position {
+            group: index,
+            incident,
+        };
 
-        let numbered = (1..).zip(&group.later);
-        all.extend(numbered.map(|(number, it)| ((index, number), it.anomalies(), it)));
+        // An older verdict has no later incidents, so its first has all anomalies of the group.
+        let later = (group.later.iter().map(Incident::anomalies)).fold(0, usize::saturating_add);
+        all.push(LocatedIncident {
+            incident: &group.first,
+            count: group.count.saturating_sub(later),
+            position: position(0),
+        });
+
+        for (number, incident) in (1..).zip(&group.later) {
+            all.push(LocatedIncident {
+                incident,
+                count: incident.anomalies(),
+                position: position(number),
+            });
+        }
     }
     all
 }
@@ -269,7 +329,10 @@ fn of_incident(incident: &Incident, evidence: &Evidence) -> Occurrence {
         let fault = faults.find(|fault| fault.planned.id == *id)?;
         Some(fault.planned.fault.class().to_string())
     };
-    let cause = incident.cause.as_ref().and_then(|it| class(&it.fault));
+    let cause = incident
+        .cause
+        .as_ref()
+        .and_then(|cause| class(&cause.fault));
     let fault_classes = match &cause {
         Some(cause) => BTreeSet::from([cause.clone()]),
         None => incident.candidates.iter().filter_map(class).collect(),
@@ -298,6 +361,7 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
             crashes.map(|crash| (Signature::of_crash(&crash.death), crash.time)),
         );
     }
+
     let error = |anomaly: &Anomaly| {
         if let Some(event) = anomaly.details.get::<NodeEvent>() {
             return Some((Signature::of_event(&event)?, event.time));
@@ -312,41 +376,48 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
     errors.unwrap_or_default()
 }
 
-/// Returns true if `anomaly` is a lack of service that a crash explains: that of a node which
-/// crashed and stayed down, that of a cluster which cannot do without such nodes, or an outage
-/// during which a node that had crashed in its episode was down.
+/// Returns true if `anomaly` is a lack of service that a crash explains.
 fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
-    let record = &evidence.record;
-    let crashes = crashes(evidence);
     match AnomalyKind::named(&anomaly.kind) {
-        AnomalyKind::NoRecovery => {
-            let has_stayed_down = |node: &Node| {
-                let mut statuses = record.statuses.iter();
-                let status = statuses.find(|status| status.node == node.to_string());
-                status.is_none_or(|status| status.has_exited.unwrap_or(status.role.is_none()))
-            };
-            let crashed = crashes.iter().map(|crash| crash.death.node);
-            let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));
-            let is_cluster_down = !evidence
-                .plan
-                .topology()
-                .is_available(&down, &BTreeSet::new());
-            (down.iter()).any(|node| is_cluster_down || anomaly.nodes.contains(&node.to_string()))
-        }
-        AnomalyKind::Outage => record.episodes.iter().any(|episode| {
-            let is_own = |outage: &&Outage| {
-                let faults = outage.faults.iter().map(|id| u64::from(*id));
-                faults.eq(anomaly.faults.iter().copied())
-            };
-            episode.outage.iter().filter(is_own).any(|outage| {
-                let during = episode.start_ns..=outage.end_ns;
-                crashes.iter().any(|crash| {
-                    let (exit, comeback) = downtime(crash, evidence);
-                    during.contains(&exit.0)
-                        && (comeback.0 >= outage.start_ns || crash.transition.is_some())
-                })
-            })
-        }),
+        AnomalyKind::NoRecovery => crash_prevented_recovery(anomaly, evidence),
+        AnomalyKind::Outage => crash_caused_outage(anomaly, evidence),
         _ => false,
     }
+}
+
+/// Returns true if a node of `anomaly` crashed and stayed down, or if the cluster cannot serve
+/// without the nodes that did.
+fn crash_prevented_recovery(anomaly: &Anomaly, evidence: &Evidence) -> bool {
+    let has_stayed_down = |node: &Node| {
+        let mut statuses = evidence.record.statuses.iter();
+        let status = statuses.find(|status| status.node == node.to_string());
+        status.is_none_or(|status| status.has_exited.unwrap_or(status.role.is_none()))
+    };
+    let crashed = crashes(evidence).into_iter().map(|crash| crash.death.node);
+    let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));
+
+    let topology = evidence.plan.topology();
+    let is_cluster_down = !topology.is_available(&down, &BTreeSet::new());
+    (down.iter()).any(|node| is_cluster_down || anomaly.nodes.contains(&node.to_string()))
+}
+
+/// Returns true if a node that had crashed in the same episode was down during the outage.
+fn crash_caused_outage(anomaly: &Anomaly, evidence: &Evidence) -> bool {
+    let crashes = crashes(evidence);
+    let is_of_anomaly = |outage: &&Outage| {
+        let faults = outage.faults.iter().map(|id| u64::from(*id));
+        faults.eq(anomaly.faults.iter().copied())
+    };
+
+    evidence.record.episodes.iter().any(|episode| {
+        let Some(outage) = episode.outage.as_ref().filter(is_of_anomaly) else {
+            return false;
+        };
+        crashes.iter().any(|crash| {
+            let (exit, comeback) = downtime(crash, evidence);
+            let is_in_episode = (episode.start_ns..=outage.end_ns).contains(&exit.0);
+            let was_down = comeback.0 >= outage.start_ns || crash.transition.is_some();
+            is_in_episode && was_down
+        })
+    })
 }

@@ -77,6 +77,7 @@ pub(crate) fn check_history(
     if !plan.capabilities().has_history {
         return Ok(WorkloadResults::default());
     }
+
     let run_checks = |checks: &[HistoryCheck], at_risk: &Intervals, kept: &BTreeSet<u64>| {
         check_all(checks, budget, evidence.history.len(), || {
             let mut view = HistoryView {
@@ -89,14 +90,16 @@ pub(crate) fn check_history(
             Ok::<_, Failure>(history()?.map(move |event| Ok(view.rewrite(event?))))
         })
     };
-    let checks = evidence.plan.checks(workload);
+
+    let checks = plan.checks(workload);
     let strict_results = run_checks(&checks, &Intervals::default(), &BTreeSet::new())?;
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(strict_results));
-    let has_failed =
-        |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
-    let Some(window) = evidence.plan.checks.guarantees.loss_window else {
+    let Some(window) = plan.checks.guarantees.loss_window else {
         return Ok(WorkloadResults::new(results));
     };
+
+    let has_failed =
+        |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
     let failed_checks = checks.into_iter().zip(&results);
     let failed_checks = Vec::from_iter(
         failed_checks.filter_map(|(check, result)| has_failed(result).then_some(check)),
@@ -105,10 +108,14 @@ pub(crate) fn check_history(
     if failed_checks.is_empty() || at_risk.0.is_empty() {
         return Ok(WorkloadResults::new(results));
     }
+
+    // Repeat the failed checks. A rollback cannot explain a corrupt read, so those still count.
     let (mut permitted, corrupt) =
-        survey(plan.clients.workload.as_str(), history, workload, &at_risk)?;
+        count_at_risk(plan.clients.workload.as_str(), history, workload, &at_risk)?;
     permitted.window_ms = window.as_millis();
     let repeated = run_checks(&failed_checks, &at_risk, &corrupt)?;
+
+    // The window has permitted the violations that the second results no longer have.
     let failures = results.iter_mut().filter(|result| has_failed(result));
     for ((axis, old), new) in failures.zip(repeated) {
         let lost = |result: &CheckResult| result.finding.counts.lost.unwrap_or(0);
@@ -126,7 +133,7 @@ pub(crate) fn check_history(
 
 /// Counts the operations of the workload `name` that are `at_risk`. Also returns the completions of
 /// the corrupt reads.
-fn survey(
+fn count_at_risk(
     name: &str,
     history: History<'_>,
     workload: &dyn Workload,
@@ -162,15 +169,18 @@ fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
         if !applies || matches!(report.effect, FaultEffect::NoEffect(_)) {
             continue;
         }
+
         match (report.window_ns, class) {
             (None, _) => {}
-            // These end processes at any time while they are active.
+            // These kill processes at any time while they are active.
             (Some(active), FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory) => {
                 moments.push(active);
             }
             (Some((start, end)), _) => moments.extend([(start, start), (end, end)]),
         }
     }
+
+    // Unless the guarantee names classes of faults, elections and crashes can lose writes too.
     if classes.is_empty() {
         let statuses = evidence.cluster.iter().chain(&evidence.shards);
         let leaders = statuses.filter(|seen| seen.role == "leader");
@@ -181,6 +191,7 @@ fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
         let deaths = deaths.map(|death| death.time);
         moments.extend(changes.chain(deaths).map(|time| (time.0, time.0)));
     }
+
     let widen = |(from, to): (u64, u64)| (from.saturating_sub(window), to.saturating_add(window));
     Intervals::merged(moments.into_iter().map(widen))
 }
@@ -192,7 +203,7 @@ const SPLIT_STRIDE: u64 = 1_000_000_000;
 struct HistoryView<'a> {
     /// The periods in which a success counts as indeterminate.
     at_risk: &'a Intervals,
-    /// The `Event::index` of each success that stays as it is nevertheless.
+    /// The `Event::index` of each success that is unchanged, even if it is at risk.
     kept: &'a BTreeSet<u64>,
     /// Whether a failure ends a session. It does in a run that kept no sessions, because the worker
     /// then continued with a new client.
@@ -219,6 +230,7 @@ impl HistoryView<'_> {
                 event.value = Value::Null;
             }
         }
+
         let process = event.process;
         let splits = self.splits.get(&process).copied().unwrap_or(0);
         event.process.0 = process.0.saturating_add(splits * SPLIT_STRIDE);

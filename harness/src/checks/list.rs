@@ -260,7 +260,7 @@ fn faults(survey: &Survey<'_>) -> Finding {
 }
 
 fn operations(survey: &Survey<'_>) -> Finding {
-    let mut finding = survey.coverage.service.finding();
+    let mut finding = survey.coverage.operations();
     finding
         .statistics
         .insert(Baseline::STATISTIC.to_owned(), json!(survey.baseline));

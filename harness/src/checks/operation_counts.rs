@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The number of errors that are kept.
 const ERRORS_MAX: usize = 10;
-/// The number of distinct messages after which new ones are told apart only by their code.
+/// The number of distinct messages after which new ones are distinguished only by their code.
 const MESSAGES_MAX: usize = 1_000;
 /// The number of characters that are kept of a message.
 const MESSAGE_CHARS_MAX: usize = 200;
@@ -17,8 +17,18 @@ const MESSAGE_CHARS_MAX: usize = 200;
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     outcomes: Outcomes,
-    /// The index in `outcomes.errors` of each function, outcome, code and message without digits.
-    known: BTreeMap<(String, bool, String, String), usize>,
+    /// The index of each error in `outcomes.errors`.
+    known: BTreeMap<ErrorKey, usize>,
+}
+
+/// The properties that two errors must share to be counted together.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ErrorKey {
+    function: String,
+    is_definite: bool,
+    code: String,
+    /// The message without its digits.
+    pattern: String,
 }
 
 impl Tally {
@@ -32,15 +42,20 @@ impl Tally {
             EventKind::Fail => count.fail += 1,
             EventKind::Info => count.info += 1,
         }
+
         let Some(error) = &event.error else { return };
         let message = printable::excerpt(&error.message, MESSAGE_CHARS_MAX);
-        let pattern = message.replace(|c: char| c.is_ascii_digit(), "");
-        let is_definite = event.kind == EventKind::Fail;
-        let mut key = (event.f.clone(), is_definite, error.code.clone(), pattern);
+        let mut key = ErrorKey {
+            function: event.f.clone(),
+            is_definite: event.kind == EventKind::Fail,
+            code: error.code.clone(),
+            pattern: message.replace(|c: char| c.is_ascii_digit(), ""),
+        };
         if self.known.len() >= MESSAGES_MAX && !self.known.contains_key(&key) {
             // Drop the pattern, so that the error is counted under its code alone.
-            key.3.clear();
+            key.pattern.clear();
         }
+
         let errors = &mut self.outcomes.errors;
         let index = *self.known.entry(key).or_insert(errors.len());
         match errors.get_mut(index) {

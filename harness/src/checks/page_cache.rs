@@ -45,10 +45,12 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
             suspects.extend(&anomaly.events);
         }
     }
+
     let candidates = cache_losses(faults);
     if suspects.is_empty() || candidates.is_empty() {
         return Ok(None);
     }
+
     let missing = missing_writes(axis, &suspects, history()?)?;
     let involved = candidates.into_iter().filter(|(_, at_risk)| {
         let is_involved = |write: &MissingWrite| {
@@ -86,6 +88,7 @@ pub(super) fn crash_finding(
                 .and_then(|report| report.window_ns)
                 .is_some_and(has_crashed)
     };
+
     let losses = cache_losses(faults).into_iter().map(|(loss, _)| loss);
     let losses: Vec<CacheLoss> = losses.filter(is_involved).collect();
     (!losses.is_empty())
@@ -123,24 +126,28 @@ fn missing_writes(
         let (invocation, Some(completion)) = (&operation.invocation, operation.success()) else {
             continue;
         };
+
         let is_suspect = suspects.contains(&invocation.index);
         if axis == Axis::Durability {
             let is_write = kind_of(&invocation.f, &invocation.value) == Kind::Write;
-            missing.extend((is_suspect && is_write).then_some(MissingWrite {
-                acknowledged: completion.time,
-                noticed: None,
-            }));
+            if is_suspect && is_write {
+                missing.push(MissingWrite {
+                    acknowledged: completion.time,
+                    noticed: None,
+                });
+            }
             continue;
         }
+
         let key = invocation.key.as_ref().and_then(serde_json::Value::as_u64);
         let writes = registers.entry(key).or_default();
+        if invocation.f == "read" && is_suspect {
+            missing.extend(reverted_write(&operation, writes));
+        }
+
         let written = match invocation.f.as_str() {
             "write" => invocation.value.as_i64(),
             "cas" if completion.value == true => invocation.value[1].as_i64(),
-            "read" if is_suspect => {
-                missing.extend(reverted_write(&operation, writes));
-                None
-            }
             _ => None,
         };
         writes.extend(written.map(|value| RegisterWrite {
@@ -180,6 +187,7 @@ fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>
             .iter()
             .filter_map(|report| Some((Time(report.window_ns?.0), report)))
     };
+
     let mut losses = Vec::new();
     for (from, failure) in started().filter(|(_, record)| is_fsync_error(record)) {
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();

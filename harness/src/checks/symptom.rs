@@ -11,7 +11,7 @@ use ordeal_nemesis::internal::{EpisodeRecord, Outage, Step};
 use ordeal_nemesis::scenario::{Condition, StepEvent, StepStatus};
 use std::iter::repeat_n;
 
-/// One failure of the target, which may or may not be its own fault.
+/// One failure of the target, which an excuse may attribute to something else.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Symptom<'a> {
     /// A process exited although the harness had not stopped it.
@@ -43,7 +43,7 @@ pub(crate) enum Symptom<'a> {
     },
     /// An invariant was violated after a fault had destroyed data.
     ViolationAfterDamage {
-        /// Whether that may be unrelated, for all that the events show.
+        /// Whether the events leave open that the violation is unrelated to the damage.
         is_in_doubt: bool,
     },
     /// A check of this axis is invalid.

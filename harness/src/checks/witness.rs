@@ -45,6 +45,29 @@ pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
     if wanted.is_empty() {
         return Ok(());
     }
+
+    let found = find_operations(&wanted, history()?)?;
+    for anomaly in anomalies {
+        let events = anomaly.events.iter().take(OPERATIONS_MAX);
+        let operations = events.filter_map(|index| found.get(index).cloned());
+        anomaly.operations = operations.collect();
+
+        for operation in &anomaly.operations {
+            if let Some(node) = &operation.node
+                && !anomaly.nodes.contains(node)
+            {
+                anomaly.nodes.push(node.clone());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the operations whose invocations have the `wanted` indexes, by that index.
+fn find_operations(
+    wanted: &BTreeSet<u64>,
+    history: impl Iterator<Item = Result<Event, Failure>>,
+) -> Result<BTreeMap<u64, Operation>, Failure> {
     let mut found = BTreeMap::new();
     let mut keep = |paired: pairing::Operation| {
         if wanted.contains(&paired.invocation.index) {
@@ -54,31 +77,17 @@ pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
             found.insert(operation.event, operation);
         }
     };
+
     let mut pairing = Pairing::default();
     let mut placeholders = Placeholders::default();
-    for event in history()? {
-        pairing
-            .observe(restore_values(event?, &mut placeholders))
-            .into_iter()
-            .for_each(&mut keep);
-    }
-    pairing.into_pending().for_each(keep);
-    for anomaly in anomalies {
-        let events = anomaly.events.iter().take(OPERATIONS_MAX);
-        anomaly.operations = events
-            .filter_map(|index| found.get(index).cloned())
-            .collect();
-        for node in anomaly
-            .operations
-            .iter()
-            .filter_map(|operation| operation.node.as_ref())
-        {
-            if !anomaly.nodes.contains(node) {
-                anomaly.nodes.push(node.clone());
-            }
+    for event in history {
+        let event = restore_values(event?, &mut placeholders);
+        if let Some(operation) = pairing.observe(event) {
+            keep(operation);
         }
     }
-    Ok(())
+    pairing.into_pending().for_each(keep);
+    Ok(found)
 }
 
 /// Sets `faults` of each anomaly that has none to the faults that were active during one of its
@@ -98,6 +107,7 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
         });
         let instant = details::time(anomaly).map(|time| (time.0, time.0));
         let intervals: Vec<(u64, u64)> = intervals.chain(instant).collect();
+
         let is_active = |fault: &&FaultReport| {
             fault.window_ns.is_some_and(|(start, end)| {
                 let overlaps =

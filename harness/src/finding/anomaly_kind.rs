@@ -1,4 +1,4 @@
-//! The kinds of anomalies, in the words of a user.
+//! The kinds of anomalies, as users name them.
 //!
 //! Each check stores its anomalies under a name of its own, so one symptom has several: a duplicate
 //! is `duplicate_element` in a set and `duplicate-elements` in a list. This is the only place in
@@ -66,12 +66,12 @@ pub(crate) enum AnomalyKind {
     UnrequestedMembership,
     Undecided,
 
-    /// The words of any other name: one from a custom workload, a trace invariant or a gap in
-    /// coverage. Create it with [`AnomalyKind::named`].
+    /// Any other name, with spaces as separators: one from a custom workload, a trace invariant or
+    /// a gap in coverage. Create it with [`AnomalyKind::named`].
     Other(String),
 }
 
-/// A built-in kind, its words, and the other names under which checks store it.
+/// A built-in kind, its displayed name, and the other names under which checks store it.
 type Row = (AnomalyKind, &'static str, &'static [&'static str]);
 
 #[rustfmt::skip]
@@ -147,7 +147,7 @@ static KINDS: &[Row] = {
 const ORDER_SUFFIXES: [&str; 2] = ["-process", "-realtime"];
 
 impl AnomalyKind {
-    /// Returns the kind that has these words, or that a check stores under this name. Hyphens,
+    /// Returns the kind that is displayed as `name`, or that a check stores under it. Hyphens,
     /// underscores and spaces are interchangeable, and built-in names ignore case.
     pub(crate) fn named(name: &str) -> Self {
         let without_order = || {
@@ -159,9 +159,9 @@ impl AnomalyKind {
             .unwrap_or_else(|| AnomalyKind::Other(name.replace(['_', '-'], " ")))
     }
 
-    /// Returns the words of all built-in kinds.
+    /// Returns the displayed names of all built-in kinds.
     pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-        KINDS.iter().map(|(_, words, _)| *words)
+        KINDS.iter().map(|(_, displayed, _)| *displayed)
     }
 
     /// Returns true if it is a failure of a node or of the cluster, and not a wrong result.
@@ -181,7 +181,17 @@ impl AnomalyKind {
         )
     }
 
-    /// Returns true if an acknowledged write is missing for good.
+    /// Returns true if its name is the negation of a property, and not a noun.
+    pub(crate) fn is_negated_property(&self) -> bool {
+        match self {
+            Self::NotLinearizable | Self::NotSerializable | Self::NotSequential => true,
+            // Nothing but the name is known of a custom workload's kind.
+            Self::Other(name) => name.starts_with("not "),
+            _ => false,
+        }
+    }
+
+    /// Returns true if an acknowledged write is permanently missing.
     pub(crate) fn is_loss(&self) -> bool {
         matches!(
             self,
@@ -191,14 +201,14 @@ impl AnomalyKind {
 }
 
 fn built_in(name: &str) -> Option<AnomalyKind> {
-    let is_name = |known: &&str| letters(known).eq(letters(name));
+    let is_name = |known: &&str| normalized(known).eq(normalized(name));
     let mut rows = KINDS.iter();
-    let row = rows.find(|(_, words, stored)| is_name(words) || stored.iter().any(is_name));
+    let row = rows.find(|(_, displayed, stored)| is_name(displayed) || stored.iter().any(is_name));
     row.map(|(kind, ..)| kind.clone())
 }
 
 /// Returns the bytes of `name` in lower case, with a space for each separator.
-fn letters(name: &str) -> impl Iterator<Item = u8> {
+fn normalized(name: &str) -> impl Iterator<Item = u8> {
     name.bytes().map(|byte| match byte {
         b'_' | b'-' => b' ',
         other => other.to_ascii_lowercase(),
@@ -207,12 +217,12 @@ fn letters(name: &str) -> impl Iterator<Item = u8> {
 
 impl fmt::Display for AnomalyKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let AnomalyKind::Other(words) = self {
-            return f.pad(words);
+        if let AnomalyKind::Other(displayed) = self {
+            return f.pad(displayed);
         }
         let row = KINDS.iter().find(|(kind, ..)| kind == self);
-        let (_, words, _) = row.expect("every built-in kind has a row");
-        f.pad(words)
+        let (_, displayed, _) = row.expect("every built-in kind has a row");
+        f.pad(displayed)
     }
 }
 
@@ -235,18 +245,18 @@ mod tests {
 
     #[test]
     fn every_name_has_one_kind_that_round_trips() {
-        for (kind, words, stored) in KINDS {
-            for name in stored.iter().chain([words]) {
+        for (kind, displayed, stored) in KINDS {
+            for name in stored.iter().chain([displayed]) {
                 assert_eq!(AnomalyKind::named(name), *kind, "{name}");
             }
-            assert_eq!(json!(kind), *words);
-            assert_eq!(from_value::<AnomalyKind>(json!(words)).unwrap(), *kind);
+            assert_eq!(json!(kind), *displayed);
+            assert_eq!(from_value::<AnomalyKind>(json!(displayed)).unwrap(), *kind);
         }
     }
 
     #[test]
     fn spellings_of_one_symptom_are_one_kind() {
-        for (name, words) in [
+        for (name, displayed) in [
             ("duplicate-element", "duplicated write"),
             ("lost_write", "lost write"),
             ("Lost Write", "lost write"),
@@ -256,15 +266,15 @@ mod tests {
             ("election_safety", "election safety"),
         ] {
             let kind = AnomalyKind::named(name);
-            assert_eq!(kind.to_string(), words);
-            assert_eq!(AnomalyKind::named(words), kind);
+            assert_eq!(kind.to_string(), displayed);
+            assert_eq!(AnomalyKind::named(displayed), kind);
         }
     }
 
     #[test]
     fn manual_defines_every_kind() {
         let manual = include_str!("../../../docs/verdicts.md");
-        let is_undefined = |words: &&str| !manual.contains(&format!("`{words}`"));
+        let is_undefined = |displayed: &&str| !manual.contains(&format!("`{displayed}`"));
         let undefined = Vec::from_iter(AnomalyKind::names().filter(is_undefined));
         assert!(undefined.is_empty(), "verdicts.md lacks {undefined:?}");
     }

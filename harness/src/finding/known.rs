@@ -7,7 +7,7 @@ mod proposal;
 mod side_effects;
 
 pub(crate) use date::Date;
-pub(crate) use file::{KNOWN_FILE, KnownFile, ValidNames};
+pub(crate) use file::{KNOWN_FILE, KnownFile};
 pub(crate) use occurrence::Occurrence;
 pub(crate) use proposal::{Observed, propose};
 pub(crate) use side_effects::side_effects;
@@ -16,8 +16,11 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::signature::{Signature, former_identifying_part, identifying_part};
 use crate::finding::traits::Responder;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_nemesis::process::internal::split_function;
+use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The value of `cause` that covers findings without a candidate fault.
@@ -87,6 +90,13 @@ fn one_or_more<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Err
     }
 }
 
+/// The targets and workloads that are built in, or that the command uses.
+#[derive(Default)]
+pub(crate) struct ValidNames {
+    pub(crate) targets: BTreeSet<String>,
+    pub(crate) workloads: BTreeSet<String>,
+}
+
 /// A function that returns true if a node printed a line that matches a pattern, around a time or
 /// else at any time.
 pub(crate) type LogSearch<'a> = &'a dyn Fn(&str, Option<Time>) -> bool;
@@ -128,11 +138,11 @@ impl KnownEntry {
         self.has_symptom(&occurrence.signature) && self.difference(occurrence, search).is_none()
     }
 
-    /// Like [`KnownEntry::covers`], for a run in which the entry covers another finding.
+    /// Returns true if `occurrence` may be an effect of another finding that the entry covers.
     ///
-    /// A write that is lost and then overwritten leaves the final reads nothing to miss. It shows
-    /// only as the anomaly that its absence caused meanwhile. Losses need a fault, so an anomaly
-    /// without any candidate is taken to be another bug.
+    /// The final reads cannot detect a write that was lost and then overwritten. It shows only as
+    /// the anomaly that its absence caused in between. A loss needs a fault, so an anomaly without
+    /// a candidate fault counts as another bug.
     pub(crate) fn covers_as_effect(&self, occurrence: &Occurrence, search: LogSearch<'_>) -> bool {
         let is_loss = self.kind == AnomalyKind::LostWrite
             && occurrence.fits_loss
@@ -168,7 +178,7 @@ impl KnownEntry {
         if causes.is_empty() {
             causes.push(NO_CAUSE.to_owned());
         }
-        // Only a proof counts, and older verdicts have none.
+        // A node counts as cut off only if that was proved. Older verdicts do not record it.
         let is_cut_off = traits.cut_off == Some(true);
 
         let keys = [
@@ -191,7 +201,7 @@ impl KnownEntry {
             ("cause", self.cause.clone(), causes),
         ];
         for (key, allowed, actual) in keys {
-            if !allowed.is_empty() && !actual.iter().any(|it| allowed.contains(it)) {
+            if !allowed.is_empty() && !actual.iter().any(|value| allowed.contains(value)) {
                 let actual = if actual.is_empty() {
                     "none".to_owned()
                 } else {
@@ -256,10 +266,12 @@ impl KnownEntry {
 
     /// Describes the findings that the entry covers: `every stale read in register`.
     pub(crate) fn scope(&self) -> String {
-        let mut text = match self.kind.to_string() {
-            property if property.starts_with("not ") => format!("every history that is {property}"),
-            noun => format!("every {noun}"),
+        let mut text = if self.kind.is_negated_property() {
+            format!("every history that is {}", self.kind)
+        } else {
+            format!("every {}", self.kind)
         };
+
         if let Some(message) = &self.message {
             text += &format!(" with the message {message:?}");
         }
@@ -285,10 +297,70 @@ impl KnownEntry {
         }
         text
     }
+
+    /// Returns the reasons why the entry covers less than its author seems to expect.
+    fn doubts(&self, names: &ValidNames, today: &Date) -> Vec<String> {
+        let mut doubts = Vec::new();
+        if let Some(last_day) = self.expires.as_ref().filter(|_| self.has_expired(today)) {
+            let scope = self.scope();
+            doubts.push(format!("the entry for {scope} expired after {last_day}"));
+        }
+
+        // Any other kind may be that of a custom workload.
+        if let AnomalyKind::Other(name) = &self.kind {
+            let is_close = |known: &&str| strsim::levenshtein(known, &name.to_lowercase()) <= 2;
+            let meant = AnomalyKind::names().find(is_close);
+            let hint = |meant| format!("{name:?} is not a built-in kind; did you mean {meant:?}?");
+            doubts.extend(meant.map(hint));
+        }
+
+        if self.kind.to_string().trim().is_empty() || self.operation.as_deref() == Some("") {
+            doubts.push("`kind` or `operation` is empty, so the entry covers nothing".to_owned());
+        }
+
+        for name in &self.workload {
+            if name.parse().is_ok_and(WorkloadName::is_mix) {
+                doubts.push(format!(
+                    "{name:?} covers nothing; name the components of that mix"
+                ));
+            } else if !names.workloads.contains(name) {
+                doubts.push(format!("{name:?} is no workload; `ordeal list` names them"));
+            }
+        }
+        if self.kind.is_about_nodes() && self.needs_operations() {
+            doubts.push(format!(
+                "a finding of the kind \"{}\" has no `workload`, `operation`, `answered_by` or \
+                 `cut_off`, so the entry covers nothing; remove those keys",
+                self.kind
+            ));
+        }
+        doubts
+    }
+
+    /// Rejects an entry without a reason, or with an invalid value.
+    fn check(&self) -> Result<(), String> {
+        if self.reason.trim().is_empty() {
+            return Err("the reason is empty; say why the finding is accepted".to_owned());
+        }
+        for (key, text) in [("message", &self.message), ("log", &self.log)] {
+            if text.as_ref().is_some_and(|text| text.trim().is_empty()) {
+                return Err(format!("`{key}` is empty, and so matches all; remove it"));
+            }
+        }
+        if let Some(pattern) = &self.log {
+            regex_lite::Regex::new(pattern)
+                .map_err(|error| format!("invalid log pattern {pattern:?}: {error}"))?;
+        }
+        for cause in self.cause.iter().filter(|cause| *cause != NO_CAUSE) {
+            serde_json::from_value::<FaultKind>(cause.as_str().into())
+                .map_err(|error| format!("invalid cause: {error}, or `{NO_CAUSE}`"))?;
+        }
+        Ok(())
+    }
 }
 
 fn names<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
-    values.into_iter().map(|it| it.to_string()).collect()
+    values.into_iter().map(|value| value.to_string()).collect()
 }
 
 /// Describes how `pattern` fails to match `message`, unless the two have little in common.
@@ -299,7 +371,7 @@ fn near_message(pattern: &str, message: Option<&str>) -> Option<String> {
 
     let masked = identifying_part(pattern);
     let is_part = matches_wildcards(message, &format!("*{masked}*"));
-    let is_regex = regex_lite::Regex::new(pattern).is_ok_and(|it| it.is_match(message));
+    let is_regex = regex_lite::Regex::new(pattern).is_ok_and(|regex| regex.is_match(message));
     let is_similar = strsim::normalized_levenshtein(&masked, message) >= SIMILARITY_MIN;
     (is_part || is_regex || is_similar).then(|| {
         format!(
@@ -309,7 +381,7 @@ fn near_message(pattern: &str, message: Option<&str>) -> Option<String> {
     })
 }
 
-/// Returns true if `text` is `pattern`, in which each `*` stands for any text.
+/// Returns true if `text` is `pattern`, in which each `*` matches any text.
 fn matches_wildcards(text: &str, pattern: &str) -> bool {
     let literals = Vec::from_iter(pattern.split('*').map(regex_lite::escape));
     let whole = regex_lite::Regex::new(&format!("^{}$", literals.join(".*")));

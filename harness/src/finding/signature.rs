@@ -30,10 +30,11 @@ pub(crate) struct Signature {
     pub(crate) remarks: Remarks,
 }
 
-/// What is known about a message without being part of the identity. All remarks are equal.
+/// Facts about a message that are not part of a finding's identity. Any two values compare equal,
+/// so that they do not affect the comparison of signatures.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Remarks {
-    /// The message that version 0.1.1 gave the finding, if it was another. The known findings, runs
+    /// The message that version 0.1.1 gave the finding, if it differs. The known findings, runs
     /// and campaigns of that version have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) former_message: Option<String>,
@@ -123,7 +124,7 @@ impl Signature {
     }
 
     /// Returns the part that says what went wrong: the kind and the message. The workload and the
-    /// cause say where a run happened to meet it, and differ between seeds.
+    /// cause say where a run happened to find it, and differ between seeds.
     pub(crate) fn symptom(&self) -> Signature {
         Signature {
             message: self.message.clone(),

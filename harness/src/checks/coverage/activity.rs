@@ -76,6 +76,7 @@ impl<'a> Activity<'a> {
             let group = (leadership.group(&topology), leadership.shard);
             groups.entry(group).or_default().push(leadership);
         }
+
         Activity {
             trace: evidence.record.trace.as_ref(),
             kinds: evidence.plan.kinds(),
@@ -104,6 +105,7 @@ impl<'a> Activity<'a> {
         if self.elections == 0 {
             return None;
         }
+
         let overlaps = self.overlaps.iter().flat_map(|(_, periods)| periods);
         let traced = TRACE_STATISTICS.into_iter().filter_map(|key| {
             let count = self.trace?.statistics.get(key)?.as_u64()?;
@@ -116,6 +118,7 @@ impl<'a> Activity<'a> {
             reads_at_old_leader: self.reads_at_old_leader,
             traced: traced.collect(),
         };
+
         let mut finding = Check::Activity.finding(Validity::Valid, &facts);
         finding.statistics = finding.details.get().expect("the facts are a JSON object");
         Some(finding)
@@ -130,15 +133,21 @@ fn length_ns(time: &Range<Time>) -> u64 {
 /// `end`.
 pub(super) fn leaderships(evidence: &Evidence, end: Time) -> Vec<Leadership<'_>> {
     let topology = evidence.plan.topology();
-    let has_shards = |seen: &Observation| seen.node.parse().is_ok_and(|it| topology.has_shards(it));
+    let has_shards = |seen: &Observation| {
+        seen.node
+            .parse()
+            .is_ok_and(|node| topology.has_shards(node))
+    };
     let of_whole_nodes = evidence.cluster.iter().filter(|seen| !has_shards(seen));
 
+    // A status lasts until the next one of the same node and shard, so iterate backward.
     let mut next_observed_at = BTreeMap::new();
     let mut all = Vec::new();
     for observation in of_whole_nodes.chain(&evidence.shards).rev() {
-        let until = next_observed_at
-            .insert((&observation.node, &observation.group), observation.time)
-            .unwrap_or(end);
+        let subject = (&observation.node, &observation.group);
+        let until = next_observed_at.get(&subject).copied().unwrap_or(end);
+        next_observed_at.insert(subject, observation.time);
+
         if observation.role == "leader" {
             all.push(Leadership {
                 node: &observation.node,
@@ -148,6 +157,7 @@ pub(super) fn leaderships(evidence: &Evidence, end: Time) -> Vec<Leadership<'_>>
             });
         }
     }
+
     all.sort_by_key(|leadership| leadership.during.start);
     all
 }
@@ -160,9 +170,10 @@ fn elections(all: &[Leadership<'_>]) -> u64 {
         .map(|leadership| (leadership.term, leadership.node))
         .collect();
     leaders.dedup();
-    let mut known = BTreeSet::new();
-    leaders.retain(|&(term, node)| term == 0 || known.insert((term, node)));
-    leaders.len() as u64
+
+    let (without_term, with_term): (Vec<_>, Vec<_>) =
+        leaders.into_iter().partition(|(term, _)| *term == 0);
+    (without_term.len() + BTreeSet::from_iter(with_term).len()) as u64
 }
 
 /// Returns the periods in which each node was the older of two leaders. The older leader has the
@@ -188,6 +199,7 @@ fn overlaps<'a>(all: &[Leadership<'a>]) -> BTreeMap<&'a str, Vec<Range<Time>>> {
         }
         leading.push(later);
     }
+
     for overlaps in by_node.values_mut() {
         overlaps.retain(|overlap| length_ns(overlap) >= OVERLAP_MIN_NS);
     }

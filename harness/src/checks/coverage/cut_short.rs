@@ -1,8 +1,9 @@
 //! Measures the share of a run that `--time` or `--limit` cut short, and requires a minimum of it.
 //!
-//! The other checks ask nothing of the episodes and faults for which there was no time. Without a
+//! The other checks require nothing of the episodes and faults for which there was no time. Without a
 //! minimum, one round would be enough for a pass.
 
+use super::rounds;
 use super::rule::Series;
 use super::service::ServiceCoverage;
 use crate::evidence::Evidence;
@@ -65,7 +66,7 @@ pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
         return (policy.has_fixed_times && is_by_limit).then_some(Cutoff::Limit);
     }
 
-    // Episodes that fill no set time may be skipped before it is up, to leave it to required ones.
+    // An untimed plan may skip an episode before the time is up, to save time for required ones.
     let is_by_time = record.is_time_up || !policy.is_timed;
     let cutoff = if is_by_limit {
         Some(Cutoff::Limit)
@@ -80,15 +81,20 @@ fn main_length(evidence: &Evidence) -> Duration {
     Duration::from_nanos(phases.stopped.0.saturating_sub(phases.main.0))
 }
 
-/// Returns the indexes of the episodes that a whole run plays. Those that only repeat a theme to
+/// Returns the indexes of the episodes that a complete run executes. Those that only repeat a theme to
 /// fill a set time are not among them.
 fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
     let faults = &evidence.plan.faults;
     let episodes = faults.episodes();
     let mut themes = BTreeSet::new();
-    let is_principal =
-        |index: &usize| themes.insert(&episodes[*index].theme) || !faults.policy().is_timed;
-    (0..episodes.len()).filter(is_principal).collect()
+    let mut principal = Vec::new();
+    for (index, episode) in episodes.iter().enumerate() {
+        let is_new_theme = themes.insert(&episode.theme);
+        if is_new_theme || !faults.policy().is_timed {
+            principal.push(index);
+        }
+    }
+    principal
 }
 
 /// Returns true if a principal episode was skipped or stopped, and no failure ended the run.
@@ -110,7 +116,7 @@ fn counted_rounds<T>(series: &Series<'_, T>) -> u64 {
 }
 
 fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
-    let counts = Vec::from_iter(service.episodes().iter().map(counted_rounds));
+    let counts = Vec::from_iter(rounds::episodes(service).iter().map(counted_rounds));
     let principal = principal_episodes(service.evidence);
     let tested = principal.iter().filter(|index| counts[**index] > 0).count();
 
@@ -142,7 +148,7 @@ fn measure_schedule(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Test
         unit: ShareUnit::Seconds,
     };
     let rounds = Tested {
-        count: service.classes().iter().map(counted_rounds).sum(),
+        count: rounds::classes(service).iter().map(counted_rounds).sum(),
         minimum: minimum.min(plan.faults.scheduled().len() as u64),
     };
     (share, rounds)

@@ -38,16 +38,19 @@ pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
             None,
         );
     }
+
     // A scenario that expects an outage tests a system for which a majority is not enough.
     let mut steps = plan.faults.steps().iter();
     let expects_outage = steps.any(|step| match step {
         Step::Expect { that, .. } => matches!(that, Condition::NoOk(nodes) if nodes.is_all()),
         _ => false,
     });
+
     let windows = windows(&record.faults, &plan.topology()).into_iter();
     let stopped = record.phases.stopped.0;
     let mut periods = Vec::from_iter(windows.map(|(from, to)| (from, to.min(stopped))));
     periods.retain(|(from, to)| to.saturating_sub(*from) >= WINDOW_MIN_NS && !expects_outage);
+
     match confirmed(&record.faults).map(|(_, (_, to))| to).min() {
         Some(healed) if periods.is_empty() => (vec![(healed, u64::MAX)], Some(healed)),
         _ => (periods, None),
@@ -65,20 +68,23 @@ fn windows(records: &[FaultReport], cluster: &Topology) -> Vec<IntervalNs> {
         .flat_map(|(_, (from, to))| [*from, *to])
         .collect();
     let boundaries: Vec<u64> = boundaries.into_iter().collect();
+
+    // The set of active faults is constant between two adjacent boundaries.
     let mut windows: Vec<IntervalNs> = Vec::new();
     for pair in boundaries.windows(2) {
         let from = pair[0];
         let to = pair[1];
         let active = started
             .iter()
-            .filter(|(_, window)| window.0 <= from && to <= window.1);
+            .filter(|(_, (start, end))| *start <= from && to <= *end);
         let active: Vec<&FaultReport> = active.map(|(record, _)| *record).collect();
         let is_confirmed = active.iter().any(|record| record.effect.is_installed());
         if !is_confirmed || !leaves_majority(&active, cluster) {
             continue;
         }
+
         match windows.last_mut() {
-            Some(last) if last.1 == from => last.1 = to,
+            Some((_, end)) if *end == from => *end = to,
             _ => windows.push((from, to)),
         }
     }
@@ -102,7 +108,7 @@ pub(super) fn confirmed(
 /// Returns true if the cluster should serve clients despite the `active` faults.
 fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
     // A chase leaves a majority connected, but deposes each leader before it can serve.
-    // A leader with a stalled thread may keep its office without serving.
+    // A leader with a stalled thread may remain the leader without serving.
     let prevents_service = |record: &&FaultReport| {
         let action = &record.planned.fault.action;
         matches!(action, ActionSpec::Chase(_) | ActionSpec::Stall(_))
@@ -110,6 +116,7 @@ fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
     if active.iter().any(prevents_service) {
         return false;
     }
+
     let down = active.iter().flat_map(|record| stopped_nodes(record));
     let cut = active.iter().flat_map(|record| blocked_edges(record));
     cluster.is_available(&down.copied().collect(), &cut.collect())

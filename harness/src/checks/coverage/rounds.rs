@@ -11,172 +11,189 @@ use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeCount, EpisodeCoverage, SteeredElections};
 use crate::time::clock::nanos;
 use ordeal_checker::finding::{Finding, Validity};
-use ordeal_nemesis::internal::{FaultKind, FaultReport, Halt, Traffic};
+use ordeal_nemesis::internal::{EpisodeRecord, FaultKind, FaultReport, Halt, Traffic};
 use ordeal_workloads::Kind;
 use std::collections::BTreeSet;
 
-impl<'a> ServiceCoverage<'a> {
-    /// Returns a round of `faults`, around which the operations of `tally` were sent. A kind of
-    /// operation is relevant if `is_relevant` accepts it and the number that were sent.
-    fn round(
-        &self,
-        faults: impl Iterator<Item = &'a FaultReport>,
-        tally: &Tally,
-        is_relevant: impl Fn(Kind, u64) -> bool,
-    ) -> Round<'a> {
-        let mut unanswered = tally.unanswered(&self.kinds);
-        unanswered.retain(|shortfall| is_relevant(shortfall.kind, shortfall.invoked));
-        Round {
-            faults: faults.collect(),
-            unanswered,
-        }
-    }
-
-    /// Returns a series for each episode.
-    ///
-    /// An episode is not required if a time limit cut it off, or if an optional repetition of its
-    /// theme counts instead. Nor is it if an outage ended it, because it held its faults for as
-    /// long as any run would. Outages must excuse fewer than half of the required episodes, or else
-    /// they excuse none.
-    pub(super) fn episodes(&self) -> Vec<Series<'a, &'a str>> {
-        let planned = &self.evidence.plan.faults;
-        let record = &self.evidence.record;
-        let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
-        let is_time_up = (planned.policy().is_timed || record.limit.is_some())
-            && record.interrupted.is_none()
-            && record
-                .episodes
-                .last()
-                .is_some_and(|last| is_stop(last.halt));
-        let all = (1..).zip(planned.episodes()).map(|(number, episode)| {
-            let mut runs = record.episodes.iter().filter(|run| run.number == number);
-            let rounds = runs.clone();
-            let rounds = rounds.flat_map(|run| run.rounds.iter().zip(&episode.rounds));
-            let rounds = rounds.map(|(played, round)| {
-                let is_whole = played.faults.len() >= round.fault_count() && !played.is_incomplete;
-                let is_own =
-                    |fault: &&FaultReport| is_whole && played.faults.contains(&fault.planned.id);
-                let tally = self.periods.starting_at(played.start_ns);
-                self.round(record.faults.iter().filter(is_own), &tally, |kind, _| {
-                    kind == Kind::Write
-                        || self.kinds.len() == 1
-                        || episode.traffic == Traffic::Reads
-                })
-            });
-            Series {
-                subject: episode.theme.as_str(),
-                rounds: rounds.collect(),
-                is_required: episode.required
-                    && (!is_time_up || runs.any(|run| !is_stop(run.halt))),
-            }
-        });
-        let mut all = Vec::from_iter(all);
-        accept_repetitions(&mut all);
-        let has_outage = |number| {
-            let mut runs = record.episodes.iter();
-            runs.any(|run| {
-                run.number == number && run.outage.is_some() && !run.needed_clock_restart
-            })
-        };
-        let required = (1..).zip(&mut all).filter(|(_, series)| series.is_required);
-        let (excused, others): (Vec<_>, Vec<_>) = required.partition(|(number, series)| {
-            has_outage(*number) && !series.rounds.iter().any(Round::counts)
-        });
-        if excused.len() < others.len() {
-            for (_, series) in excused {
-                series.is_required = false;
-            }
-        }
-        all
-    }
-
-    /// Returns a series for each class of faults. The faults of a schedule overlap and do not wait
-    /// for clients, so they share their periods, and a rare kind of operation is not relevant.
-    pub(super) fn classes(&self) -> Vec<Series<'a, FaultKind>> {
-        let faults = &self.evidence.record.faults;
-        let around = self.around();
-        let classes = BTreeSet::from_iter(faults.iter().map(|fault| fault.planned.fault.class()));
-        let is_silent = around.unanswered(&self.kinds).len() == self.kinds.len();
-        let is_relevant = |_, sent| is_silent || sent >= SAMPLE;
-        let all = classes.into_iter().map(|class| {
-            let own = faults
-                .iter()
-                .filter(|fault| fault.planned.fault.class() == class);
-            let round = |fault| self.round([fault].into_iter(), &around, is_relevant);
-            Series {
-                subject: class,
-                is_required: own.clone().all(|fault| is_required(self.evidence, fault)),
-                rounds: own.map(round).collect(),
-            }
-        });
-        all.collect()
-    }
-
-    /// Returns a series for each period of a schedule that lasted an election timeout. An episode
-    /// would have held those faults until clients were answered.
-    pub(super) fn held(&self) -> Vec<Series<'a, IntervalNs>> {
-        let plan = &self.evidence.plan;
-        let record = &self.evidence.record;
-        if plan.faults.policy().records_rounds {
-            return Vec::new();
-        }
-        let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.election_timeout());
-        let long = self.periods.0.iter();
-        let long = long.filter(|(period, _)| is_long(*period));
-        let all = long.map(|(period, tally)| {
-            let mut faults = confirmed(&record.faults);
-            let fault = faults.find(|(_, (from, to))| (*from..=*to).contains(&period.0));
-            let round = self.round(
-                fault.map(|(report, _)| report).into_iter(),
-                tally,
-                |_, sent| sent >= SAMPLE,
-            );
-            Series {
-                subject: *period,
-                is_required: true,
-                rounds: vec![round],
-            }
-        });
-        all.collect()
-    }
-
-    /// Returns the `episodes` finding.
-    pub(super) fn rounds_finding(&self) -> Finding {
-        let planned = &self.evidence.plan.faults;
-        let all = self.episodes();
-        let counts = all.iter().map(|series| EpisodeCount {
-            theme: series.subject.to_owned(),
-            required: series.is_required,
-            rounds: series.rounds.len(),
-            counted: series.rounds.iter().filter(|round| round.counts()).count(),
-        });
-        let halt = self
-            .evidence
-            .record
-            .episodes
-            .last()
-            .and_then(|last| last.halt);
-        let facts = EpisodeCoverage {
-            episodes: counts.collect(),
-            ended_in_outage: halt == Some(Halt::Silent) && planned.availability().is_some(),
-            omitted_themes: planned.omitted_themes(),
-            steered_elections: SteeredElections::of(&self.evidence.record.episodes),
-        };
-        let validity = match lacking(&all, Round::counts).next() {
-            None if !facts.ended_in_outage => Validity::Valid,
-            _ => Validity::Unknown,
-        };
-        Check::Episodes.finding(validity, &facts)
+/// Returns a round of `faults`, around which the operations of `tally` were sent. A kind of
+/// operation is relevant if `is_relevant` accepts it and the number that were sent.
+fn round_of<'a>(
+    service: &ServiceCoverage<'a>,
+    faults: impl Iterator<Item = &'a FaultReport>,
+    tally: &Tally,
+    is_relevant: impl Fn(Kind, u64) -> bool,
+) -> Round<'a> {
+    let mut unanswered = tally.unanswered(&service.kinds);
+    unanswered.retain(|shortfall| is_relevant(shortfall.kind, shortfall.invoked));
+    Round {
+        faults: faults.collect(),
+        unanswered,
     }
 }
 
-/// Lets the optional episodes that count stand in for the required ones of their theme that do not.
+/// Returns a series for each episode.
+///
+/// An episode is not required if a time limit cut it off, if an optional repetition of its
+/// theme counts instead, or if an outage ended it.
+pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a str>> {
+    let planned = &service.evidence.plan.faults;
+    let record = &service.evidence.record;
+    let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
+    let is_time_up = (planned.policy().is_timed || record.limit.is_some())
+        && record.interrupted.is_none()
+        && record
+            .episodes
+            .last()
+            .is_some_and(|last| is_stop(last.halt));
+
+    let all = (1..).zip(planned.episodes()).map(|(number, episode)| {
+        let mut runs = record.episodes.iter().filter(|run| run.number == number);
+        let rounds = runs.clone();
+        let rounds = rounds.flat_map(|run| run.rounds.iter().zip(&episode.rounds));
+        let rounds = rounds.map(|(executed, round)| {
+            let is_complete =
+                executed.faults.len() >= round.fault_count() && !executed.is_incomplete;
+            let is_own =
+                |fault: &&FaultReport| is_complete && executed.faults.contains(&fault.planned.id);
+            let tally = service.periods.starting_at(executed.start_ns);
+            round_of(
+                service,
+                record.faults.iter().filter(is_own),
+                &tally,
+                |kind, _| {
+                    kind == Kind::Write
+                        || service.kinds.len() == 1
+                        || episode.traffic == Traffic::Reads
+                },
+            )
+        });
+        Series {
+            subject: episode.theme.as_str(),
+            rounds: rounds.collect(),
+            is_required: episode.required && (!is_time_up || runs.any(|run| !is_stop(run.halt))),
+        }
+    });
+
+    let mut all = Vec::from_iter(all);
+    accept_repetitions(&mut all);
+    accept_outages(&mut all, &record.episodes);
+    all
+}
+
+/// Returns a series for each class of faults. The faults of a schedule overlap and do not wait
+/// for clients, so they share their periods, and a rare kind of operation is not relevant.
+pub(super) fn classes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, FaultKind>> {
+    let faults = &service.evidence.record.faults;
+    let around = service.around();
+    let classes = BTreeSet::from_iter(faults.iter().map(|fault| fault.planned.fault.class()));
+    let is_silent = around.unanswered(&service.kinds).len() == service.kinds.len();
+    let is_relevant = |_, sent| is_silent || sent >= SAMPLE;
+
+    let all = classes.into_iter().map(|class| {
+        let own = faults
+            .iter()
+            .filter(|fault| fault.planned.fault.class() == class);
+        let round = |fault| round_of(service, [fault].into_iter(), &around, is_relevant);
+        Series {
+            subject: class,
+            is_required: own
+                .clone()
+                .all(|fault| is_required(service.evidence, fault)),
+            rounds: own.map(round).collect(),
+        }
+    });
+    all.collect()
+}
+
+/// Returns a series for each period of a schedule that lasted an election timeout. An episode
+/// would have held those faults until clients were answered.
+pub(super) fn held<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, IntervalNs>> {
+    let plan = &service.evidence.plan;
+    let record = &service.evidence.record;
+    if plan.faults.policy().records_rounds {
+        return Vec::new();
+    }
+    let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.election_timeout());
+    let long = service.periods.0.iter();
+    let long = long.filter(|(period, _)| is_long(*period));
+
+    let all = long.map(|(period, tally)| {
+        let mut faults = confirmed(&record.faults);
+        let fault = faults.find(|(_, (from, to))| (*from..=*to).contains(&period.0));
+        let round = round_of(
+            service,
+            fault.map(|(report, _)| report).into_iter(),
+            tally,
+            |_, sent| sent >= SAMPLE,
+        );
+        Series {
+            subject: *period,
+            is_required: true,
+            rounds: vec![round],
+        }
+    });
+    all.collect()
+}
+
+/// Returns the `episodes` finding.
+pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
+    let planned = &service.evidence.plan.faults;
+    let all = episodes(service);
+    let counts = all.iter().map(|series| EpisodeCount {
+        theme: series.subject.to_owned(),
+        required: series.is_required,
+        rounds: series.rounds.len(),
+        counted: series.rounds.iter().filter(|round| round.counts()).count(),
+    });
+
+    let halt = service
+        .evidence
+        .record
+        .episodes
+        .last()
+        .and_then(|last| last.halt);
+    let facts = EpisodeCoverage {
+        episodes: counts.collect(),
+        ended_in_outage: halt == Some(Halt::Silent) && planned.availability().is_some(),
+        omitted_themes: planned.omitted_themes(),
+        steered_elections: SteeredElections::of(&service.evidence.record.episodes),
+    };
+
+    let validity = match lacking(&all, Round::counts).next() {
+        None if !facts.ended_in_outage => Validity::Valid,
+        _ => Validity::Unknown,
+    };
+    Check::Episodes.finding(validity, &facts)
+}
+
+/// Makes an episode that does not count optional, if an optional repetition of its theme counts.
 fn accept_repetitions(episodes: &mut [Series<'_, &str>]) {
     let counts = |series: &Series<'_, &str>| series.rounds.iter().any(Round::counts);
-    let repetitions = episodes.iter().filter(|it| !it.is_required && counts(it));
+    let repetitions = episodes
+        .iter()
+        .filter(|series| !series.is_required && counts(series));
     let tested = BTreeSet::from_iter(repetitions.map(|series| series.subject));
     for series in episodes {
         if !counts(series) && tested.contains(series.subject) {
+            series.is_required = false;
+        }
+    }
+}
+
+/// Makes the `episodes` optional that an outage ended, because they held their faults for as long
+/// as any run would. If that applies to half of the required episodes or more, none is changed.
+fn accept_outages(episodes: &mut [Series<'_, &str>], records: &[EpisodeRecord]) {
+    let has_outage = |number| {
+        let mut runs = records.iter();
+        runs.any(|run| run.number == number && run.outage.is_some() && !run.needed_clock_restart)
+    };
+    let required = (1..).zip(episodes).filter(|(_, series)| series.is_required);
+    let (excused, others): (Vec<_>, Vec<_>) = required.partition(|(number, series)| {
+        has_outage(*number) && !series.rounds.iter().any(Round::counts)
+    });
+
+    if excused.len() < others.len() {
+        for (_, series) in excused {
             series.is_required = false;
         }
     }
@@ -193,11 +210,13 @@ fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     if plan.faults.policy().records_rounds {
         return false;
     }
+
     let class = spec.class();
     if !plan.injection.nemesis.is_combined() {
         let is_auxiliary = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
         return !is_auxiliary;
     }
+
     let planned_end_ns = record
         .phases
         .main

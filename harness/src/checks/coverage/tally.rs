@@ -6,48 +6,63 @@ use crate::finding::facts::Shortfall;
 use ordeal_workloads::Kind;
 use std::collections::BTreeMap;
 
-/// The smallest number of operations for which a total lack of answers is not put down to chance.
+/// The smallest number of operations for which a total lack of answers is unlikely to be chance.
 pub(super) const SAMPLE: u64 = 20;
 
-/// The operations of one period, by kind and by the workload of a mix, as (sent, answered).
+/// The operations of one period.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tally(BTreeMap<(Kind, Option<&'static str>), (u64, u64)>);
+pub(super) struct Tally(BTreeMap<Category, Counts>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Category {
+    kind: Kind,
+    /// The workload, in a mix.
+    workload: Option<&'static str>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    sent: u64,
+    answered: u64,
+}
 
 impl Tally {
     /// Counts `request`. One that was declined because of an object's state, such as a held lock,
     /// was answered too.
-    pub(super) fn add(&mut self, request: &TimedRequest, part: Option<&'static str>) {
-        let (sent, answered) = self.0.entry((request.kind, part)).or_default();
-        *sent += 1;
+    pub(super) fn add(&mut self, request: &TimedRequest, workload: Option<&'static str>) {
+        let kind = request.kind;
+        let counts = self.0.entry(Category { kind, workload }).or_default();
+        counts.sent += 1;
         if request.is_ok || request.is_declined {
-            *answered += 1;
+            counts.answered += 1;
         }
     }
 
     pub(super) fn sum<'a>(tallies: impl IntoIterator<Item = &'a Tally>) -> Tally {
         let mut sum = Tally::default();
-        for (key, (sent, answered)) in tallies.into_iter().flat_map(|tally| &tally.0) {
-            let total = sum.0.entry(*key).or_default();
-            *total = (total.0 + sent, total.1 + answered);
+        for (category, counts) in tallies.into_iter().flat_map(|tally| &tally.0) {
+            let total = sum.0.entry(*category).or_default();
+            total.sent += counts.sent;
+            total.answered += counts.answered;
         }
         sum
     }
 
     /// Returns the counts of `kind` over all workloads.
     pub(super) fn of(&self, kind: Kind) -> Shortfall {
-        let counts = self.0.iter().filter(|(key, _)| key.0 == kind);
-        let mut invoked = 0;
-        let mut ok = 0;
-        for (_, (sent, answered)) in counts {
-            invoked += *sent;
-            ok += *answered;
-        }
-        Shortfall {
+        let mut total = Shortfall {
             kind,
             workload: None,
-            invoked,
-            ok,
+            invoked: 0,
+            ok: 0,
+        };
+        for (category, counts) in &self.0 {
+            if category.kind == kind {
+                total.invoked += counts.sent;
+                total.ok += counts.answered;
+            }
         }
+        total
     }
 
     /// Returns those of `kinds` of which nothing was answered.
@@ -59,15 +74,12 @@ impl Tally {
     /// Returns the workloads of a mix that had no answer, although the overall success rate
     /// predicts at least [`SAMPLE`] answers for them.
     pub(super) fn unanswered_workloads(&self) -> Vec<Shortfall> {
-        let each = self
-            .0
-            .iter()
-            .map(|((kind, workload), (invoked, ok))| Shortfall {
-                kind: *kind,
-                workload: *workload,
-                invoked: *invoked,
-                ok: *ok,
-            });
+        let each = self.0.iter().map(|(category, counts)| Shortfall {
+            kind: category.kind,
+            workload: category.workload,
+            invoked: counts.sent,
+            ok: counts.answered,
+        });
         let is_starved = |part: &Shortfall| {
             let all = self.of(part.kind);
             part.ok == 0 && part.invoked * all.ok >= SAMPLE * all.invoked

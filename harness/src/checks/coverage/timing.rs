@@ -26,10 +26,12 @@ pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
     if record.limit.is_some() {
         return None;
     }
+
     let first_unstarted = record
         .faults
         .iter()
         .find(|report| is_unstarted(evidence, report))?;
+
     // The run took `time_ms` to get through `reached_ms` of its schedule. The suggestion assumes
     // the same pace for all of it.
     let reached_ms = first_unstarted
@@ -57,6 +59,7 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
     if leaders.is_empty() {
         return None;
     }
+
     let topology = plan.topology();
     let group = |fault: &FaultReport| topology.group(fault.planned.fault.scope.as_deref());
     let faults: Vec<(&FaultReport, (u64, u64))> = record
@@ -66,6 +69,7 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         .filter(|fault| topology.can_fail_over(group(fault)))
         .filter_map(|fault| Some((fault, fault.window_ns?)))
         .collect();
+
     let timeout = plan.election_timeout();
     let has_failed_over = faults.iter().any(|(fault, (from, to))| {
         leaders.iter().any(|leader| {
@@ -81,6 +85,7 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
     if has_failed_over {
         return None;
     }
+
     let lengths = faults
         .iter()
         .map(|(_, (from, to))| to.saturating_sub(*from));
@@ -94,6 +99,7 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
     } else {
         FailoverRemedy::ElectionTimeout { timeout_ms }
     };
+
     let facts = NoFailover {
         faults: faults.len(),
         longest_ms,

@@ -26,6 +26,7 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
         |operation: &&Operation| function(operation) == "add" && operation.invoked() <= returned;
     let additions = Vec::from_iter(on_key.iter().copied().filter(had_begun));
     let effective = additions.iter().copied().filter(|add| !add.has_failed());
+
     // The read must include the additions that were acknowledged before it began, and may include
     // any of the others.
     let (mut required, optional): (Vec<_>, Vec<_>) = effective.partition(precedes);
@@ -33,6 +34,7 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
         return None;
     }
     required.sort_by_key(|add| add.completed());
+
     let possible = subset_sums(&optional);
     let excess = sum - required.iter().copied().map(addend).sum::<i128>();
     if possible.contains(&excess) {
@@ -42,6 +44,8 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
         let larger = earlier.find(|other| only_grows && observed(other) > Some(sum));
         return larger.map(Proof::Stale);
     }
+
+    // Either one addition was applied once too often, or some are missing.
     let mut additions = additions.into_iter().rev();
     let surplus = additions.find(|add| possible.contains(&(excess - addend(add))));
     match (surplus, oldest_missing(&required, excess, &possible)) {
@@ -60,10 +64,13 @@ fn oldest_missing<'a>(
     possible: &BTreeSet<i128>,
 ) -> Option<&'a Operation> {
     let mut with_later = 0;
-    required.iter().rev().copied().find(|add| {
+    for add in required.iter().rev().copied() {
         with_later += addend(add);
-        possible.contains(&(excess + with_later)) || possible.contains(&(excess + addend(add)))
-    })
+        if possible.contains(&(excess + with_later)) || possible.contains(&(excess + addend(add))) {
+            return Some(add);
+        }
+    }
+    None
 }
 
 /// Returns the sum that a successful read returned. A counter without additions may read as nil.

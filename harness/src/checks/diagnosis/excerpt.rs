@@ -34,12 +34,15 @@ impl Excerpt {
         if named.is_empty() {
             return Ok(excerpt);
         }
+
+        // The first pass finds the invocations, and thus the keys that the second pass reads.
         for event in history()? {
             let event = event?;
             if event.kind == EventKind::Invoke && named.contains(&event.index) {
                 excerpt.invocations.insert(event.index, event);
             }
         }
+
         for anomaly in anomalies {
             if AnomalyKind::named(&anomaly.kind) == AnomalyKind::NotLinearizable {
                 let key = excerpt.invocations(anomaly).next().map(key_text);
@@ -68,11 +71,15 @@ impl Excerpt {
                 self.keys.remove(&key);
             }
         };
+
         let mut pairing = Pairing::default();
         for event in history {
-            pairing.observe(event?).into_iter().for_each(&mut keep);
+            if let Some(operation) = pairing.observe(event?) {
+                keep(operation);
+            }
         }
         pairing.into_pending().for_each(keep);
+
         for operations in self.keys.values_mut() {
             operations.sort_by_key(|operation| (operation.invoked(), operation.invocation.index));
         }

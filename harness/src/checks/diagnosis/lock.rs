@@ -14,6 +14,7 @@ pub(super) fn prove<'a>(acquire: &Operation, on_key: &[&'a Operation]) -> Option
         }
     };
     let acquired_at = granted_at(acquire)?;
+
     let may_have_released = |holder: &Value| {
         let mut releases = on_key
             .iter()
@@ -24,6 +25,7 @@ pub(super) fn prove<'a>(acquire: &Operation, on_key: &[&'a Operation]) -> Option
                 && !had_no_effect(release)
         })
     };
+
     let unreleased_grant = on_key.iter().rev().copied().find(|grant| {
         let holder = &grant.invocation.value;
         granted_at(grant).is_some_and(|at| at <= acquired_at)

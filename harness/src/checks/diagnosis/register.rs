@@ -1,4 +1,4 @@
-//! Proves that an operation on a register observed a stale value, or one that nobody had written.
+//! Proves that an operation on a register observed a stale value, or one that was never written.
 
 use super::proof::{Proof, acknowledged, function, had_no_effect};
 use ordeal_checker::history::Time;
@@ -54,6 +54,7 @@ pub(super) fn prove<'a>(
     let sources: Vec<&Operation> = possible()
         .filter(|write| write.invoked() <= returned)
         .collect();
+
     // A read of nil needs no write to explain it, because nil is the initial value.
     if sources.is_empty() && !value.is_null() {
         let proof = match (possible().next(), attempts.first()) {
@@ -74,8 +75,8 @@ pub(super) fn prove<'a>(
 /// Proves that `swap` is an indeterminate compare-and-set that cannot have found its expected
 /// value, whenever it took effect.
 fn prove_stale_swap<'a>(swap: &'a Operation, on_key: &[&'a Operation]) -> Option<Proof<'a>> {
-    let is_open = function(swap) == "cas" && swap.success().is_none();
-    let expected = swap.invocation.value.get(0).filter(|_| is_open)?;
+    let is_indeterminate = function(swap) == "cas" && swap.success().is_none();
+    let expected = swap.invocation.value.get(0).filter(|_| is_indeterminate)?;
 
     let mut sources = writes_of(expected, on_key);
     sources.retain(|write| !had_no_effect(write));
@@ -106,6 +107,7 @@ fn prove_stale<'a>(
         .iter()
         .map(|source| acknowledged(source).into_iter().chain(first_seen).min());
     let completions: Option<Vec<Time>> = completions.collect();
+
     // All sources had taken effect by this time. It is `None` for the initial value, which makes
     // every write newer.
     let sources_end = completions?.into_iter().max();
@@ -113,11 +115,15 @@ fn prove_stale<'a>(
     let precedes =
         |operation: &&Operation| acknowledged(operation).is_some_and(|at| at < read.invoked());
     let earlier = || on_key.iter().rev().copied().filter(precedes);
+
+    // The direct proof is an earlier write that replaced the value.
     let overwrites = |operation: &&Operation| {
         written(operation).is_some_and(|new| new != value)
             && !had_no_effect(operation)
             && (is_newer(operation) || has_observed(operation))
     };
+
+    // The indirect proof is an earlier operation that observed a newer value.
     let sources_start = sources.iter().map(|source| source.invoked()).min();
     let saw_newer = |observer: &&Operation| {
         let other = observed(observer).filter(|seen| !seen.is_null() && *seen != value);
@@ -133,11 +139,13 @@ fn prove_stale<'a>(
         writes.iter().any(had_begun)
             && (is_seen_later || writes.iter().all(|write| is_newer(write)))
     };
+
     // `false` sorts first, so a write among the witnesses is preferred.
     let write = earlier()
         .filter(overwrites)
         .min_by_key(|write| !witnesses.contains(write));
     let newer = write.or_else(|| earlier().find(saw_newer));
+
     let is_only_initial = sources.is_empty() && value.is_null();
     if newer.is_none() && (is_unique || is_only_initial) {
         return earlier_swap(read, on_key).map(Proof::Stale);
@@ -172,12 +180,16 @@ pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Oper
     };
 
     let mut lineage = vec![value];
-    for swap in on_key.iter().filter(|it| function(it) == "cas") {
+    for swap in on_key.iter().filter(|other| function(other) == "cas") {
         if observed(swap).is_some_and(|old| lineage.contains(&old)) {
             lineage.extend(written(swap));
         }
     }
 
-    let later = on_key.iter().filter(|it| it.invoked() > stale.invoked());
-    !later.filter_map(observed).any(|it| lineage.contains(&it))
+    let later = on_key
+        .iter()
+        .filter(|other| other.invoked() > stale.invoked());
+    !later
+        .filter_map(observed)
+        .any(|seen| lineage.contains(&seen))
 }

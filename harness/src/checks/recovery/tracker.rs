@@ -65,12 +65,9 @@ impl ServiceTimes {
     /// Records one request. `served` is the time of its success, if it succeeded. It is in time if
     /// that was by the `deadline`, or if it took less than `grace`.
     fn record(&mut self, invoked: Time, served: Option<Time>, deadline: Time, grace: Duration) {
-        let first = self.first.get_or_insert(invoked);
-        *first = invoked.min(*first);
-        if let Some(at) = served {
-            let first = self.served.get_or_insert(at);
-            *first = at.min(*first);
-        }
+        self.first = earliest(self.first, Some(invoked));
+        self.served = earliest(self.served, served);
+
         let is_prompt = |at: Time| at <= deadline || at.0.saturating_sub(invoked.0) < nanos(grace);
         match served {
             _ if invoked > deadline => {}
@@ -78,6 +75,11 @@ impl ServiceTimes {
             _ => self.unserved = true,
         }
     }
+}
+
+/// Returns the earlier of two times, or the only one.
+fn earliest(one: Option<Time>, other: Option<Time>) -> Option<Time> {
+    one.into_iter().chain(other).min()
 }
 
 /// Tracks the recovery of each node, using both the workers' operations and the final probe.
@@ -94,7 +96,7 @@ pub(crate) struct RecoveryTracker<'a> {
     /// For each node, one entry per element of `kinds`.
     service_times: BTreeMap<String, [ServiceTimes; 2]>,
     /// Whether the client marked any failure as declined. If it never does, its failures may be
-    /// refusals of a working node, so they do not make a node late.
+    /// rejections by a working node, so they do not make a node late.
     marks_declined: bool,
 }
 
@@ -133,12 +135,14 @@ impl<'a> RecoveryTracker<'a> {
             Request::may_be_declined(f) && operation.has_failed()
         };
         self.marks_declined |= declined;
+
         let Some(node) = invoked.node.as_ref() else {
             return;
         };
         if invoked.time < self.healed {
             return;
         }
+
         let served = operation.success().map(|event| event.time);
         let times = self.service_times.entry(node.clone()).or_default();
         for (kind, times) in self.kinds.iter().zip(times) {
@@ -192,6 +196,7 @@ fn node_recovery(
         .served
         .zip(read.served)
         .map(|(write, read)| write.max(read));
+
     let promptness = match (probed, served_both) {
         (None, Some(_)) => Promptness::Relapsed,
         (None, None) => Promptness::Never,
@@ -202,13 +207,8 @@ fn node_recovery(
         _ => Promptness::Untested,
     };
     NodeRecovery {
-        requested_after: write
-            .first
-            .into_iter()
-            .chain(read.first)
-            .min()
-            .map(since_heal),
-        served_after: served_both.into_iter().chain(probed).min().map(since_heal),
+        requested_after: earliest(write.first, read.first).map(since_heal),
+        served_after: earliest(served_both, probed).map(since_heal),
         promptness,
     }
 }

@@ -1,14 +1,10 @@
 //! Reads a `known.toml`, and appends entries to its text without changing the rest.
 
-use super::{Date, KnownEntry, NO_CAUSE};
+use super::{Date, KnownEntry, ValidNames};
 use crate::config::toml_file;
 use crate::config::unreadable::with_fix;
-use crate::finding::anomaly_kind::AnomalyKind;
 use crate::output::printable;
-use ordeal_nemesis::internal::FaultKind;
-use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -95,17 +91,14 @@ impl KnownFile {
                 Some(name) => vec![format!("it is for {name:?}, but the target is {target:?}")],
                 None => entry.doubts(names, today),
             };
-            warnings.extend(doubts.iter().map(|it| format!("entry {number}: {it}")));
+            warnings.extend(
+                doubts
+                    .iter()
+                    .map(|doubt| format!("entry {number}: {doubt}")),
+            );
         }
         warnings
     }
-}
-
-/// The targets and workloads that are built in, or that the command uses.
-#[derive(Default)]
-pub(crate) struct ValidNames {
-    pub(crate) targets: BTreeSet<String>,
-    pub(crate) workloads: BTreeSet<String>,
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
@@ -117,70 +110,10 @@ fn read_text(path: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-impl KnownEntry {
-    /// Returns the reasons why the entry covers less than its author seems to expect.
-    fn doubts(&self, names: &ValidNames, today: &Date) -> Vec<String> {
-        let mut doubts = Vec::new();
-        if let Some(last_day) = self.expires.as_ref().filter(|_| self.has_expired(today)) {
-            let scope = self.scope();
-            doubts.push(format!("the entry for {scope} expired after {last_day}"));
-        }
-
-        // Any other kind may be that of a custom workload.
-        if let AnomalyKind::Other(name) = &self.kind {
-            let is_close = |known: &&str| strsim::levenshtein(known, &name.to_lowercase()) <= 2;
-            let meant = AnomalyKind::names().find(is_close);
-            let hint = |meant| format!("{name:?} is not a built-in kind; did you mean {meant:?}?");
-            doubts.extend(meant.map(hint));
-        }
-
-        if self.kind.to_string().trim().is_empty() || self.operation.as_deref() == Some("") {
-            doubts.push("`kind` or `operation` is empty, so the entry covers nothing".to_owned());
-        }
-
-        for name in &self.workload {
-            if name.parse().is_ok_and(WorkloadName::is_mix) {
-                doubts.push(format!(
-                    "{name:?} covers nothing; name the components of that mix"
-                ));
-            } else if !names.workloads.contains(name) {
-                doubts.push(format!("{name:?} is no workload; `ordeal list` names them"));
-            }
-        }
-        if self.kind.is_about_nodes() && self.needs_operations() {
-            doubts.push(format!(
-                "a finding of the kind \"{}\" has no `workload`, `operation`, `answered_by` or \
-                 `cut_off`, so the entry covers nothing; remove those keys",
-                self.kind
-            ));
-        }
-        doubts
-    }
-
-    fn check(&self) -> Result<(), String> {
-        if self.reason.trim().is_empty() {
-            return Err("the reason is empty; say why the finding is accepted".to_owned());
-        }
-        for (key, text) in [("message", &self.message), ("log", &self.log)] {
-            if text.as_ref().is_some_and(|text| text.trim().is_empty()) {
-                return Err(format!("`{key}` is empty, and so matches all; remove it"));
-            }
-        }
-        if let Some(pattern) = &self.log {
-            regex_lite::Regex::new(pattern)
-                .map_err(|error| format!("invalid log pattern {pattern:?}: {error}"))?;
-        }
-        for cause in self.cause.iter().filter(|cause| *cause != NO_CAUSE) {
-            serde_json::from_value::<FaultKind>(cause.as_str().into())
-                .map_err(|error| format!("invalid cause: {error}, or `{NO_CAUSE}`"))?;
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::anomaly_kind::AnomalyKind;
     use crate::tests::fuzz::fuzz;
 
     const FILE: &str = "# ours\n[[finding]]\nkind = 'stale read' # old\nreason = 'lease bug'\n\
