@@ -100,7 +100,7 @@ pub trait Target: Send + Sync {
 
     /// Returns true if `flag`, one of [`Target::variations`], lets a node start under any memory
     /// limit. Runs with memory faults omit such a flag, because the faults would have no effect.
-    /// Of the default runs, only every fifth seed does.
+    /// Default runs omit it only for every fifth seed.
     fn saves_memory(&self, _flag: &str) -> bool {
         false
     }
@@ -165,13 +165,13 @@ pub trait Target: Send + Sync {
         None
     }
 
-    /// Returns the partitions under which nodes that are started with `flags` promise to serve, if
-    /// they promise any. An outage under those is then a violation.
+    /// Returns the partitions under which nodes that are started with `flags` guarantee service,
+    /// if there are any. An outage under those is then a violation.
     fn demand(&self, _flags: &[String]) -> Option<Demand> {
         None
     }
 
-    /// Returns false if `flags` make nodes refuse a command that changes several voters.
+    /// Returns false if `flags` make nodes reject a command that changes several voters.
     #[doc(hidden)]
     fn changes_members_at_once(&self, _flags: &[String]) -> bool {
         true

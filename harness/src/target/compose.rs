@@ -64,7 +64,7 @@ impl FromStr for Serves {
 /// The user's settings for clients.
 pub(crate) struct Request<'a> {
     pub(crate) serves: &'a [Serves],
-    /// The usual port of the client's protocol, if that is known.
+    /// The standard port of the client's protocol, if that is known.
     pub(crate) client_port: Option<u16>,
 }
 
@@ -108,6 +108,7 @@ pub(crate) fn import(path: &Path, request: &Request<'_>) -> Result<Import, Strin
     convert(&read(path)?, directory, request, &inspect)
 }
 
+/// Converts the compose file with these `contents`, which is in `directory`.
 fn convert(
     contents: &str,
     directory: &Path,
@@ -120,19 +121,18 @@ fn convert(
     if top.contains_key("include") {
         return Err(format!("include: {FLATTEN}"));
     }
+
     let mut project = read_project(&mut top, directory)?;
     let mut services = read_services(top.remove("services"), &mut project)?;
-    let chosen = request.serves.iter().map(|serves| {
-        names::exact(
-            "service",
-            &serves.service,
-            services.iter().map(|service| &*service.name),
-        )?;
-        Ok(&*serves.service)
-    });
-    let chosen = chosen.collect::<Result<Vec<&str>, names::UnknownName>>();
-    let chosen = chosen.map_err(|error| format!("--serves: {error}"))?;
+
+    let chosen = Vec::from_iter(request.serves.iter().map(|serves| serves.service.as_str()));
+    for name in &chosen {
+        let known = services.iter().map(|service| service.name.as_str());
+        names::exact("service", name, known).map_err(|error| format!("--serves: {error}"))?;
+    }
     relations::link(&mut services)?;
+
+    // The keys that are left have not been read, so they have no effect.
     let mut import = project.import;
     for (name, options) in mapping("volumes", top.remove("volumes"))? {
         let key = format!("volumes.{name}");
@@ -143,8 +143,10 @@ fn convert(
     import
         .notes
         .extend(unset.map(|name| format!("${name} is not set, so it is empty")));
+
     inspect_images(&mut services, inspect, &mut import);
     import.has_test_commands &= request.client_port.is_none();
+
     relations::classify(&mut services, &chosen, &mut import);
     let groups = groups::form(&services, &mut import);
     let entrances = clients::select(&groups, &services, request, &mut import)?;
@@ -170,6 +172,8 @@ fn read_project<'a>(
             .interpolate_all(key, &mut value)
             .map(|()| Some(value))
     };
+
+    // The first name that is set applies. It keeps only the characters that Compose allows.
     let declared = text("name", take("name", &mut variables)?)?;
     let canonical = directory.canonicalize().unwrap_or_default();
     let default = canonical.file_name().map(|name| name.display().to_string());
@@ -183,6 +187,7 @@ fn read_project<'a>(
     name.retain(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
     let name = name.trim_start_matches(['-', '_']).to_owned();
     variables.set(NAME, &name);
+
     let [configs, secrets] =
         ["configs", "secrets"].map(|key| mapping(key, take(key, &mut variables)?));
     Ok(Project {
@@ -205,6 +210,7 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
             let problem = "must consist of letters, digits, `-`, `_` and `.`";
             return Err(format!("services: the name {} {problem}", quote(name)));
         }
+
         project.variables.interpolate_all(&key, &mut value)?;
         let mut keys = mapping(&key, Some(value))?;
         declared.insert(name.clone());
@@ -213,6 +219,7 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
             count => started.push((name, count, keys)),
         }
     }
+
     let nodes: u64 = started.iter().map(|&(_, count, _)| u64::from(count)).sum();
     if nodes == 0 {
         return Err("services: there is no service without `profiles`".to_owned());
@@ -222,10 +229,12 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
              services, or lower their `replicas`"
         ));
     }
+
     let services = started
         .into_iter()
         .map(|(name, count, rest)| keys::service(name, count, rest, project));
     let mut services = services.collect::<Result<Vec<Service>, String>>()?;
+
     let links = Vec::from_iter(services.iter().flat_map(|service| service.links.clone()));
     for service in &mut services {
         let aliases = links.iter().filter(|(other, _)| *other == service.name);
@@ -252,11 +261,17 @@ fn inspect_images(services: &mut [Service], inspect: Inspect<'_>, import: &mut I
     let mut configs = BTreeMap::new();
     for service in services {
         let source = &service.image;
-        let config = configs.entry(source.clone()).or_insert_with(|| {
-            let note = |error| format!("cannot use the image {source} yet: {error}");
-            inspect(source).map_err(|error| import.notes.push(note(error)))
-        });
-        if let Ok((config, has_test_commands)) = config {
+        if !configs.contains_key(source) {
+            let inspected = inspect(source);
+            if let Err(error) = &inspected {
+                import
+                    .notes
+                    .push(format!("cannot use the image {source} yet: {error}"));
+            }
+            configs.insert(source.clone(), inspected);
+        }
+
+        if let Ok((config, has_test_commands)) = &configs[source] {
             service.has_test_commands = *has_test_commands;
             service.image_ports = Some(config.ports());
             service.shell.clone_from(&config.shell);
@@ -268,6 +283,7 @@ fn inspect_images(services: &mut [Service], inspect: Inspect<'_>, import: &mut I
                 service.health_test = config.health_test().to_vec();
             }
         }
+
         let mut targets = service
             .attachments
             .iter()
@@ -275,6 +291,7 @@ fn inspect_images(services: &mut [Service], inspect: Inspect<'_>, import: &mut I
         service.has_test_commands |=
             targets.any(|target| target.starts_with("/opt/antithesis/test"));
         import.has_test_commands |= service.has_test_commands;
+
         let key = format!("services.{}.volumes", service.name);
         let notes = service
             .attachments
@@ -327,7 +344,7 @@ fn mapping(key: &str, value: Option<Value>) -> Result<Map<String, Value>, String
     }
 }
 
-/// Returns the elements of an optional list. A single value stands for a list of one.
+/// Returns the elements of an optional list. A single value counts as a list of one.
 fn list(value: Option<Value>) -> Vec<Value> {
     match value.unwrap_or_default() {
         Value::Null => Vec::new(),

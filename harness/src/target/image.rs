@@ -75,6 +75,7 @@ pub(crate) fn fetch(source: &str, pinned: Option<&str>) -> io::Result<Image> {
     if let Some(image) = pinned.and_then(|digest| cache.get(digest)) {
         return Ok(image);
     }
+
     let image = if source.starts_with('/') {
         let (path, tag) = split_tag(source);
         let archive = Archive::open(Path::new(path))?;
@@ -86,6 +87,7 @@ pub(crate) fn fetch(source: &str, pinned: Option<&str>) -> io::Result<Image> {
     } else {
         engine::fetch(source, &cache)?
     };
+
     match pinned.filter(|digest| *digest != image.digest) {
         None => Ok(image),
         Some(digest) => Err(io::Error::other(format!(

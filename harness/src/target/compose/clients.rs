@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Words for a role that follows another one, and so is unlikely to accept writes.
 const FOLLOWERS: &str = "replica slave secondary standby follower sentinel worker agent observer";
-/// Ports on which web pages are customary.
+/// Ports that commonly serve web pages.
 const WEB_PORTS: [u16; 11] = [
     80, 443, 3000, 5000, 8000, 8080, 8081, 8443, 8888, 9000, 9090,
 ];
@@ -28,11 +28,13 @@ pub(super) fn select<'a>(
     request: &Request<'_>,
     import: &mut Import,
 ) -> Result<Entrances<'a>, String> {
-    let lasting = Vec::from_iter(groups.iter().filter(|group| group.kind() != Kind::Job));
-    let mut servers = lasting.clone();
+    let long_running = Vec::from_iter(groups.iter().filter(|group| group.kind() != Kind::Job));
+    let mut servers = long_running.clone();
     if servers.iter().any(|group| group.kind() == Kind::Server) {
         servers.retain(|group| group.kind() == Kind::Server);
     }
+
+    // Select the groups: those of `--serves`, or else the one that most likely faces clients.
     let mut chosen = Vec::new();
     for serves in request.serves {
         let group = groups.iter().find(|group| group.contains(&serves.service));
@@ -40,7 +42,7 @@ pub(super) fn select<'a>(
     }
     if chosen.is_empty() {
         let group = if import.has_test_commands {
-            // Test commands find the servers themselves, so the largest group will do.
+            // Test commands find the servers themselves, so the largest group suffices.
             servers
                 .iter()
                 .rev()
@@ -49,9 +51,11 @@ pub(super) fn select<'a>(
         } else {
             front(&servers, all, request.client_port)
         };
-        let unclear = || question("which service clients connect to", &lasting, all);
+        let unclear = || question("which service clients connect to", &long_running, all);
         chosen.push((group.ok_or_else(unclear)?, None, None));
     }
+
+    // Select a port for each service of those groups.
     let mut entrances = Entrances::new();
     for (group, service, requested_port) in chosen {
         let ports = Ports::of(group, service, all);
@@ -59,10 +63,10 @@ pub(super) fn select<'a>(
         let number = match requested_port.or_else(|| ports.for_clients(request.client_port)) {
             Some(number) if requested_port.is_some() || !import.has_test_commands => number,
             _ if import.has_test_commands || ports.candidates().is_empty() => {
-                let members = group.members();
-                let note =
-                    format!("clients connect to {members}, whose port is unknown; set `port`");
                 if !import.has_test_commands {
+                    let members = group.members();
+                    let note =
+                        format!("clients connect to {members}, whose port is unknown; set `port`");
                     import.notes.push(note);
                 }
                 entrances.extend(names.map(|name| (name, None)));
@@ -73,12 +77,14 @@ pub(super) fn select<'a>(
         entrances.extend(names.zip(ports.corresponding(number).into_iter().map(Some)));
         import.notes.extend(notes(group, &ports, number));
     }
+
     // A port that the user gave for a service overrides the one inferred from its group.
     for serves in request.serves.iter().filter(|serves| serves.port.is_some()) {
         if let Some(port) = entrances.get_mut(&*serves.service) {
             *port = serves.port;
         }
     }
+
     if request.serves.is_empty() && !import.has_test_commands {
         note_unused(&servers, &entrances, import);
     }
@@ -98,21 +104,21 @@ fn note_unused(servers: &[&Group<'_>], entrances: &Entrances<'_>, import: &mut I
     }
 }
 
-/// Returns the one of `servers` that faces clients, if the evidence points to only one. `usual` is
-/// the port of the client's protocol.
+/// Returns the one of `servers` that faces clients, if the evidence points to only one. `standard`
+/// is the port of the client's protocol.
 fn front<'a, 'b>(
     servers: &[&'b Group<'a>],
     all: &[Service],
-    usual: Option<u16>,
+    standard: Option<u16>,
 ) -> Option<&'b Group<'a>> {
-    let has_usual_port = |group: &&&Group<'_>| {
-        let is_usual = |candidate: &Candidate| Some(candidate.port.number) == usual;
+    let has_standard_port = |group: &&&Group<'_>| {
+        let is_standard = |candidate: &Candidate| Some(candidate.port.number) == standard;
         Ports::of(group, None, all)
             .candidates()
             .iter()
-            .any(is_usual)
+            .any(is_standard)
     };
-    let matching = Vec::from_iter(servers.iter().filter(has_usual_port).copied());
+    let matching = Vec::from_iter(servers.iter().filter(has_standard_port).copied());
     let servers = if matching.is_empty() {
         servers
     } else {
@@ -121,6 +127,8 @@ fn front<'a, 'b>(
     if let [only] = servers {
         return Some(only);
     }
+
+    // Keep the groups whose ports are most exposed, unless another group is in front of them.
     let exposure = |group: &Group<'_>| {
         let ports = group.services.iter().flat_map(|service| &service.ports);
         ports.map(|port| port.exposure).max()
@@ -148,6 +156,7 @@ fn front<'a, 'b>(
     let [&front] = fronts[..] else {
         return None;
     };
+
     // One candidate remains. It is accepted only if no other group is as plausible.
     let representative = front.services[0];
     let mut others = servers.iter().filter(|group| !std::ptr::eq(**group, front));
@@ -186,9 +195,11 @@ fn is_rival(group: &Group<'_>, front: &Service, all: &[Service]) -> bool {
     if group.size() > 1 && (is_web || connects) {
         return true;
     }
+
     if members().any(|member| member.uses(front)) {
         return members().any(|member| member.origin == front.origin && !is_follower(member));
     }
+
     let behind = reachable(front, all, Service::uses);
     let is_behind = members().any(|member| behind.contains(&member.name));
     let is_used_at_port = members().any(|member| front.uses(member) && !member.ports.is_empty());

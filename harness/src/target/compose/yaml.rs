@@ -53,6 +53,7 @@ impl Reader<'_> {
             "recursion limit exceeded" => self.too_deep(),
             _ => format!("invalid YAML: {error}"),
         })?;
+
         let size_before = self.size;
         self.line = span.start.line();
         self.size += 1;
@@ -62,6 +63,7 @@ impl Reader<'_> {
         if self.size > SIZE_MAX {
             return Err(self.error("with its aliases, the document exceeds the limit of 4 MiB"));
         }
+
         let (value, anchor) = match event {
             Event::StreamStart | Event::DocumentStart(_) => return self.value(depth),
             Event::Alias(anchor) => {
@@ -83,6 +85,7 @@ impl Reader<'_> {
             Event::MappingStart(anchor, _) => (self.mapping(depth + 1)?.into(), anchor),
             _ => return Ok(None),
         };
+
         if anchor != NO_ANCHOR {
             if depth_of(&value) > DEPTH_MAX {
                 return Err(self.too_deep());
@@ -106,9 +109,13 @@ impl Reader<'_> {
             match (key == "<<", self.value(depth)?.unwrap_or_default()) {
                 (true, Value::Array(sources)) => merged.extend(sources),
                 (true, source) => merged.push(source),
-                (false, value) => drop(entries.insert(key, value)),
+                (false, value) => {
+                    entries.insert(key, value);
+                }
             }
         }
+
+        // The keys of the mapping itself take precedence, and then those of earlier sources.
         for source in merged {
             let Value::Object(source) = source else {
                 return Err(self.error("`<<` requires a mapping, or a list of mappings"));

@@ -126,11 +126,14 @@ impl Container {
         let account = self.account(config)?;
         let has_many_ids = has_many_ids();
         let owner = has_many_ids.then_some((account.uid, account.gid));
+
         // The container cannot get the capability to bind low ports. Docker sets this too.
         let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+
         // Programs reopen and truncate `/dev/stdout`, so it must be a pipe and not the log.
         let (mut output, writer) = io::pipe()?;
         let (mut outer, mut inner) = UnixStream::pair()?;
+
         let own_pid_namespace = File::open("/proc/self/ns/pid")?;
         unshare(CloneFlags::CLONE_NEWPID)?;
         let ForkResult::Parent { child } = fork()? else {
@@ -138,20 +141,25 @@ impl Container {
             std::os::unix::fs::fchown(&writer, owner.map(|(uid, _)| uid), None)?;
             unistd::dup2_stdout(&writer)?;
             unistd::dup2_stderr(&writer)?;
+
             unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS | CloneFlags::CLONE_NEWIPC)?;
             unistd::sethostname(&self.hostname).map_err(context("cannot set the host name"))?;
             files::enter_root(self, &root, config, owner)?;
+
             // Create the working directory now, because the user may lack the permission.
             let process = self.process(config, &account);
             fs::create_dir_all(&process.workdir).map_err(context("cannot create `workdir`"))?;
+
             unshare(CloneFlags::CLONE_NEWUSER)
                 .map_err(context("cannot create a user namespace"))?;
-            // Ask the parent to write the id maps, and wait until it has.
+            // Signal the parent to write the id maps, and wait until it has.
             inner.write_all(&[0])?;
             inner.read_exact(&mut [0])?;
             become_user(&account, has_many_ids)?;
             return Ok(Entered::Inside(process));
         };
+
+        // Only the outer process gets here.
         drop((writer, inner));
         // A process cannot start threads while its children would be in another pid namespace.
         setns(own_pid_namespace, CloneFlags::CLONE_NEWPID)?;
@@ -160,6 +168,7 @@ impl Container {
             // If the log cannot be written, the program must not block or get SIGPIPE.
             io::copy(&mut output, &mut log).or_else(|_| io::copy(&mut output, &mut io::sink()))
         });
+
         // If the child has failed, it has printed the reason.
         if outer.read_exact(&mut [0]).is_ok() {
             let single = |id: u32, own: u32| (!has_many_ids).then(|| format!("{id} {own} 1"));
@@ -176,8 +185,11 @@ impl Container {
             pid_file.write_all(child.to_string().as_bytes())?;
             outer.write_all(&[0])?;
         }
+
         let code = wait(child, signals)?;
-        drop((pid_file, relay.join()));
+        // The lock is held until all output has been copied to the log.
+        let _ = relay.join();
+        drop(pid_file);
         Ok(Entered::Outside(code))
     }
 
@@ -200,6 +212,7 @@ impl Container {
         };
         let account = self.account(config)?;
         let has_many_ids = has_many_ids();
+
         // Joining a pid namespace affects only children, so it precedes the fork.
         setns(&namespaces[0], CloneFlags::empty())?;
         match fork() {
@@ -229,6 +242,7 @@ impl Container {
         // As in Docker, another entrypoint discards the image's command.
         let inherits = self.inherits_command && self.entrypoint.is_none();
         let command = if inherits { config.cmd.as_ref() } else { None };
+
         let defaults = [
             ("PATH", DEFAULT_PATH),
             ("HOME", &account.home),
@@ -238,6 +252,7 @@ impl Container {
         let env = defaults
             .into_iter()
             .chain(declared.filter_map(|entry| entry.split_once('=')));
+
         let workdir = self.workdir.as_deref().or(config.working_dir.as_deref());
         Process {
             prefix: entrypoint
@@ -255,7 +270,7 @@ impl Container {
     }
 }
 
-/// Writes the id map `file` of `child`. Every id stands for itself, unless there is a `single` line
+/// Writes the id map `file` of `child`. Every id maps to itself, unless there is a `single` line
 /// for the sandbox's only id.
 fn map_ids(child: Pid, file: &str, single: Option<String>) -> io::Result<()> {
     let own = fs::read_to_string(format!("/proc/self/{file}"))?;

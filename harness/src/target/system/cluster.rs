@@ -4,7 +4,7 @@ use super::container::{self, ContainerProbe};
 use super::description::{Action, Placeholders, SHARED, Site};
 use super::launch::{self, Launch};
 use super::probe::ConnectionProbe;
-use super::task::{self, Performance};
+use super::task::{self, TaskRun};
 use super::{System, installation};
 use crate::store::RunDirectory;
 use crate::target::parts::{
@@ -187,7 +187,7 @@ impl Driver for System {
             let (key, action) = declared.ok_or_else(undeclared)?;
 
             let subjects = task::subjects(task);
-            let performance = Performance {
+            let task_run = TaskRun {
                 values: Placeholders {
                     subjects: &subjects,
                     shard: recipient.shard.as_deref(),
@@ -199,13 +199,13 @@ impl Driver for System {
             };
 
             match action {
-                Action::Command(command) => performance.run(&command),
+                Action::Command(command) => task_run.run(&command),
                 Action::Request(_) => {
                     let address = self.address(ip);
                     let command = || self.client_command(address);
-                    let client = self.pool.connect(address, command, performance.timeout);
+                    let client = self.pool.connect(address, command, task_run.timeout);
                     let broken = |error: ClientError| TaskError::Broken(error.to_string());
-                    performance.request(&client.await.map_err(broken)?).await
+                    task_run.request(&client.await.map_err(broken)?).await
                 }
             }
         })

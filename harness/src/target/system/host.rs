@@ -57,11 +57,13 @@ impl Host {
         let none = None::<&str>;
         mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
         sethostname(&self.name)?;
+
         for disk in &self.other_disks {
             // This copy of a mount would keep its disk alive through a power loss. The call fails
             // if the directory is not a mount point.
             let _ = umount2(disk, MntFlags::MNT_DETACH);
         }
+
         // Open every source first, because the first mount may hide it.
         let mut mounts = Vec::new();
         for (directory, name) in PRIVATE {
@@ -76,6 +78,7 @@ impl Host {
         for path in &self.visible {
             mounts.extend(open_path(path).ok().map(|source| (source, path.as_path())));
         }
+
         for (source, target) in mounts {
             bind_opened(&source, target)?;
         }
@@ -147,7 +150,8 @@ pub(super) fn become_user(user: &str) -> io::Result<()> {
     let (uid, gid) = find_user(user).ok_or_else(unknown)?;
     let real_uid = geteuid();
     let real_gid = getegid();
-    // A run without namespaces has only its own user, which will do unless it is root.
+
+    // A run without namespaces cannot change its user, which suffices unless that is root.
     if Mark::of_process(getpid().as_raw()).is_some() {
         let advice = "without namespaces, start ordeal as a user other than root";
         return if real_uid.is_root() && uid != 0 {
@@ -156,6 +160,7 @@ pub(super) fn become_user(user: &str) -> io::Result<()> {
             Ok(())
         };
     }
+
     unshare(CloneFlags::CLONE_NEWUSER)?;
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("{uid} {real_uid} 1"))?;

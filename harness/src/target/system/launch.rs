@@ -83,6 +83,7 @@ impl Launch {
             (_, Some(join)) if start.joined.is_some() => join,
             _ => &role.command,
         };
+
         let flags = start_flags(values, start);
         let args = command.iter().flat_map(|arg| match arg.as_str() {
             "{flags}" => flags.clone(),
@@ -93,6 +94,7 @@ impl Launch {
         if !command.iter().any(|arg| arg == "{flags}") {
             main_args.extend(flags);
         }
+
         let mut launch = Launch::of_task(values, main_args, false);
         if let Some(container) = &mut launch.container {
             container.entrypoint = role.entrypoint.as_ref().map(|args| values.fill_all(args));
@@ -102,6 +104,7 @@ impl Launch {
             let command = values.fill_all(&sidecar.command);
             launch.programs.push((name.clone(), command));
         }
+
         let file = |(path, text): (&String, &String)| (values.fill(path).into(), values.fill(text));
         Launch {
             prepare: prepare_commands(values, start),
@@ -148,6 +151,7 @@ impl Launch {
         serde_json::to_string(self).expect("launch instructions serialize to JSON")
     }
 
+    /// Returns the command that runs `args` with the node's variables and working directory.
     fn command(&self, args: &[String]) -> Command {
         let mut command = Command::new(&args[0]);
         match &self.inside {
@@ -162,11 +166,13 @@ impl Launch {
             command.env_remove("TMPDIR");
         }
         command.args(&args[1..]).envs(&self.env);
-        // The run names the file in the launcher's environment. It is for the node alone.
+
+        // The launcher inherits the file for protocol events, which only the node may write.
         match std::env::var_os(EVENTS_VARIABLE).filter(|_| self.kind != Kind::Task) {
             Some(file) => command.env(EVENTS_VARIABLE, file),
             None => command.env_remove(EVENTS_VARIABLE),
         };
+
         if self.inside.is_some() {
             link_voidstar(&mut command);
         }
@@ -187,7 +193,7 @@ impl Launch {
     fn begin_preparation(&self) -> io::Result<Option<File>> {
         fs::create_dir_all(&self.data)?;
         let marker = self.home.join(PREPARED);
-        // A node whose `first_prepare` is empty returns with data, but without a marker.
+        // If `first_prepare` is empty, the first node restarts with data, but without a marker.
         let is_complete = || {
             marker
                 .metadata()
@@ -196,12 +202,14 @@ impl Launch {
         if self.prepare.is_empty() {
             return Ok(None);
         }
+
         let has_data = fs::read_dir(&self.data)?.next().is_some();
         if has_data && is_complete() {
             return Ok(None);
         }
         let marker = File::create(marker)?;
-        clear(&self.data).map(|()| Some(marker))
+        clear(&self.data)?;
+        Ok(Some(marker))
     }
 
     /// Runs the `prepare` commands, and records that in `marker`.
@@ -217,10 +225,14 @@ impl Launch {
     fn run(&self, kind: &str, args: &[String]) -> io::Result<()> {
         let child = spawn_unblocked(self.command(args));
         let status = child.map_err(|error| spawn_error(args, &error))?.wait()?;
+        if status.success() {
+            return Ok(());
+        }
+
         // This becomes the last line of the log. With the arguments, or a word such as "failed",
         // it would be quoted as the cause of the exit instead of the command's own error.
-        let failed = || io::Error::other(format!("{kind} (`{}`) ended with {status}", args[0]));
-        status.success().then_some(()).ok_or_else(failed)
+        let message = format!("{kind} (`{}`) ended with {status}", args[0]);
+        Err(io::Error::other(message))
     }
 
     /// Writes each missing configuration file atomically and durably.
@@ -230,6 +242,7 @@ impl Launch {
             if path.exists() {
                 continue;
             }
+
             let directory = path.parent().unwrap_or(&self.home);
             fs::create_dir_all(directory)?;
             let mut temporary = path.clone().into_os_string();
@@ -243,9 +256,11 @@ impl Launch {
         Ok(())
     }
 
+    /// Enters the node's environment, prepares its files, and runs its processes.
     fn start(mut self) -> io::Result<ExitCode> {
         self.pid = std::process::id();
         fs::create_dir_all(self.home.join(ASSERTIONS_DIR))?;
+
         let failed = |key| move |error| io::Error::other(format!("cannot apply `{key}`: {error}"));
         if let Some(host) = &self.host {
             host.enter(&self.home).map_err(failed("own_host"))?;
@@ -253,24 +268,14 @@ impl Launch {
         if let Some(user) = &self.user {
             host::become_user(user).map_err(failed("user"))?;
         }
+
         let marker = self.begin_preparation()?;
+
         if let Some(container) = &self.container {
-            match container
-                .enter(supervised_signals())
-                .map_err(failed("image"))?
-            {
+            let entered = container.enter(supervised_signals());
+            match entered.map_err(failed("image"))? {
                 Entered::Outside(code) => return Ok(code.into()),
-                Entered::Inside(image) => {
-                    self.programs[0].1.splice(..0, image.prefix.clone());
-                    self.inside = Some(image);
-                    if Path::new(VOIDSTAR).is_file() {
-                        let message = format!(
-                            "a mount provides {VOIDSTAR}, which would receive \
-                                               all assertions; mount the file alone"
-                        );
-                        self.reporting().report(&message)?;
-                    }
-                }
+                Entered::Inside(image) => self.adopt_image(image)?,
             }
         }
         if self.programs[0].1.is_empty() {
@@ -278,14 +283,17 @@ impl Launch {
                 "the image has no ENTRYPOINT or CMD; set `command`",
             ));
         }
+
         let programs = self.programs.iter().map(|(_, args)| args);
         for command in programs.chain(&self.prepare).map(|args| self.command(args)) {
             self.reporting().inspect(&command, self.has_test_commands)?;
         }
+
         if let Some(marker) = marker {
             self.prepare(marker)?;
         }
         self.configure()?;
+
         let has_default_stop = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
         // The first process of a container would ignore every signal that it does not handle.
         let needs_supervisor = !has_default_stop || self.inside.is_some();
@@ -295,8 +303,23 @@ impl Launch {
                 supervised_signals().thread_unblock()?;
                 Err(spawn_error(args, &self.command(args).exec()))
             }
-            _ => self.supervise(),
+            _ => supervisor::supervise(&self),
         }
+    }
+
+    /// Applies the settings of `image`, whose container this process has entered.
+    fn adopt_image(&mut self, image: Process) -> io::Result<()> {
+        self.programs[0].1.splice(..0, image.prefix.clone());
+        self.inside = Some(image);
+
+        if Path::new(VOIDSTAR).is_file() {
+            let message = format!(
+                "a mount provides {VOIDSTAR}, which would receive all assertions; mount the file \
+                 alone"
+            );
+            self.reporting().report(&message)?;
+        }
+        Ok(())
     }
 
     /// Runs `args` unless it has already succeeded, and then waits for a stop signal.
@@ -321,6 +344,7 @@ fn host_of(values: &Placeholders<'_>) -> Host {
         .collect();
     texts.extend_from_slice(values.flags);
     texts.extend(std::env::vars_os().map(|(_, value)| value.display().to_string()));
+
     let paths = [site.run_dir.clone()]
         .into_iter()
         .chain(std::env::current_exe());
@@ -328,6 +352,7 @@ fn host_of(values: &Placeholders<'_>) -> Host {
         let forms = path.canonicalize().into_iter().chain([path]);
         texts.extend(forms.map(|path| path.display().to_string()));
     }
+
     let others = site.nodes().filter(|node| *node != values.node);
     Host {
         name: values.node.to_string(),

@@ -1,8 +1,8 @@
 //! Connects the SDK assertions and sanitizer reports of a program to the run.
 //!
 //! A description or an image may name other files for them, which the run would never read. Such
-//! variables are overridden. A command line or a script cannot be, so it is reported instead.
-//! Only their text is searched, so the search misses what other kinds of programs do.
+//! variables are overridden. A command line or a shell script that changes them is reported as an
+//! error instead. The search is textual, so it misses changes that other programs make.
 //!
 //! An SDK truncates its output file when it starts, so programs share a special file that keeps
 //! every write. Other files in the output directory are read too, but cannot be shared.
@@ -42,7 +42,7 @@ const SCRIPTS_MAX: usize = 32;
 pub(super) struct Reporting {
     /// The node's [`ASSERTIONS_DIR`].
     pub(super) directory: PathBuf,
-    /// A number that no other process that starts the node's programs has.
+    /// A number that is unique among the processes that start the node's programs.
     pub(super) starter: u32,
 }
 
@@ -56,6 +56,7 @@ impl Reporting {
         if entries.any(|entry| entry.file_name() == SDK_OUTPUT) {
             return self.directory.join(SDK_OUTPUT);
         }
+
         // An SDK truncates an ordinary file, so each program needs a new one.
         let number = PROGRAMS.fetch_add(1, Ordering::Relaxed);
         self.directory
@@ -67,6 +68,7 @@ impl Reporting {
     pub(super) fn connect(&self, command: &mut Command, inherits_env: bool) {
         let paths = [self.output(), self.directory.clone()];
         command.envs(SDK_VARIABLES.into_iter().zip(paths));
+
         for name in SANITIZER_VARIABLES {
             let own = command.get_envs().find(|(key, _)| *key == name);
             let value = match own {
@@ -94,6 +96,7 @@ impl Reporting {
             let is_test = needs_sdk && path.starts_with(crate::target::image::TEST_COMMANDS);
             (path.display().to_string(), text, is_test)
         });
+
         let own = ("the command line".to_owned(), line, needs_sdk);
         let directory = self.directory.display().to_string();
         for (source, text, needs_sdk) in [own].into_iter().chain(scripts) {
@@ -125,12 +128,14 @@ fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
         std::env::split_paths(search_path.and_then(|(_, value)| value).unwrap_or_default());
     let mut candidates = search_path.map(|directory| directory.join(command.get_program()));
     let program = candidates.find(|path| path.is_file());
+
     let working_dir = command.get_current_dir().unwrap_or(Path::new(""));
     let mut pending = Vec::from_iter(
         words(line)
             .map(|word| working_dir.join(word))
             .chain(program),
     );
+
     let mut found: BTreeMap<PathBuf, String> = BTreeMap::new();
     while found.len() < SCRIPTS_MAX
         && let Some(path) = pending.pop()
@@ -141,6 +146,7 @@ fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
         let Some(text) = read_script(&path) else {
             continue;
         };
+
         // The directory is usually a variable, so look for each name next to this script.
         let named =
             words(&text).filter(|word| word.contains('/') || has_sh_extension(Path::new(word)));
@@ -173,6 +179,7 @@ fn read_script(path: &Path) -> Option<String> {
     if !may_be_script {
         return None;
     }
+
     // Read only the start until the file is known to be a script.
     let mut file = File::open(path).ok()?.take(100);
     let mut bytes = Vec::new();
@@ -183,6 +190,7 @@ fn read_script(path: &Path) -> Option<String> {
     if !has_sh_extension(path) && !has_shell_shebang {
         return None;
     }
+
     file.set_limit(SCRIPT_BYTES_MAX);
     file.read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
@@ -199,6 +207,7 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
         .flat_map(|line| line.split([';', '&', '|']))
         .map(str::trim);
     let statements = statements.filter(|statement| !statement.starts_with("echo "));
+
     let clears = pattern(r"\b(env +(-i|-|--ignore-environment)|exec +-c) ");
     let is_cleared = |statement: &&str| {
         needs_sdk && clears.is_match(statement) && !statement.contains("ANTITHESIS_")
@@ -207,7 +216,8 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
     if cleared.is_some() || !text.contains("ANTITHESIS_") {
         return cleared;
     }
-    // A variable may stand for the directory only if the script derives it from ordeal's.
+
+    // Another variable is an alias of the directory only if the script derives it from ordeal's.
     let variable = pattern(r"^\$\{?(\w+)");
     let is_alias = |value: &str| {
         let assigned = |name: &str| pattern(&format!(r"\b{name}=\S*ANTITHESIS_")).is_match(text);
@@ -215,6 +225,7 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
             .captures(value)
             .is_some_and(|groups| assigned(&groups[1]))
     };
+
     SDK_VARIABLES.into_iter().find_map(|name| {
         let removes = pattern(&format!(r"(\bunset .*| -u ?| --unset[ =]){name}\b"));
         let assigns = pattern(&format!(r#"(?:^|[\s'"(]){name}=['"]?([^\s'"]*)"#));

@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 /// with a shared lock, so it stays locked while a command outlives the run.
 pub(crate) const COMMANDS_LOCK: &str = "commands.lock";
 
-/// The exit code with which a command says that it is not possible at the moment (`EX_TEMPFAIL`).
+/// The exit code with which a command reports that it cannot run at the moment (`EX_TEMPFAIL`).
 const NOT_NOW: i32 = 75;
 /// The number of trailing bytes of each output stream that are kept.
 const OUTPUT_BYTES_MAX: u64 = 16 << 10;
@@ -48,6 +48,7 @@ pub(super) fn declaration(
             Action::Command(command.clone()),
         )
     };
+
     Some(match task {
         Task::Ready => of_role("ready", role.ready.as_ref()?),
         Task::Recover => of_role("recover", role.recover.as_ref()?),
@@ -84,8 +85,8 @@ pub(super) fn subjects(task: &Task) -> Vec<Node> {
     }
 }
 
-/// One task for one node.
-pub(super) struct Performance<'a> {
+/// One execution of a task for one node.
+pub(super) struct TaskRun<'a> {
     pub(super) values: Placeholders<'a>,
     pub(super) task: &'a Task,
     /// The key that declares the task.
@@ -93,7 +94,7 @@ pub(super) struct Performance<'a> {
     pub(super) timeout: Duration,
 }
 
-impl Performance<'_> {
+impl TaskRun<'_> {
     /// Runs `command` in the node's environment and in this thread's network namespace. Blocks
     /// until it exits or times out.
     pub(super) fn run(&self, command: &[String]) -> Result<String, TaskError> {
@@ -102,15 +103,21 @@ impl Performance<'_> {
         // The node is down during the recovery step.
         let joins_container = *self.task != Task::Recover;
         let launch = Launch::of_task(&self.values, args, joins_container);
-        let (status, [stdout, stderr]) = self
+        let CommandOutput {
+            status,
+            stdout,
+            stderr,
+        } = self
             .stdin()
             .and_then(|stdin| execute(&launch, stdin, self.timeout))
             .map_err(|error| TaskError::Broken(format!("cannot run `{shown}`: {error}")))?;
+
         let ending = match status {
             Some(status) => format!("ended with {status}"),
             None => format!("was killed after {:?} (timeouts.command)", self.timeout),
         };
         self.log(&format!("`{shown}` {ending}\n{stdout}{stderr}"));
+
         let reason = last_line(&stderr).or_else(|| last_line(&stdout));
         let message = format!(
             "`{shown}` {ending}{}",
@@ -150,6 +157,7 @@ impl Performance<'_> {
             Task::Admin(AdminCommand::Change(_)) => Some(subjects.collect()),
             _ => subjects.next(),
         };
+
         // The key `admin.step_down` becomes the function `step-down`.
         let f = self
             .key
@@ -173,11 +181,11 @@ impl Performance<'_> {
                 self.timeout
             ))),
         };
-        self.log(
-            &result
-                .as_ref()
-                .map_or_else(ToString::to_string, |_| "ok".to_owned()),
-        );
+
+        match &result {
+            Ok(_) => self.log("ok"),
+            Err(error) => self.log(&error.to_string()),
+        }
         result
     }
 
@@ -199,16 +207,20 @@ fn last_line(output: &str) -> Option<String> {
     Some(line.chars().take(LINE_CHARS_MAX).collect())
 }
 
-/// Runs `launch`. Returns its exit status, or `None` if it timed out, and its stdout and stderr.
-fn execute(
-    launch: &Launch,
-    stdin: Stdio,
-    timeout: Duration,
-) -> io::Result<(Option<ExitStatus>, [String; 2])> {
+struct CommandOutput {
+    /// The exit status, or `None` if the command timed out.
+    status: Option<ExitStatus>,
+    stdout: String,
+    stderr: String,
+}
+
+/// Runs `launch`, and kills its process group after `timeout`.
+fn execute(launch: &Launch, stdin: Stdio, timeout: Duration) -> io::Result<CommandOutput> {
     // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
     let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
     let stdout = create()?;
     let stderr = create()?;
+
     let mut command = Command::new("/proc/self/exe");
     Namespace::share_current_boot(&mut command);
     let mut child = command
@@ -218,6 +230,7 @@ fn execute(
         .stderr(stderr.try_clone()?)
         .process_group(0)
         .spawn()?;
+
     let deadline = Instant::now() + timeout;
     let mut status = None;
     while status.is_none() && Instant::now() < deadline {
@@ -229,7 +242,12 @@ fn execute(
         killpg(Pid::from_raw(pid), Signal::SIGKILL)?;
         child.wait()?;
     }
+
     let text =
         |file| io::Result::Ok(String::from_utf8_lossy(&tail(file, OUTPUT_BYTES_MAX)?.0).into());
-    Ok((status, [text(stdout)?, text(stderr)?]))
+    Ok(CommandOutput {
+        status,
+        stdout: text(stdout)?,
+        stderr: text(stderr)?,
+    })
 }

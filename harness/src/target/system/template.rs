@@ -19,6 +19,7 @@ pub(super) fn try_fill(
     while let Some(at) = rest.find(['{', '}']) {
         let (before, from_brace) = rest.split_at(at);
         filled.push_str(before);
+
         if let Some(after) = from_brace
             .strip_prefix("{{")
             .or_else(|| from_brace.strip_prefix("}}"))
@@ -27,6 +28,7 @@ pub(super) fn try_fill(
             rest = after;
             continue;
         }
+
         let named = from_brace
             .strip_prefix('{')
             .and_then(|inner| inner.split_once('}'));
@@ -52,6 +54,7 @@ pub(crate) fn check(text: &str, known: &[&str]) -> Result<(), String> {
         if known.contains(&name) {
             return Ok(String::new());
         }
+
         let similarity = |known: &&str| strsim::normalized_damerau_levenshtein(name, known);
         let mut known = known.to_vec();
         known.sort_unstable();
@@ -60,6 +63,7 @@ pub(crate) fn check(text: &str, known: &[&str]) -> Result<(), String> {
             .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
         let best = best.filter(|known| similarity(known) > 0.5);
         let hint = best.map_or_else(String::new, |best| format!(" (did you mean {{{best}}}?)"));
+
         let known = known.join(", ");
         Err(format!(
             "unknown placeholder {{{name}}}{hint}; expected one of: {known}"
