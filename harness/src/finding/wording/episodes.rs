@@ -17,6 +17,7 @@ impl Display for EpisodeCoverage {
         let rounds = counted(rounds, "round");
         let begun = counted(begun, "episode");
         write!(f, "{} of {rounds} in {begun} counted", self.counted())?;
+
         let tried_in_vain = Vec::from_iter(self.missing().filter(|episode| episode.rounds > 0));
         if !tried_in_vain.is_empty() || self.counted() == 0 {
             let themes = list(tried_in_vain.iter().map(|episode| &episode.theme));
@@ -30,6 +31,7 @@ impl Display for EpisodeCoverage {
                 "; no round{of_themes} had both a confirmed fault and answered operations"
             )?;
         }
+
         if let Some(elections) = self.steered_elections {
             let allowed = counted(elections.won + elections.lost, "steered election");
             write!(
@@ -38,6 +40,7 @@ impl Display for EpisodeCoverage {
                 elections.won
             )?;
         }
+
         let untried = self.untried();
         if !untried.is_empty() {
             write!(f, "; the run ended before {}", list(untried))?;
@@ -47,6 +50,7 @@ impl Display for EpisodeCoverage {
                 "; the run ended during an outage, which a run without --time would judge",
             )?;
         }
+
         let mut omitted = BTreeMap::<&str, Vec<&str>>::new();
         for (theme, reason) in &self.omitted_themes {
             omitted.entry(reason).or_default().push(theme);

@@ -65,6 +65,7 @@ impl Display for RecoverySummary {
                 }
             }
         }?;
+
         write_overload(f, self.overload)?;
         if !self.untested.is_empty() {
             let untested = list(&self.untested);
@@ -102,6 +103,7 @@ impl Display for NoRecovery {
             ),
             Promptness::Exited => write!(f, "{node} did not recover because its process exited."),
         }?;
+
         let diagnosis = &self.diagnosis;
         if let Some(operation) = &diagnosis.last_failure {
             write!(f, "\nlast failed operation: {operation}")?;

@@ -73,10 +73,12 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
             };
             last_difference = Some(found);
         }
+
         if let Some(group) = matching_group {
             group.services.push(service);
             continue;
         }
+
         let advice = "so they are in different groups; if they replicate each other, set `group`";
         import
             .notes
@@ -103,10 +105,12 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
     {
         return Some("their command".to_owned());
     }
+
     let mut names = a.settings.values.keys().chain(b.settings.values.keys());
     if let Some(name) = names.find(|name| defines_role(name, [a, b], share_name_stem, all)) {
         return Some(format!("the setting {name}"));
     }
+
     let needed_images = |service: &Service| {
         let needed = all
             .iter()
@@ -121,6 +125,7 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
     if needed_images(a) != needed_images(b) || are_separate_tiers {
         return Some("their dependencies".to_owned());
     }
+
     let peer_sets = linked_peers(a, all).zip(linked_peers(b, all));
     let have_disjoint_peers = peer_sets.is_some_and(|(a, b)| a.is_disjoint(&b));
     have_disjoint_peers.then(|| "the peers that they name".to_owned())

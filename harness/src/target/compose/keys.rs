@@ -68,11 +68,13 @@ pub(super) fn service(
     if keys.rest.contains_key("extends") {
         return Err(format!("{}.extends: {FLATTEN}", keys.prefix));
     }
+
     let build = keys.rest.get("build").cloned();
     let built = format!("{}{}-{name}", image::LOCAL, keys.project.name);
     let Some(image) = keys.text("image")?.or(build.is_some().then_some(built)) else {
         return Err(format!("{}: there is no `image`; add one", keys.prefix));
     };
+
     let (hostnames, fixed_addresses) = keys.hostnames(&name)?;
     let mut service = Service {
         image: image::locate(&image, keys.project.directory),
@@ -94,6 +96,7 @@ pub(super) fn service(
         name,
         ..Service::default()
     };
+
     let (key, links) = keys.take("links");
     for link in texts(&key, links)? {
         let (other, alias) = link.split_once(':').unwrap_or((&link, &link));
@@ -101,11 +104,13 @@ pub(super) fn service(
         condition.or_insert(Condition::Started);
         service.links.push((other.to_owned(), alias.to_owned()));
     }
+
     service.settings = Settings::new(service.arguments(), &service.env);
     let files = service.attachments.iter().take(CONFIGURATIONS_MAX);
     for text in files.filter_map(Attachment::configuration) {
         service.settings.add_file(&text);
     }
+
     let import = &mut keys.project.import;
     if let Some(mode) = keys
         .rest
@@ -245,6 +250,7 @@ impl Keys<'_, '_> {
                 file = options.remove("path").unwrap_or_default();
                 self.project.import.ignore_rest(&key, &options);
             }
+
             let path = self
                 .project
                 .directory
@@ -263,6 +269,8 @@ impl Keys<'_, '_> {
                 read.map_err(|problem| format!("{key}: {problem}"))?;
             }
         }
+
+        // The entries of `environment` take precedence over those of the files.
         let (key, entries) = self.take("environment");
         let entries = match entries {
             Some(Value::Array(_)) => Map::from_iter(texts(&key, entries)?.iter().map(|entry| {
@@ -338,6 +346,7 @@ impl Keys<'_, '_> {
             {
                 continue;
             }
+
             let number = |field: &str| field.split(['-', '/']).next()?.parse::<u16>().ok();
             // The short syntax is `[[IP:]HOST_PORT:]CONTAINER_PORT[/PROTOCOL]`.
             let mut fields = short.rsplit(':');
@@ -345,6 +354,7 @@ impl Keys<'_, '_> {
             let in_container = fields.next().and_then(number).ok_or_else(invalid)?;
             let on_host = entry["published"].as_str().or(fields.next());
             let on_host = on_host.and_then(number).filter(|port| *port != 0);
+
             ports.push(Port {
                 number: in_container,
                 on_host,

@@ -67,9 +67,11 @@ impl Candidate {
 /// Returns the ports of `service`, which is in `group`, the best declared ones first.
 fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Candidate> {
     let is_own_host = |host: &str| {
-        // The leading space admits the empty host of `:8080`.
+        // The leading space matches the empty host of `:8080`.
         is_among(host, " 0.0.0.0 HOSTNAME") || is_among(host, LOOPBACK) || service.has_host(host)
     };
+
+    // Find the ports that the service's own settings name.
     let mut labels = Vec::new();
     let mut loopbacks = BTreeSet::new();
     for (name, value) in &service.settings.values {
@@ -92,6 +94,8 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
             }
         }
     }
+
+    // Add the declared ports, those of the image, and those that other services use.
     let uses = uses(service, group, all);
     let exposed = service.image_ports.iter().flatten();
     let exposed = exposed.map(|number| Port::new(*number, Exposure::Image));
@@ -105,6 +109,7 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
     // Keep the best declaration of each port, and drop port 0.
     let mut seen = BTreeSet::from([0]);
     ports.retain(|port| seen.insert(port.number));
+
     let candidate = |port: Port| {
         let labels = labels.iter().filter(|&&(number, _)| number == port.number);
         let is_used_natively = uses.contains(&(port.number, true));
@@ -191,6 +196,7 @@ impl Ports {
         else {
             return vec![number; self.members.len()];
         };
+
         let equally_exposed = |all: &[Candidate]| {
             let equally_exposed = all
                 .iter()
@@ -198,6 +204,7 @@ impl Ports {
             Vec::from_iter(equally_exposed.map(|candidate| candidate.port.number))
         };
         let own_list = equally_exposed(self.candidates());
+
         let of_member = |member: &Vec<Candidate>| {
             let is_labeled =
                 |candidate: &&Candidate| !own.labels.is_empty() && candidate.labels == own.labels;
@@ -225,6 +232,8 @@ impl Ports {
                 .iter()
                 .filter(|candidate| candidate.is_usable()),
         );
+
+        // The protocol's port applies, unless the evidence points to another one.
         let varies_by_member = |number| {
             self.corresponding(number)
                 .iter()
@@ -242,6 +251,7 @@ impl Ports {
         if usual.is_some() && is_usual_plausible {
             return usual;
         }
+
         let best = usable.first()?.port;
         let most_exposed = Vec::from_iter(
             usable
@@ -251,6 +261,7 @@ impl Ports {
         let mut favored = Vec::from_iter(usable.iter().filter(|candidate| candidate.is_favored()));
         let has_favorite = !favored.is_empty();
         favored.retain(|candidate| !best.is_declared() || candidate.port.exposure == best.exposure);
+
         let is_chosen = match (&favored[..], &most_exposed[..]) {
             ([only], _) => return Some(only.port.number),
             _ if has_favorite => false,

@@ -26,6 +26,7 @@ pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
             services[index].settings.programs.clear();
             services[index].settings.add_script(&command);
         }
+
         let service = &services[index];
         let values = service.settings.values.values();
         let hosts = BTreeSet::from_iter(
@@ -36,6 +37,7 @@ pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
         let named =
             others(service, services).filter(|other| hosts.iter().any(|host| other.has_host(host)));
         let mentions = named.map(|other| other.name.clone()).collect();
+
         let ancestors = reachable(service, services, Service::depends_on);
         if ancestors.contains(&service.name) {
             let name = &service.name;
@@ -43,9 +45,12 @@ pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
                 "services.{name}.depends_on: {name} depends on itself; remove an entry"
             ));
         }
+
+        // Services that are built from the same context count as having one image.
         let is_alike = |other: &&Service| other.build.is_some() && other.build == service.build;
         let origin = services.iter().find(is_alike).unwrap_or(service);
         let origin = origin.image.clone();
+
         let service = &mut services[index];
         service.mentions = mentions;
         service.ancestors = ancestors;
@@ -151,6 +156,7 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     let lasting = lasting_kind(service, all);
     let is_awaited =
         |condition| others().any(|other| other.dependencies.get(&service.name) == Some(&condition));
+
     let always_restarts = matches!(
         service.restart.as_deref(),
         Some("always" | "unless-stopped")
@@ -160,6 +166,7 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
         || is_idle(service)
         || service.has_test_commands
         || !service.ports.is_empty();
+
     let has_job_name =
         has_word(&service.name, JOBS) && others().any(|other| !has_word(&other.name, JOBS));
     let has_twin = others().any(|other| service.is_like(other) && !has_word(&other.name, JOBS));
@@ -170,6 +177,7 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     } else {
         seems_to_end(service, all)
     };
+
     if is_awaited(Condition::Completed) {
         (Kind::Job, None)
     } else if must_last || !may_be_job {

@@ -46,6 +46,7 @@ pub(super) fn write(
     let writer = Writer::new(project, services, &mut taken);
     let storage = storage::assign(services, import);
     let mut text = writer.lists(import);
+
     for group in groups {
         let name =
             (group.services.len() > 1).then(|| claim_name(&prefix(group), "group", &mut taken));
@@ -53,6 +54,7 @@ pub(super) fn write(
             let members = group.members();
             format!("{members} are alike, so they form the group {name}, which needs a majority")
         }));
+
         for service in &group.services {
             let storage = &storage[&*service.name];
             let is_job = service.kind == Kind::Job;
@@ -62,10 +64,12 @@ pub(super) fn write(
                 None if is_job => None,
                 None => listening_port(service, group, services),
             };
+
             let after = writer.start_order(service, group, import);
             let ready = writer.templates(&service.health_command());
             let only_tests = service.kind == Kind::Client && service.has_test_commands;
             let only_tests = only_tests && import.has_test_commands;
+
             let placement = [
                 ("count", Some(service.count.into())),
                 ("group", name.clone().map(Value::from)),
@@ -204,6 +208,7 @@ impl<'a> Writer<'a> {
         let held_up = Vec::from_iter(self.services.iter().filter(is_held_up));
         let holds_up_setup = held_up.iter().any(|held| held.kind != Kind::Server);
         let has_check = |other: &Service| !other.health_command().is_empty();
+
         // A replica may not become ready until its peers have started, and a health check may not
         // pass until a job or a tool has formed the cluster, or a service that it names is up.
         let may_wait_for_us = |other: &Service| {
@@ -214,6 +219,7 @@ impl<'a> Writer<'a> {
                 || has_check(other) && holds_up_setup
                 || names_us && (has_check(other) || other.kind == Kind::Job)
         };
+
         let mut after = Vec::new();
         for (name, condition) in &service.dependencies {
             let other = self.services.iter().find(|other| other.name == *name);

@@ -68,6 +68,7 @@ impl Settings {
         let mut open_flag = None;
         let mut is_wrapped = false;
         self.last_command.clear();
+
         for &word in command {
             let file = word.rsplit('/').next().unwrap_or(word);
             let is_first = self.last_command.is_empty();
@@ -77,6 +78,7 @@ impl Settings {
                 is_wrapped = true;
                 continue;
             }
+
             self.last_command.push(word.to_owned());
             if word.starts_with('-') || word.contains('=') && open_flag.is_none() {
                 let (name, value) = word.split_once('=').unwrap_or((word, ""));

@@ -34,6 +34,7 @@ pub(super) fn assign<'a>(
             mounts.push((service, attachment));
         }
     }
+
     // The number keeps the names of different sources apart.
     for (number, (source, mounts)) in (1..).zip(users) {
         let (owner, others) = match source.volume() {
@@ -41,6 +42,7 @@ pub(super) fn assign<'a>(
             None => (None, mounts),
         };
         let template = template(number, source, node_count(&others), import);
+
         for &(service, attachment) in owner.iter().chain(&others) {
             let own = storage.entry(&service.name).or_default();
             let target = &attachment.target;
@@ -51,6 +53,7 @@ pub(super) fn assign<'a>(
                 }
                 _ => own.volumes.push(target.clone()),
             }
+
             // The volume starts as a copy from the last service that used it before this one.
             let writers = if is_owner { &others } else { owner.as_slice() };
             let earlier = writers

@@ -74,6 +74,7 @@ impl Variables {
                 rest = next;
                 continue;
             }
+
             // Docker Compose also accepts `NAME: value`.
             let entry = line.split_once(|c| c == '=' || c == ':' && !is_raw);
             let name = entry.map_or(line, |(name, _)| name).trim();
@@ -84,6 +85,7 @@ impl Variables {
             if name.is_empty() || name.contains(char::is_whitespace) {
                 return Err(format!("expected NAME=VALUE, got {}", quote(line)));
             }
+
             let (before, unquoted) = match entry {
                 Some(parts) if !is_raw => parts,
                 // A raw value is taken as written, and a bare name takes the project's value.
@@ -96,6 +98,7 @@ impl Variables {
                     continue;
                 }
             };
+
             // A quoted value may span lines, so it is read from `rest` instead of `line`.
             let value = rest[before.len() + 1..].trim_start_matches([' ', '\t']);
             let template = if value.starts_with(['"', '\'']) {
@@ -108,6 +111,7 @@ impl Variables {
                 rest = next;
                 value.trim().to_owned()
             };
+
             let value = self.expand(&template, entries, 0)?;
             entries.insert(name.to_owned(), value);
         }

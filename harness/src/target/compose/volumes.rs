@@ -191,12 +191,14 @@ impl Attachment {
                 )
             }
         };
+
         if !target.starts_with('/') {
             let target = quote(&*target);
             return Err(format!(
                 "{key}: the path {target} in the container must be absolute"
             ));
         }
+
         let path = locate(&source, directory);
         let source = match &*kind {
             "tmpfs" => Source::Memory,
@@ -216,6 +218,7 @@ impl Attachment {
                 return Ok(None);
             }
         };
+
         Ok(Some(Attachment {
             source,
             target,

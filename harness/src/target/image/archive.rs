@@ -158,9 +158,11 @@ impl Archive {
                  not `docker export`",
             ));
         };
+
         let config = self.document(&name)?;
         let document: Document = parse(&name, &config)?;
         document.platform.check()?;
+
         let count = members.len();
         let digests = document.rootfs.diff_ids;
         if count > LAYERS_MAX {
@@ -173,6 +175,7 @@ impl Archive {
                 digests.len()
             )));
         }
+
         Ok(Manifest {
             digest: digest::of(&config),
             config,
@@ -214,6 +217,7 @@ fn select<T>(
     };
     let images = images.into_iter().filter(is_wanted);
     let mut images = Vec::from_iter(images.map(|image| (platform(&image), image)));
+
     let check =
         |(platform, _): &(Option<Platform>, T)| platform.as_ref().map_or(Ok(()), Platform::check);
     let first_platform_check = images.first().map_or(Ok(()), check);
@@ -222,6 +226,7 @@ fn select<T>(
         // If the platform ruled out every image, that is the error to report.
         first_platform_check?;
     }
+
     let are_distinct_images = |pair: &[(Option<Platform>, T)]| {
         let (platform_a, image_a) = &pair[0];
         let (platform_b, image_b) = &pair[1];
@@ -243,6 +248,8 @@ fn select<T>(
         let message = format!("{count} images in the archive match; {advice}");
         return Err(io::Error::other(message));
     }
+
+    // Prefer a variant of the architecture that this machine supports.
     let is_supported = |(platform, _): &(Option<Platform>, T)| {
         platform
             .as_ref()
@@ -267,6 +274,7 @@ fn index(file: File) -> io::Result<BTreeMap<PathBuf, Member>> {
                  need, with `docker save`"
             )));
         }
+
         // The library's message would quote the bytes that it cannot parse.
         let entry = entry.map_err(|_| {
             io::Error::other(
@@ -274,6 +282,7 @@ fn index(file: File) -> io::Result<BTreeMap<PathBuf, Member>> {
                  with `docker save`",
             )
         })?;
+
         let path = normalized(&entry.path()?);
         let member = match entry.link_name()? {
             Some(target) if entry.header().entry_type().is_symlink() => {

@@ -179,9 +179,11 @@ impl Change<'_> {
         if let Some(image) = self.cache.get(&manifest.digest) {
             return Ok(image);
         }
+
         let layers = manifest.layers.iter().map(|(name, _)| archive.member(name));
         let layers = layers.collect::<io::Result<Vec<_>>>();
         let layers = layers.map_err(context("cannot read a layer"))?;
+
         print_error_line(format_args!("unpacking {}", printable::line(source)));
         let bar = ProgressBar::new(
             layers
@@ -191,6 +193,8 @@ impl Change<'_> {
         );
         let style = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes}");
         bar.set_style(style.expect("the template is valid"));
+
+        // Unpack into a separate directory, so that the cache never has a partial image.
         let directory = self.partial.join("image");
         let root = Image::root(&directory);
         fs::create_dir_all(&root)?;
@@ -201,6 +205,7 @@ impl Change<'_> {
             applied.map_err(context(format!("cannot unpack the layer {name}")))?;
         }
         bar.finish_and_clear();
+
         fs::write(directory.join(CONFIG), &manifest.config)?;
         let home = self.cache.directory(&manifest.digest);
         let home = home.expect("a computed digest is well formed");

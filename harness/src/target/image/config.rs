@@ -137,6 +137,7 @@ impl Account {
     pub(super) fn find(root: &Path, user: &str) -> io::Result<Self> {
         let (user, group) = user.split_once(':').unwrap_or((user, ""));
         let user = if user.is_empty() { "0" } else { user };
+
         // The rows are `name:password:uid:gid:comment:home` and `name:password:gid:members`.
         let users = table(root, "etc/passwd");
         let groups = table(root, "etc/group");
@@ -146,6 +147,7 @@ impl Account {
                 "the image has no {kind} {name}; set `user` to a number"
             ))
         };
+
         let entry = users.iter().find(|row| is_named(row, user));
         let uid = entry.map_or(user, |row| &row[2]).parse();
         let gid = match (group, groups.iter().find(|row| is_named(row, group))) {
@@ -153,6 +155,7 @@ impl Account {
             (_, Some(row)) => &row[2],
             (number, None) => number,
         };
+
         let is_member = |row: &&Vec<String>| {
             let name = entry.map(|entry| &entry[0]);
             // An explicit group replaces the supplementary ones.
@@ -160,6 +163,7 @@ impl Account {
                 && name.is_some_and(|name| row[3].split(',').any(|member| member == name))
         };
         let groups = groups.iter().filter(is_member);
+
         Ok(Account {
             uid: uid.map_err(|_| unknown("user", user))?,
             gid: gid.parse().map_err(|_| unknown("group", gid))?,

@@ -89,6 +89,8 @@ impl<'a> Unpacker<'a> {
         let Some(path) = self.locate(name)? else {
             return Ok(());
         };
+
+        // A whiteout removes files of earlier layers, instead of adding one.
         let directory = path.parent().expect("the path is below the root");
         let file_name = path.file_name().unwrap_or_default().as_bytes();
         match file_name.strip_prefix(WHITEOUT) {
@@ -103,6 +105,7 @@ impl<'a> Unpacker<'a> {
             }
             None => {}
         }
+
         let missing = directory
             .ancestors()
             .take_while(|ancestor| !ancestor.exists());
@@ -111,6 +114,8 @@ impl<'a> Unpacker<'a> {
             fs::create_dir(parent)?;
             fs::set_permissions(parent, Permissions::from_mode(0o755))?;
         }
+
+        // Record the path and its ancestors, so that no whiteout of this layer removes them.
         for written in path
             .ancestors()
             .take_while(|ancestor| *ancestor != self.root)
@@ -184,6 +189,7 @@ impl<'a> Unpacker<'a> {
         if !is_kept {
             root::remove(path)?;
         }
+
         let target = entry.link_name()?.unwrap_or_default().into_owned();
         match kind {
             EntryType::Directory => {
@@ -207,6 +213,7 @@ impl<'a> Unpacker<'a> {
             }
             _ => return Ok(()),
         }
+
         if self.keeps_owners {
             let id = |id: io::Result<u64>| u32::try_from(id.ok()?).ok();
             lchown(path, id(header.uid()), id(header.gid()))?;

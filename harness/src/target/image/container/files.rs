@@ -54,9 +54,11 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
     if marker.exists() {
         return Ok(root);
     }
+
     mount_new("tmpfs", &layer, MsFlags::empty(), "mode=700")?;
     let directories = [Image::root(&container.image), upper, layer.join("work")];
     directories.iter().try_for_each(fs::create_dir_all)?;
+
     // Descriptors avoid the characters that separate mount options.
     let [lower, upper, work] = directories.map(File::open);
     let lower = lower?;
@@ -75,11 +77,12 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
             "{error}; without root, images require Linux 5.11 or later"
         ))
     })?;
+
     let hosts = format!("127.0.0.1 localhost\n::1 localhost\n{}", container.hosts);
     for (name, text) in [
         ("hosts", hosts.as_str()),
         ("hostname", &format!("{}\n", container.hostname)),
-        // There is no DNS server, so the lookup of any other name fails at once.
+        // There is no DNS server, so the lookup of any other name fails immediately.
         ("resolv.conf", "nameserver 127.0.0.1\n"),
     ] {
         let path = directory(&root, "/etc")?.join(name);
@@ -88,6 +91,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         fs::set_permissions(&path, Permissions::from_mode(0o644))?;
         File::open(path)?.set_modified(PROVIDED)?;
     }
+
     let mounts = container.mounts.iter();
     for (target, source) in mounts.filter(|(_, source)| !source.is_dir()) {
         directory(&root, target.parent().unwrap_or(target))?;
@@ -95,6 +99,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
     }
     voidstar::hide(&root, PROVIDED).map_err(context("cannot move libvoidstar.so"))?;
+
     // The run's directories keep their paths, so make ancestors such as `/root` searchable.
     let mounts = container.mounts.iter().chain(&container.writable);
     let unmoved = mounts.filter_map(|(target, source)| (target == source).then_some(target));
@@ -104,6 +109,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
             fs::set_permissions(ancestor, Permissions::from_mode(metadata.mode() | 0o111))?;
         }
     }
+
     File::create(marker)?;
     Ok(root)
 }
@@ -210,6 +216,7 @@ fn mount_directory(
     if is_new {
         hand_over(&target, owner)?;
     }
+
     let donor = container.volumes_from.get(path);
     // The other container can write to its directory, so the volume may have become a link.
     let donor = donor.map(|(directory, name)| root::resolve(directory, name));
@@ -223,6 +230,7 @@ fn mount_directory(
         .as_ref()
         .filter(|source| has_entries(source))
         .unwrap_or(&target);
+
     if let Some(source) = container.writable.get(path) {
         fs::create_dir_all(source)?;
         fs::set_permissions(source, Permissions::from_mode(0o777))?;
@@ -238,6 +246,7 @@ fn mount_directory(
     if let Some(source) = container.mounts.get(path) {
         bind_read_only(source, &target)?;
     }
+
     if let Some(name) = volume {
         let data = container.home.join("data");
         // The container can write to the disk, so the volume may have become a link.
@@ -295,6 +304,7 @@ fn mount_system(root: &Path) -> io::Result<()> {
         }
     }
     ordeal_nemesis::internal::show_boot_id(&proc).map_err(context("cannot set the boot id"))?;
+
     // A user namespace cannot mount it if parts of it are masked. Few programs need it.
     let _ = mount_new(
         "sysfs",
@@ -302,12 +312,14 @@ fn mount_system(root: &Path) -> io::Result<()> {
         flags | MsFlags::MS_RDONLY,
         "",
     );
+
     mount_new("tmpfs", &dev, MsFlags::MS_NOSUID, "mode=755")?;
     mount_new("tmpfs", &dev.join("shm"), MsFlags::MS_NOSUID, "mode=1777")?;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
     let options = "newinstance,ptmxmode=0666,mode=0620";
     mount_new("devpts", &dev.join("pts"), flags, options)?;
     symlink("pts/ptmx", dev.join("ptmx"))?;
+
     for name in ["null", "zero", "full", "random", "urandom", "tty"] {
         File::create(dev.join(name))?;
         bind(&Path::new("/dev").join(name), &dev.join(name))?;
