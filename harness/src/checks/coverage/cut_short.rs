@@ -1,7 +1,7 @@
 //! Measures the share of a run that `--time` or `--limit` cut short, and requires a minimum of it.
 //!
-//! The other checks require nothing of the episodes and faults for which there was no time. Without a
-//! minimum, one round would be enough for a pass.
+//! The other checks require nothing of the episodes and faults for which there was no time.
+//! Without a minimum, one round would be enough for a pass.
 
 use super::rounds;
 use super::rule::Series;
@@ -81,8 +81,8 @@ fn main_length(evidence: &Evidence) -> Duration {
     Duration::from_nanos(phases.stopped.0.saturating_sub(phases.main.0))
 }
 
-/// Returns the indexes of the episodes that a complete run executes. Those that only repeat a theme to
-/// fill a set time are not among them.
+/// Returns the indexes of the episodes that a complete run executes. Those that only repeat a theme
+/// to fill a set time are not among them.
 fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
     let faults = &evidence.plan.faults;
     let episodes = faults.episodes();
