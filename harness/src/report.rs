@@ -94,7 +94,9 @@ impl<'a> Report<'a> {
             .collect();
         let mut summary = Summary::of_run(run.verdict, texts);
         let failures = outcomes::dominant_failures(&run.clients.outcomes);
-        summary.notes.extend(failures.map(|text| ("errors", text)));
+        summary
+            .notes
+            .extend(failures.map(|text| ("errors", text).into()));
         Report {
             run,
             summary,

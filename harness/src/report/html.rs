@@ -104,7 +104,7 @@ fn verdict_section(report: &Report<'_>) -> Markup {
             @if let Some(lead) = summary.lead() { p.lead { (lead) } }
             @if !summary.notes.is_empty() {
                 p.defects {
-                    @for (label, note) in &summary.notes { strong { (label) } " " (note) br; }
+                    @for note in &summary.notes { strong { (note.label) } " " (note.text) br; }
                 }
             }
             (results(summary))

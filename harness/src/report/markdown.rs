@@ -21,7 +21,8 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
     if let Some(lead) = summary.lead() {
         let _ = writeln!(out, "**{}**\n", escaped(lead));
     }
-    for (label, note) in &summary.notes {
+    for note in &summary.notes {
+        let (label, note) = (note.label, &note.text);
         let _ = writeln!(out, "> {label}: {}\n", escaped(note));
     }
     write_tables(&mut out, summary);

@@ -32,7 +32,7 @@ pub(crate) struct Summary {
     /// The phrase that follows the result in the first line.
     pub(crate) headline: String,
     /// Labeled remarks that qualify the result, such as the reason for an early stop.
-    pub(crate) notes: Vec<(&'static str, String)>,
+    pub(crate) notes: Vec<Note>,
     /// The heading of the table's first column.
     subject: &'static str,
     pub(super) rows: Vec<Row>,
@@ -41,6 +41,47 @@ pub(crate) struct Summary {
     pub(super) anomalies: Vec<AnomalyText>,
     /// The total number of anomalies.
     pub(super) anomaly_count: usize,
+}
+
+/// A labeled remark that qualifies the result.
+#[derive(Clone)]
+pub(crate) struct Note {
+    pub(super) label: &'static str,
+    pub(super) text: String,
+    pub(super) topic: Topic,
+}
+
+/// The subject of a note, which decides when a short verdict omits it.
+#[derive(Clone, Copy)]
+pub(super) enum Topic {
+    Result,
+    /// What the run did and did not test.
+    Coverage,
+    CrashPoints,
+}
+
+impl From<(&'static str, String)> for Note {
+    fn from((label, text): (&'static str, String)) -> Self {
+        Note {
+            label,
+            text,
+            topic: Topic::Result,
+        }
+    }
+}
+
+impl Note {
+    fn about(self, topic: Topic) -> Self {
+        Note { topic, ..self }
+    }
+}
+
+/// The verdicts in which a status line is shown on its own, however short they are.
+#[derive(Clone, Copy)]
+pub(super) enum Essential {
+    Always,
+    InValidRuns,
+    Never,
 }
 
 /// The result of the consistency check of one workload or model.
@@ -59,6 +100,7 @@ pub(super) struct StatusLine {
     pub(super) label: &'static str,
     pub(super) validity: Validity,
     pub(super) text: String,
+    pub(super) essential: Essential,
 }
 
 /// Returns the word that tables use for `validity`.
@@ -75,8 +117,10 @@ impl Summary {
     pub(super) fn of_run(verdict: &Verdict, texts: Vec<AnomalyText>) -> Self {
         let consistency = &verdict.consistency;
         let durability = &verdict.durability;
-        let mut notes = [super::findings::notes(verdict), notes(verdict)].concat();
-        notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
+        let about_findings = super::findings::notes(verdict).into_iter().map(Note::from);
+        let mut notes = Vec::from_iter(about_findings.chain(notes(verdict)));
+        let untested = verdict.not_exercised.iter().flat_map(not_exercised);
+        notes.extend(untested.map(|note| Note::from(note).about(Topic::Coverage)));
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         notes.extend(unchecked_note(Axis::Consistency, consistency));
         notes.extend(unchecked_note(Axis::Durability, durability));
@@ -216,7 +260,7 @@ fn failing_baseline(verdict: &Verdict) -> Option<Baseline> {
 }
 
 /// Returns the labeled remarks that qualify the result of a run.
-fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
+fn notes(verdict: &Verdict) -> Vec<Note> {
     let consistency = &verdict.consistency;
     let names = verdict.defects.join(", ");
     let defects = format!("{names} (seeded, so a violation is expected)");
@@ -234,11 +278,14 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
                    this with `ordeal replay --disk ext4`";
     let is_violated = verdict.exit().validity() == Validity::Invalid;
     let own_commands = verdict.own_commands.filter(|_| is_violated);
-    let notes = [
+    let causes = [
         ("exec", own_commands.map(|commands| commands.to_string())),
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
         ("episode", verdict.episode.as_ref().map(episode)),
-        ("early stop", verdict.interrupted.clone()),
+    ];
+    let early_stop = present(("early stop", verdict.interrupted.clone()));
+    let early_stop = early_stop.map(|note| note.about(Topic::Coverage));
+    let qualifications = [
         ("hint", hint.map(|hint| hint.details.to_string())),
         ("documented", if has_failed { documented } else { None }),
         ("losses", permitted_losses(verdict)),
@@ -251,8 +298,15 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         ),
         ("disks", may_be_false_alarm.then(|| warning.to_owned())),
     ];
-    let present = |(label, text): (_, Option<String>)| Some((label, text?));
-    notes.into_iter().filter_map(present).collect()
+    let mut notes = Vec::from_iter(causes.into_iter().filter_map(present));
+    notes.extend(early_stop);
+    notes.extend(qualifications.into_iter().filter_map(present));
+    notes
+}
+
+/// Returns a note with `label`, if there is a `text`.
+fn present((label, text): (&'static str, Option<String>)) -> Option<Note> {
+    Some(Note::from((label, text?)))
 }
 
 /// Says how much the loss window has permitted. A valid run may omit its durability line.
@@ -289,8 +343,8 @@ fn is_placeholder(finding: &Finding) -> bool {
 }
 
 /// Returns the note that replaces the status of an axis on which nothing was checked.
-fn unchecked_note(axis: Axis, result: &AxisVerdict) -> Option<(&'static str, String)> {
-    is_unchecked(result).then(|| (axis.name(), result.summary.clone()))
+fn unchecked_note(axis: Axis, result: &AxisVerdict) -> Option<Note> {
+    is_unchecked(result).then(|| Note::from((axis.name(), result.summary.clone())))
 }
 
 fn is_unchecked(axis: &AxisVerdict) -> bool {
@@ -377,6 +431,10 @@ fn axis_line(axis: Axis, result: &AxisVerdict) -> StatusLine {
         label: axis.name(),
         validity: result.validity,
         text: result.summary.clone(),
+        essential: match axis {
+            Axis::Trace => Essential::InValidRuns,
+            _ => Essential::Never,
+        },
     }
 }
 

@@ -7,7 +7,7 @@ mod brevity;
 
 use super::figure::at;
 use super::sentence::{outcomes, title};
-use super::summary::{Row, StatusLine, Summary, status};
+use super::summary::{Essential, Note, Row, StatusLine, Summary, Topic, status};
 use super::{Report, RunView};
 use crate::output::printable;
 use crate::output::shell::shell_quote;
@@ -162,11 +162,11 @@ fn hides_coverage(summary: &Summary, brevity: Brevity) -> bool {
 
 fn notes(summary: &Summary, brevity: Brevity) -> String {
     let mut block = String::new();
-    for (label, text) in &summary.notes {
-        let is_hidden = match *label {
-            "points" => brevity >= Brevity::NoPassedChecks,
-            "early stop" | "tested" | "not tested" => hides_coverage(summary, brevity),
-            _ => false,
+    for Note { label, text, topic } in &summary.notes {
+        let is_hidden = match topic {
+            Topic::CrashPoints => brevity >= Brevity::NoPassedChecks,
+            Topic::Coverage => hides_coverage(summary, brevity),
+            Topic::Result => false,
         };
         if !is_hidden {
             block += &clip(&wrap(&margin(label), text), brevity.other_lines().max(2));
@@ -177,10 +177,10 @@ fn notes(summary: &Summary, brevity: Brevity) -> String {
 
 /// Returns true if `line` is shown on its own at every level of brevity.
 fn is_essential(line: &StatusLine, summary: &Summary) -> bool {
-    match line.label {
-        "faults" => true,
-        "groups" | "trace" => summary.exit == Exit::Valid,
-        _ => false,
+    match line.essential {
+        Essential::Always => true,
+        Essential::InValidRuns => summary.exit == Exit::Valid,
+        Essential::Never => false,
     }
 }
 
@@ -328,6 +328,7 @@ fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
         label: "workloads",
         validity: Validity::Valid,
         text: format!("{} checked: {list}", rows.len()),
+        essential: Essential::Always,
     })
 }
 
@@ -347,6 +348,7 @@ fn merged_lines(lines: &[&StatusLine]) -> Option<StatusLine> {
         label,
         validity,
         text,
+        essential: Essential::Never,
     })
 }
 

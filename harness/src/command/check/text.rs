@@ -131,7 +131,7 @@ impl CheckedFile {
             .chain(self.note.map(str::to_owned));
         summary.notes = notes
             .chain(self.notes.clone())
-            .map(|note| ("note", note))
+            .map(|note| ("note", note).into())
             .collect();
         let inferred = match self.guessed.as_slice() {
             [] => String::new(),

@@ -1,6 +1,6 @@
 //! The status lines for coverage findings.
 
-use super::StatusLine;
+use super::{Essential, Note, StatusLine, Topic};
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
@@ -37,19 +37,27 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     } else {
         finding.details.to_string()
     };
+    let essential = if Check::Faults.produced(finding) {
+        Essential::Always
+    } else if Check::ReportedGroups.produced(finding) {
+        Essential::InValidRuns
+    } else {
+        Essential::Never
+    };
     Some(StatusLine {
         label,
         validity: finding.validity,
         text,
+        essential,
     })
 }
 
 /// Returns the labeled counts of crash points, if `finding` has them. They have no result, because
 /// no run can know how many points it should have tested.
-pub(super) fn crash_points_note(finding: &Finding) -> Option<(&'static str, String)> {
+pub(super) fn crash_points_note(finding: &Finding) -> Option<Note> {
     Check::CrashPoints
         .produced(finding)
-        .then(|| ("points", finding.details.to_string()))
+        .then(|| Note::from(("points", finding.details.to_string())).about(Topic::CrashPoints))
 }
 
 /// The statistics of one fault class in the `faults` finding.
