@@ -13,6 +13,7 @@ tests! {
     panic_of_a_leaving_member_is_a_crash: Cluster(7),
     panic_of_a_joining_member_is_a_crash: Cluster(7),
     protocol_1_client_with_admin_commands_gets_a_protocol_error: Cluster(5),
+    protocol_1_client_changes_members: Cluster(5),
 }
 
 const STEPS: &str = "
@@ -222,4 +223,25 @@ fn protocol_1_client_with_admin_commands_gets_a_protocol_error() {
     let output = results.run(&["--nodes=3", "--target", target.to_str().unwrap()]);
 
     assert_error(&output, 70, &["client protocol 2", "`client.protocol = 1`"]);
+}
+
+fn protocol_1_client_changes_members() {
+    prerequisite::python();
+    let results = Results::new();
+    let target = results.at("target");
+    copy_files("tests/leaving", &target);
+    edit(&target.join("target.toml"), "protocol = 2", "protocol = 1");
+    for file in ["client.py", "server.py"] {
+        edit(&target.join(file), "\"status\"", "\"look\"");
+    }
+
+    let steps = "['inject shrink n3 as out', 'await out', 'heal all', 'wait ok 5']";
+    let episode = format!("[[episode]]\ntheme = 'shrink'\nround = [{{ steps = {steps} }}]");
+    let plan = results.plan(&format!("{LIGHT}\nnodes = 3\n{episode}"));
+    let target = target.to_str().unwrap();
+    let output = results.run(&[&plan, "--target", target, "--option=removals=committed"]);
+
+    assert_exit(&output, 0);
+    let log = results.read("nodes/n3/log.txt");
+    assert_eq!(words_after(&log, "has_data="), ["False", "False"], "{log}");
 }

@@ -59,8 +59,8 @@ impl Administration {
         let report = status.report;
         if report.leads && status.members.is_none() && self.supports(AdminCommandKind::Membership) {
             let message = format!(
-                "admin.remove_member needs `members` in the status, but {node} has none; that \
-                 field is read only with `client.protocol = 2`"
+                "admin.remove_member needs `members` in the status, but {node} has none; make the \
+                 client report the voters"
             );
             tasks.error.raise(message.clone());
             return Err(message);

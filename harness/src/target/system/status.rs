@@ -19,6 +19,9 @@ pub(super) struct StatusFormat {
     pub(super) has_shards: bool,
     /// Whether the fields of protocol 2 are read. An older client may use their names otherwise.
     pub(super) has_details: bool,
+    /// Whether the fields of the membership are read. A target that changes its members needs them
+    /// in either protocol.
+    pub(super) has_members: bool,
     /// The address of each node.
     pub(super) cluster: Vec<Ipv4Addr>,
     /// The node that each of the roles' `hostnames` refers to.
@@ -64,7 +67,10 @@ impl StatusFormat {
         });
         status.shards = shards;
         if self.has_details {
-            self.read_details(fields, sent, &mut status)?;
+            read_details(fields, sent, &mut status)?;
+        }
+        if self.has_members {
+            self.read_members(fields, &mut status)?;
         }
         Ok(Some(status))
     }
@@ -95,33 +101,10 @@ impl StatusFormat {
         })
     }
 
-    fn read_details(
-        &self,
-        fields: &Map<String, Value>,
-        sent: SystemTime,
-        status: &mut Status,
-    ) -> Result<(), String> {
-        let report = &mut status.report;
-        let number = |name| field::<u64>(fields, name);
-        report.term = number("term")?.unwrap_or(0);
-        report.applied = number("applied")?;
-        report.last = number("last_index")?.or(report.applied).unwrap_or(0);
-        report.installed = number("snapshots_installed")?;
-        report.silent_ms = number("primary_silent_ms")?;
-        let clock = number("wall_clock_ns")?;
-        report.ahead = clock.and_then(|ns| ClockOffset::estimate(ns, sent, SystemTime::now()));
-        status.first_index = number("first_index")?.unwrap_or(0);
-        status.snapshot_index = number("snapshot_index")?.unwrap_or(0);
+    fn read_members(&self, fields: &Map<String, Value>, status: &mut Status) -> Result<(), String> {
         status.is_changing_members = field(fields, "is_changing_members")?.unwrap_or(false);
         status.members = self.nodes(fields, "members")?;
         status.learners = self.nodes(fields, "learners")?.unwrap_or_default();
-        status.digest = field(fields, "digest")?.map(|digest: Value| match digest {
-            Value::String(text) => text,
-            other => other.to_string(),
-        });
-        if status.digest.is_some() && report.applied.is_none() {
-            return Err("the status has a `digest` but no `applied` index; report both".to_owned());
-        }
         Ok(())
     }
 
@@ -139,6 +122,35 @@ impl StatusFormat {
         });
         nodes.transpose()
     }
+}
+
+/// Reads the fields that describe the node's log, its state and its clock.
+fn read_details(
+    fields: &Map<String, Value>,
+    sent: SystemTime,
+    status: &mut Status,
+) -> Result<(), String> {
+    let number = |name| field::<u64>(fields, name);
+    let report = &mut status.report;
+    report.term = number("term")?.unwrap_or(0);
+    report.applied = number("applied")?;
+    report.last = number("last_index")?.or(report.applied).unwrap_or(0);
+    report.installed = number("snapshots_installed")?;
+    report.silent_ms = number("primary_silent_ms")?;
+    status.first_index = number("first_index")?.unwrap_or(0);
+    status.snapshot_index = number("snapshot_index")?.unwrap_or(0);
+
+    let clock = number("wall_clock_ns")?;
+    report.ahead = clock.and_then(|ns| ClockOffset::estimate(ns, sent, SystemTime::now()));
+
+    status.digest = field(fields, "digest")?.map(|digest: Value| match digest {
+        Value::String(text) => text,
+        other => other.to_string(),
+    });
+    if status.digest.is_some() && report.applied.is_none() {
+        return Err("the status has a `digest` but no `applied` index; report both".to_owned());
+    }
+    Ok(())
 }
 
 fn field<T: DeserializeOwned>(
@@ -160,6 +172,7 @@ mod tests {
             has_shards: false,
             reports_leader: true,
             has_details,
+            has_members: has_details,
             cluster: vec![[10, 77, 0, 1].into(), [10, 77, 0, 2].into()],
             hostnames: [("db".to_owned(), Node(1))].into(),
         };
