@@ -38,6 +38,7 @@ mod symptom;
 mod test_commands;
 #[cfg(test)]
 mod tests;
+mod unfit_results;
 mod unhealed;
 mod witness;
 

@@ -8,4 +8,4 @@ pub(crate) mod facts;
 pub(crate) mod known;
 pub(crate) mod signature;
 pub(crate) mod traits;
-mod wording;
+pub(crate) mod wording;

@@ -25,6 +25,7 @@ pub use connection::{
 pub use raft::Raft;
 pub(crate) use raft::{replaces_raft, uses_quorums};
 pub use reply::Reply;
+pub(crate) use reply::UNFIT_RESULT;
 pub use system::{System, SystemError};
 
 pub use ordeal_checker::finding::Validity;

@@ -55,6 +55,8 @@ pub(super) fn rules(check: Check) -> Vec<Rule> {
             on(Durability, lacks_history, One(test_commands::no_history)),
         ],
 
+        Check::UnfitResults => vec![on(Consistency, has_history, Maybe(unfit_results))],
+
         Check::LossWindow => vec![on(Durability, has_loss_window, Maybe(permitted_losses))],
         Check::FinalReads => vec![on(Durability, reads_under_fault, Maybe(final_reads::check))],
         Check::StarvedConvergence => vec![on(Durability, has_history, Maybe(starvation::check))],
@@ -245,6 +247,10 @@ fn trace(survey: &Survey<'_>) -> Option<Finding> {
     });
     finding.validity = finding.validity.max(worst(&after_damage));
     Some(finding)
+}
+
+fn unfit_results(survey: &Survey<'_>) -> Option<Finding> {
+    survey.unfit_results.finding()
 }
 
 fn crash_points(survey: &Survey<'_>) -> Option<Finding> {

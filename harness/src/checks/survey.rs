@@ -8,6 +8,7 @@ use super::recovery::{Recovery, RecoveryObserver};
 use super::ruling::Ruling;
 use super::stalls::StallObserver;
 use super::symptom::{self, Symptom};
+use super::unfit_results::UnfitResultObserver;
 use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
@@ -25,6 +26,7 @@ pub(super) struct Survey<'a> {
     pub(super) capabilities: Capabilities,
     pub(super) outcomes: OutcomeCounts,
     pub(super) by_operation: Outcomes,
+    pub(super) unfit_results: UnfitResultObserver,
     pub(super) coverage: Coverage<'a>,
     pub(super) recovery: Recovery,
     pub(super) baseline: Baseline,
@@ -44,6 +46,7 @@ impl<'a> Survey<'a> {
         let evidence = input.evidence;
         let mut outcomes = OutcomeCounts::default();
         let mut tally = Tally::default();
+        let mut unfit_results = UnfitResultObserver::default();
         let mut coverage = Coverage::new(evidence, input.workload);
         let mut recovery = RecoveryObserver::new(evidence, &input.probe);
         let mut baseline = BaselineObserver::new(evidence);
@@ -64,6 +67,7 @@ impl<'a> Survey<'a> {
             let event = event?;
             outcomes.count(&event);
             tally.count(&event);
+            unfit_results.record(&event);
             if let Some(operation) = pairing.observe(event) {
                 record(&operation);
                 if let Some(measurements) = &mut measurements {
@@ -90,6 +94,7 @@ impl<'a> Survey<'a> {
             capabilities: evidence.plan.capabilities(),
             outcomes,
             by_operation: tally.finish(),
+            unfit_results,
             coverage,
             recovery,
             baseline: baseline.finish(),

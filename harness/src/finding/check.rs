@@ -35,6 +35,7 @@ checks! {
     Linearizability = "linearizability",
     /// The placeholder for an axis that the workload does not check.
     Nothing = "nothing",
+    UnfitResults = "unfit_results",
     LossWindow = "loss_window",
     FinalReads = "final_reads",
     StarvedConvergence = "starvation",

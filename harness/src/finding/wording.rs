@@ -55,7 +55,7 @@ fn duration(ms: u64) -> String {
 }
 
 /// Formats a time on the run's clock: `6.02 s`.
-fn timestamp(time: Time) -> String {
+pub(crate) fn timestamp(time: Time) -> String {
     let hundredths = time.0 / 10_000_000;
     format!("{}.{:02} s", hundredths / 100, hundredths % 100)
 }

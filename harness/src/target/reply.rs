@@ -4,6 +4,9 @@ use ordeal_checker::history::{EventError, Outcome, Reason};
 use ordeal_workloads::internal::DECLINED;
 use serde_json::Value;
 
+/// The error code of an operation whose result has a form that the operation cannot return.
+pub(crate) const UNFIT_RESULT: &str = "UNFIT_RESULT";
+
 /// The response to a request: its outcome and, if the system reports it, its log position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reply {

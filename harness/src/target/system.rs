@@ -219,7 +219,12 @@ impl System {
                 .iter()
                 .any(|sharding| sharding.role == role.name),
             has_details: protocol == Protocol::V2,
-            has_members: protocol == Protocol::V2 || self.description.admin.remove_member.is_some(),
+            has_members: protocol == Protocol::V2
+                || self
+                    .description
+                    .admin
+                    .kinds()
+                    .contains(&AdminCommandKind::Membership),
             cluster: site.addresses.clone(),
             hostnames: container::nodes_by_name(&self.values(Node(1))),
         };

@@ -3,13 +3,14 @@
 use crate::leaks::processes_of;
 use crate::own_target::StarterTarget;
 use crate::script::{DEADLINE, assert_contains, assert_error, assert_exit, timed};
-use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, words};
+use crate::{Finish, Results, copy_files, edit, ordeal, prerequisite, stderr, stdout, words};
 use std::fs;
 use std::process::Command;
 use std::time::Instant;
 
 tests! {
     protocol_violation_ends_the_run_without_a_verdict: Cluster(27),
+    reply_to_another_request_leaves_the_run_undecided: Cluster(5),
     run_directory_with_compiled_client_is_self_contained: Cluster(19),
 }
 
@@ -60,6 +61,34 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     assert!(!results.latest("verdict.json").exists(), "{violation}");
     let leftover = processes_of(results.path());
     assert!(leftover.is_empty(), "{violation} left {leftover:?}");
+}
+
+fn reply_to_another_request_leaves_the_run_undecided() {
+    prerequisite::python();
+    let results = Results::new();
+    let target = results.at("target");
+    copy_files("tests/leaving", &target);
+    edit(&target.join("target.toml"), "unsupported = [\"cas\"]", "");
+    // The server implements `cas`, but answers the second one with the result of a read.
+    let cas = r#"case {"f": "cas", "key": key, "value": [old, new]}:
+                is_match = values.get(key) == old
+                values.update({key: new} if is_match else {})
+                values["count"] = values.get("count", 0) + 1
+                result = 17 if values["count"] == 2 else is_match
+                client.sendall(json.dumps(result).encode() + b"\n")
+            case {**request}:"#;
+    edit(&target.join("server.py"), "case {**request}:", cas);
+
+    let steps = "['inject pause n2', 'heal all', 'wait ok 100']";
+    let plan = results.plan(&format!(
+        "nodes = 3\nconcurrency = 1\nlong_timeout_clients = 0\nreaders = 0\n\
+         [[episode]]\ntheme = 'quiet'\nround = [{{ steps = {steps} }}]"
+    ));
+    let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);
+
+    assert_exit(&output, 2);
+    assert_eq!(results.finding("unfit_results")["details"]["count"], 1);
+    assert_contains(&stdout(&output), &["17"]);
 }
 
 /// Returns a plan that makes the starter return a stale read. A short cut is not enough: the other

@@ -6,12 +6,14 @@
 use super::description::ClientProgram;
 use super::program::{ClientOutput, Program, ProtocolViolation};
 use super::request::ProgramRequest;
+use super::response::ProgramResponse;
 use super::{Protocol, compat};
-use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply, RequestContext};
+use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply, RequestContext, UNFIT_RESULT};
 use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::Request;
+use ordeal_workloads::request::find_malformed_number;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -24,6 +26,7 @@ pub(super) struct Pool {
     client: ClientProgram,
     programs: Mutex<BTreeMap<Route, Vec<PooledProgram>>>,
     violation: ProtocolViolation,
+    proven: ProvenOperations,
     pub(super) log: ClientOutput,
     /// The address of each node, set when the run begins.
     pub(super) cluster: OnceLock<Arc<[Ipv4Addr]>>,
@@ -36,6 +39,9 @@ impl std::panic::UnwindSafe for Pool {}
 
 /// The network namespace in which a program runs, and the node to which it sends requests.
 type Route = (Option<PathBuf>, SocketAddr);
+
+/// The names of the operations for which some program has returned a result of the right form.
+type ProvenOperations = Arc<Mutex<BTreeSet<&'static str>>>;
 
 /// A program and its reference count: the pool and each user hold one clone of `users`.
 #[derive(Clone, Default)]
@@ -64,6 +70,7 @@ impl Pool {
             ready_timeout,
             programs: Mutex::default(),
             violation: ProtocolViolation::default(),
+            proven: ProvenOperations::default(),
             log: ClientOutput::default(),
             cluster: OnceLock::new(),
         }
@@ -98,6 +105,7 @@ impl Pool {
             protocol: self.client.protocol(),
             large_values: self.client.large_values,
             cluster: self.cluster.get().cloned().unwrap_or_default(),
+            proven: self.proven.clone(),
             responder: None,
             shard: None,
             context: RequestContext::default(),
@@ -142,6 +150,7 @@ pub(super) struct PooledClient {
     protocol: Protocol,
     large_values: bool,
     cluster: Arc<[Ipv4Addr]>,
+    proven: ProvenOperations,
     /// The node that the most recent response named.
     responder: Option<IpAddr>,
     /// The shard that it named.
@@ -171,6 +180,44 @@ impl PooledClient {
             Err(_) => Err(format!("no response within {timeout:?}")),
         }
     }
+
+    /// Returns the reply to `operation` that `response` contains.
+    ///
+    /// A client that has once returned a proper result for an operation knows its form. A later
+    /// result of another form may be the server's reply to another request, so it is recorded for
+    /// the verdict.
+    ///
+    /// # Errors
+    /// If the client has violated the protocol.
+    fn reply_to(
+        &mut self,
+        operation: &Request,
+        response: ProgramResponse,
+    ) -> Result<Reply, String> {
+        self.responder = response.responder(&self.cluster)?;
+        if self.context.is_custom {
+            return Ok(response.reply);
+        }
+
+        // Only the client chooses the notation of numbers.
+        let result = response.reply.outcome.ok();
+        let has_result = result.is_some();
+        let may_be_from_server =
+            result.is_some_and(|result| find_malformed_number(result).is_none());
+
+        match response.into_reply(operation) {
+            Ok(reply) => {
+                if has_result {
+                    self.proven.lock().insert(operation.f);
+                }
+                Ok(reply)
+            }
+            Err(problem) if may_be_from_server && self.proven.lock().contains(operation.f) => {
+                Ok(Reply::info(UNFIT_RESULT, problem))
+            }
+            Err(problem) => Err(problem),
+        }
+    }
 }
 
 impl Client for PooledClient {
@@ -179,13 +226,13 @@ impl Client for PooledClient {
         compat::invoke(self, op)
     }
 
-    /// A result that does not fit the request is a protocol violation, and the reply is `info`.
+    /// The reply is `info` if the client violates the protocol.
     fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move {
             self.responder = None;
             self.shard = None;
-            let is_custom = self.context.is_custom;
-            let large_values = self.large_values && !is_custom;
+
+            let large_values = self.large_values && !self.context.is_custom;
             let request = ProgramRequest::operation(self.protocol, operation, large_values);
             let request = request.with_context(self.context);
             let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
@@ -193,21 +240,16 @@ impl Client for PooledClient {
             let Some(mut response) = response.await else {
                 return Reply::info("CLIENT_ENDED", "the client program did not respond");
             };
+
             self.shard = response.shard.take();
             if large_values && !operation.returns_text() {
                 response = response.decode_large_values();
             }
-            let reply = response.responder(&self.cluster).and_then(|responder| {
-                self.responder = responder;
-                if is_custom {
-                    return Ok(response.reply);
-                }
-                response.into_reply(operation)
-            });
-            reply.unwrap_or_else(|problem| {
-                self.program.report_invalid_result(&request, &problem);
-                Reply::info("CLIENT_WRONG", problem)
-            })
+            self.reply_to(operation, response)
+                .unwrap_or_else(|problem| {
+                    self.program.report_invalid_result(&request, &problem);
+                    Reply::info("CLIENT_WRONG", problem)
+                })
         })
     }
 
@@ -292,6 +334,35 @@ mod tests {
         finish_after_late("{\"ok\":1}").await.unwrap();
         let error = finish_after_late("oh dear").await.unwrap_err().to_string();
         assert!(error.contains("oh dear"), "{error}");
+    }
+
+    /// Returns the reply to the last of `results`, and whether the client has kept the protocol.
+    async fn last_reply(request: &Request, results: &[&str]) -> (Reply, bool) {
+        let answers = results
+            .iter()
+            .map(|result| format!("read line; echo '{{\"ok\":{result}}}'; "));
+        let script = format!("echo ready; {}read line", String::from_iter(answers));
+        let pool = pool();
+        let client = pool.connect(NODE.into(), || shell(&script), Duration::from_secs(20));
+        let mut client = client.await.unwrap();
+
+        let mut replies = Vec::new();
+        for _ in results {
+            replies.push(client.invoke_request(request).await);
+        }
+        (replies.pop().unwrap(), pool.finish().await.is_ok())
+    }
+
+    #[tokio::test]
+    async fn unfit_result_is_the_clients_error_until_it_has_returned_a_proper_one() {
+        let cas = Request::of("cas", Key(1), json!([null, 2]));
+        let (reply, is_kept) = last_reply(&cas, &["true", "17"]).await;
+        assert!(is_kept && reply.outcome.is_info(), "{reply:?}");
+        assert_eq!(reply.code, UNFIT_RESULT);
+
+        assert!(!last_reply(&cas, &["17"]).await.1);
+        let read = Request::of("read", Key(1), Value::Null);
+        assert!(!last_reply(&read, &["null", "\"17\""]).await.1);
     }
 
     #[tokio::test]
