@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       # Build or install your system here. The campaign runs its regressions first.
-      - uses: OWNER/REPOSITORY@v0.1.1
+      - uses: OWNER/REPOSITORY@v0.1.2
         with:
           campaign: nightly.toml
           flags: --limit 5m --stop-at-first
@@ -37,7 +37,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       # Build or install your system here.
-      - uses: OWNER/REPOSITORY@v0.1.1
+      - uses: OWNER/REPOSITORY@v0.1.2
         with:
           campaign: nightly.toml
           flags: --budget 1h
@@ -49,7 +49,7 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
-      - uses: OWNER/REPOSITORY@v0.1.1
+      - uses: OWNER/REPOSITORY@v0.1.2
       - uses: actions/download-artifact@v4
         with:
           pattern: part-*
