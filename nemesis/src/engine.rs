@@ -7,157 +7,125 @@
 //! ```
 //!
 //! The engine only decides, and does no I/O. The same steps, seed and observations give the same
-//! actions.
+//! actions. It passes each step to the type that owns the state for it:
 //!
-//! A run has one [`Tempo`]. The *verified* steps of a scenario wait for evidence of their effect.
-//! The *adaptive* steps of an episode wait about as long as the system usually needs.
-//!
-//! A cluster *owes service* if the active faults leave it enough connected nodes to answer writes.
-//! It must then answer one within *the bound*, [`Limits::bound`].
-//!
-//! | module | contents |
+//! | type | responsibility |
 //! |---|---|
-//! | `nodes`, `injection`, `healing`, `conditions` | one family of steps each |
-//! | `gating`, `steering`, `aiming` | the exact controls: messages, elections and operations |
-//! | `waiting` | the passing of time |
-//! | `demand`, `service` | when a cluster owes service, and the wait for it |
-//! | `rounds` | the ends of an episode's rounds, and the recovery after the last |
+//! | [`Resolver`] | `let`, and the placeholders of all steps |
+//! | [`WaitStrategy`] | `inject`, `admin`, `await` and `heal`, for scenarios or for episodes |
+//! | [`Watch`] | `wait` and `expect` |
+//! | [`CurrentGate`], [`ClosedLinks`] | `gate`; `release` and `drop` |
+//! | [`Steering`] | `campaign` and `elect` |
+//! | [`Recovery`] | the wait until every node serves again |
+//! | [`StepLog`] | the reports of outcomes |
+//!
+//! They all act on a [`Testbed`]: the cluster with its open faults, its service and its timing.
 
 mod aiming;
 mod cluster;
-mod conditions;
 mod demand;
-mod gating;
-mod healing;
-mod injection;
-mod lookup;
-mod nodes;
+mod gates;
+mod open_faults;
 mod outcome;
-mod policy;
-mod rounds;
+mod poller;
+mod recovery;
+mod resolver;
 mod service;
+mod settings;
 mod source;
 mod steering;
-mod waiting;
+mod step_log;
+mod strategy;
+mod testbed;
+mod timing;
+mod watch;
 
-use std::{borrow::Cow, collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
-use rand::{SeedableRng, rngs::ChaCha8Rng};
-
-pub(crate) use self::injection::ACTION_TIMEOUT;
+pub(crate) use self::settings::ACTION_TIMEOUT;
 pub use self::{
     cluster::{AimedProgress, Answers, Cluster, FaultRequest, FaultStatus},
-    demand::Demand,
     outcome::{Break, ElectionResult, Halt, Outage, Outcome, RoundRecord, StepEvent, StepStatus},
-    policy::{Limits, Policy, Successes, Tempo},
+    settings::{Demand, EngineSettings, Limits, Policy, Successes},
     source::{ListedSteps, NumberedStep, StepSource},
 };
-use self::{outcome::Flow, steering::Experience};
-use crate::{
-    fault::{ClusterModel, FaultSpec},
-    node::Node,
-    step::{Control, Step, WaitLimit, Workload},
-    topology::Topology,
+use self::{
+    gates::{ClosedLinks, CurrentGate},
+    open_faults::{NewFault, OpenFault, SETUP_ROUND},
+    outcome::StepResult,
+    recovery::Recovery,
+    resolver::Resolver,
+    settings::Waits,
+    steering::{Ballot, Steering},
+    step_log::StepLog,
+    strategy::{Adaptive, Verified, WaitStrategy},
+    testbed::Testbed,
+    watch::Watch,
 };
-
-/// Everything that stays the same while an engine runs.
-#[derive(Debug, Clone)]
-pub struct EngineSettings {
-    /// The cluster's roles and declared faults.
-    pub model: ClusterModel,
-    /// The meaning of counts and timeouts.
-    pub policy: Policy,
-    /// The target's promises.
-    pub limits: Limits,
-    /// The seed of the random choices of nodes.
-    pub seed: u64,
-}
-
-/// A fault that steps can still refer to.
-struct OpenFault {
-    id: u32,
-    fault: FaultSpec,
-    name: Option<String>,
-    round: usize,
-    /// Whether it ends by itself.
-    is_timed: bool,
-    /// Whether it is a proposal that is being undone, which the cluster must do while it serves.
-    is_being_undone: bool,
-}
+use crate::{
+    node::Node,
+    step::{Condition, Control, Heal, Step, StepTime, Template, WaitLimit, Workload, gate_of},
+    text::joined,
+};
 
 /// The interpreter of the step language.
 pub struct Engine<'a> {
-    cluster: &'a mut dyn Cluster,
-    model: &'a ClusterModel,
-    limits: &'a Limits,
-    tempo: Tempo,
-    rng: ChaCha8Rng,
-    /// The nodes that `let` steps have bound, by name.
-    bound: BTreeMap<String, Vec<Node>>,
-    open: Vec<OpenFault>,
-    last_fault_id: u32,
-    /// The current round, from 1. Steps outside of rounds belong to round 0.
-    round: usize,
-    round_record: RoundRecord,
-    is_workload_held: bool,
-    /// Whether the previous step changed the cluster or its clients.
-    has_acted: bool,
-    /// Whether a wait has ended without service since the faults last changed.
-    has_given_up: bool,
-    /// The number of writes that had been answered when the faults last changed.
-    answered_at_mark: u64,
-    /// Whether the cluster has recovered only after a restart for a clock's backward step.
-    needed_clock_restart: bool,
-    /// The shards that missed the bound of the last recovery.
-    unserved_shards: Vec<String>,
-    /// The time at which the current round is cut short, if it is generated and optional.
-    round_end: Option<Duration>,
-    /// The substitute leader of each group that reports no leader.
-    substitute_leaders: BTreeMap<&'a str, Node>,
-    /// The times for which elections have paused the service, in ascending order.
-    elections: Vec<Duration>,
-    /// The fault of the last `gate` step.
-    gate: Option<u32>,
-    steering: Experience,
+    testbed: Testbed<'a>,
+    strategy: &'a dyn WaitStrategy,
+    resolver: Resolver<'a>,
+    gate: CurrentGate,
+    steering: Steering<'a>,
+    recovery: Recovery,
+    log: StepLog,
 }
 
 impl<'a> Engine<'a> {
     /// Creates an engine for `cluster`.
     pub fn new(settings: &'a EngineSettings, cluster: &'a mut dyn Cluster) -> Self {
+        let strategy: &dyn WaitStrategy = match settings.policy.waits {
+            Waits::Verified => &Verified,
+            Waits::Adaptive => &Adaptive,
+        };
         Self {
-            cluster,
-            model: &settings.model,
-            limits: &settings.limits,
-            tempo: settings.policy.tempo,
-            rng: ChaCha8Rng::seed_from_u64(settings.seed),
-            bound: BTreeMap::new(),
-            open: Vec::new(),
-            last_fault_id: 0,
-            round: 0,
-            round_record: RoundRecord::default(),
-            is_workload_held: false,
-            has_acted: false,
-            has_given_up: false,
-            answered_at_mark: 0,
-            needed_clock_restart: false,
-            unserved_shards: Vec::new(),
-            round_end: None,
-            substitute_leaders: BTreeMap::new(),
-            elections: Vec::new(),
-            gate: None,
-            steering: Experience::default(),
+            testbed: Testbed::new(settings, cluster),
+            strategy,
+            resolver: Resolver::new(settings, strategy),
+            gate: CurrentGate::default(),
+            steering: Steering::new(strategy),
+            recovery: Recovery::default(),
+            log: StepLog::new(settings.policy.checked_steps),
         }
     }
 
     /// Executes the steps of `source` until it has no more, or until the run halts. Returns the
     /// outcome of the last step. Faults that no step has healed stay active.
     pub fn run(&mut self, source: &mut dyn StepSource) -> Option<Outcome> {
+        self.run_until(source, None)
+    }
+
+    /// Returns the nodes that `nodes` matches now. The random choices of later steps stay the same.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it matches none, or if the run ends during the wait for a leader.
+    pub fn look_up(&mut self, nodes: &Template) -> Result<Vec<Node>, Break> {
+        self.resolver.preview_nodes(&mut self.testbed, nodes)
+    }
+
+    fn run_until(
+        &mut self,
+        source: &mut dyn StepSource,
+        cutoff: Option<Duration>,
+    ) -> Option<Outcome> {
         let mut last = None;
         while let Some(numbered) = source.next_step(last.as_ref()) {
-            let outcome = self
-                .begin(&numbered)
-                .and_then(|()| self.execute(&numbered.step));
-            self.finish(&numbered, &outcome);
+            let outcome = self.run_step(&numbered, cutoff);
+            let outcome = self.log.classify(&numbered.step, outcome);
+
+            self.testbed.poller.expire_statuses();
+            self.log
+                .report_end(self.testbed.cluster_mut(), &numbered, &outcome);
+
             if matches!(outcome, Err(Break::Halt(_))) {
                 return Some(outcome);
             }
@@ -166,37 +134,41 @@ impl<'a> Engine<'a> {
         last
     }
 
-    /// Returns the topology, with the current state of the shard on which the steps act.
-    fn topology(&self) -> Cow<'a, Topology> {
-        match self.cluster.shard() {
-            None => Cow::Borrowed(&self.model.topology),
-            shard => Cow::Owned(self.model.topology.focused_on(shard)),
-        }
-    }
+    /// Begins a step, and executes it unless its round is cut short; see [`Self::play_round`].
+    fn run_step(&mut self, numbered: &NumberedStep, cutoff: Option<Duration>) -> Outcome {
+        self.testbed.poller.begin_step()?;
+        self.log.report_start(self.testbed.cluster_mut(), numbered);
 
-    fn begin(&mut self, numbered: &NumberedStep) -> Flow {
-        // The effect of an action is visible only in the next observation.
-        if std::mem::take(&mut self.has_acted) && self.tempo == Tempo::Verified {
-            self.tick()?;
-        }
-        self.report(numbered, StepStatus::Begun, "");
-
-        let now = Duration::from_nanos(self.now_ns());
-        let reason = match self.round_end {
-            Some(end) if end <= now => "the theme has used its share of the run",
+        let reason = match cutoff {
+            Some(time) if time <= Duration::from_nanos(self.now_ns()) => {
+                "the theme has used its share of the run"
+            }
             Some(_) if self.is_steering_futile() => "the elections cannot be steered",
-            _ => return Ok(()),
+            _ => return self.execute(&numbered.step),
         };
-        self.round_end = None;
         Err(Break::Missed(reason.to_owned()))
     }
 
     fn execute(&mut self, step: &Step) -> Outcome {
+        let testbed = &mut self.testbed;
         match step {
-            Step::Let { name, nodes } => self.bind(name, nodes),
-            Step::Inject { fault, name, lasts } => self.inject(fault, name.clone(), *lasts),
-            Step::Admin(command) => self.send_command(command),
-            Step::Await(name) => self.await_fault(name),
+            Step::Let { name, nodes } => self.resolver.bind(testbed, name, nodes),
+            Step::Inject { fault, name, lasts } => {
+                let new = NewFault {
+                    fault: self.resolver.fault(testbed, fault)?,
+                    name: name.clone(),
+                    lasts: lasts.map(|time| testbed.timing.length(time)),
+                };
+                self.strategy.inject(testbed, &mut self.recovery, new)
+            }
+            Step::Admin(command) => {
+                let command = self.resolver.fault(testbed, command)?;
+                self.strategy.send_command(testbed, command)
+            }
+            Step::Await(name) => match testbed.faults.named(name) {
+                Some(&OpenFault { id, .. }) => self.strategy.await_fault(testbed, id, name),
+                None => Ok(format!("{name} has finished")),
+            },
             Step::Heal(heal) => self.heal(heal),
             Step::Sleep(time) => self.sleep(*time),
             Step::Wait { until, limit } => self.wait(until, *limit),
@@ -204,72 +176,186 @@ impl<'a> Engine<'a> {
                 that,
                 within,
                 lasts,
-            } => self.expect(that, *within, *lasts),
+            } => {
+                self.strategy.prepare_expectation(testbed)?;
+                let watch =
+                    Watch::start_strictly(that, testbed, &mut self.resolver, self.strategy)?;
+                watch.expect(testbed, *within, *lasts)
+            }
             Step::Control(control) => self.control(control),
-            Step::Workload(Workload::Hold) => self.hold_workload(),
+            Step::Workload(Workload::Hold) => {
+                testbed.set_workload(Workload::Hold);
+                self.strategy.await_idle_clients(testbed)
+            }
             Step::Workload(Workload::Resume) => {
-                self.set_workload(Workload::Resume);
+                testbed.set_workload(Workload::Resume);
                 Ok(String::new())
             }
         }
     }
 
+    fn heal(&mut self, heal: &Heal) -> Outcome {
+        let ids = self.strategy.heal(&mut self.testbed, heal)?;
+        if ids.is_empty() {
+            return Ok("no active faults".to_owned());
+        }
+        Ok(joined(ids.iter().map(|id| format!("fault {id}")), ", "))
+    }
+
+    fn sleep(&mut self, time: StepTime) -> Outcome {
+        let start_ns = self.now_ns();
+        let length = self.testbed.timing.length(time);
+        self.testbed.poller.sleep(length)?;
+
+        let slept = self.testbed.cluster().elapsed_since(start_ns);
+        Ok(format!("after {} ms", slept.as_millis()))
+    }
+
+    fn wait(&mut self, condition: &Condition, limit: WaitLimit) -> Outcome {
+        let testbed = &mut self.testbed;
+        let watch = if matches!(limit, WaitLimit::Within(_)) {
+            Watch::start_strictly(condition, testbed, &mut self.resolver, self.strategy)?
+        } else {
+            Watch::start(condition, testbed, &mut self.resolver, self.strategy)?
+        };
+
+        // If nothing prevents any node from serving, this wait demands a full recovery.
+        let awaits_service = matches!(condition, Condition::Serves(_));
+        if awaits_service && limit == WaitLimit::System && testbed.is_undisturbed() {
+            self.recovery.wait(testbed)?;
+            return Ok("every node serves".to_owned());
+        }
+        watch.wait(testbed, limit)
+    }
+
     fn control(&mut self, control: &Control) -> Outcome {
+        let testbed = &mut self.testbed;
+        let resolver = &mut self.resolver;
         match control {
-            Control::Gate(links) => self.set_gate(links.as_ref()),
-            Control::Release { count, links } => self.release(*count, links),
-            Control::Drop(links) => self.discard(links),
+            Control::Gate(None) => self.gate.replace(testbed, None),
+            Control::Gate(Some(links)) => {
+                let gate = resolver.fault(testbed, &gate_of(links))?;
+                self.gate.replace(testbed, Some(gate))
+            }
+            Control::Release { count, links } => {
+                let links = ClosedLinks::resolve(links, testbed, resolver)?;
+                links.release(testbed, *count)
+            }
+            Control::Drop(links) => {
+                let links = ClosedLinks::resolve(links, testbed, resolver)?;
+                links.discard(testbed.cluster())
+            }
             Control::Election {
                 goal,
                 candidate,
                 voters,
-            } => self.steer(*goal, candidate, voters.as_ref()),
-            Control::Aim { operations, nodes } => self.aim(*operations, nodes),
+            } => {
+                let ballot = Ballot::resolve(*goal, candidate, voters.as_ref(), testbed, resolver)?;
+                self.steering.steer(testbed, &ballot)
+            }
+            Control::Aim { operations, nodes } => {
+                let nodes = resolver.nodes(testbed, nodes)?;
+                let time_to_send = self.strategy.time_to_send(testbed);
+                aiming::aim(testbed, *operations, &nodes, time_to_send)
+            }
+        }
+    }
+}
+
+/// The operations with which the player of episodes groups steps into rounds.
+impl Engine<'_> {
+    /// Executes the steps of `source` as the round `number`. A missed step ends only the round,
+    /// unless it is in the setup, round 0, on which all others depend.
+    ///
+    /// A round with a `cutoff` is optional. It misses the first step that begins after that time,
+    /// or after steering has proved futile.
+    pub(crate) fn play_round(
+        &mut self,
+        number: usize,
+        source: &mut dyn StepSource,
+        cutoff: Option<Duration>,
+    ) -> StepResult {
+        self.testbed.faults.begin_round(number);
+        self.resolver.begin_round();
+        self.steering.begin_round();
+        self.log.begin_round();
+        self.testbed.cluster_mut().begin_round();
+
+        match self.run_until(source, cutoff) {
+            None | Some(Ok(_) | Err(Break::Failed(_))) => {
+                let timed = self.testbed.faults.ids(|open| open.is_timed);
+                self.testbed.await_finished(&timed)
+            }
+            Some(Err(Break::Missed(_))) if number != SETUP_ROUND => {
+                // The steps that would have cleaned up did not run.
+                self.testbed.set_workload(Workload::Resume);
+                self.await_service_under_open_faults()?;
+                let of_rounds = self.testbed.faults.ids(OpenFault::is_from_round);
+                self.testbed.heal_faults(&of_rounds)
+            }
+            Some(Err(end)) => Err(end),
         }
     }
 
-    fn finish(&mut self, numbered: &NumberedStep, outcome: &Outcome) {
-        let (status, message) = match outcome {
-            Ok(message) => (StepStatus::Met, message.as_str()),
-            Err(Break::Failed(message)) => (StepStatus::Failed, message.as_str()),
-            Err(Break::Missed(message)) => (StepStatus::Missed, message.as_str()),
-            Err(Break::Outage(_)) => (StepStatus::Missed, "the cluster did not serve"),
-            Err(Break::Halt(_)) => (
-                StepStatus::Missed,
-                "the run ended before the step completed",
-            ),
-        };
-        let is_essential = matches!(
-            numbered.step,
-            Step::Expect { .. }
-                | Step::Wait {
-                    limit: WaitLimit::Within(_),
-                    ..
-                }
-        );
-        if is_essential && status == StepStatus::Missed {
-            self.round_record.is_incomplete = true;
+    /// Waits for a write, if rounds have left faults open under which the cluster must serve.
+    pub(crate) fn await_service_under_open_faults(&mut self) -> StepResult {
+        if !self.testbed.faults.iter().any(OpenFault::is_from_round) {
+            return Ok(());
         }
-        self.expire_statuses();
-        self.report(numbered, status, message);
+        self.testbed.await_required_service()
     }
 
-    fn report(&mut self, numbered: &NumberedStep, status: StepStatus, message: &str) {
-        let time_ns = self.now_ns();
-        let event = || StepEvent {
-            time_ns,
-            step: numbered.number,
-            what: status,
-            text: numbered.step.to_string(),
-            message: message.to_owned(),
-        };
-        let is_ended_control =
-            matches!(numbered.step, Step::Control(_)) && status != StepStatus::Begun;
-        // Only a step that verifies something affects the verdict. Some others explain their round.
-        if self.tempo == Tempo::Verified || matches!(numbered.step, Step::Expect { .. }) {
-            self.cluster.report(event());
-        } else if is_ended_control || status == StepStatus::Missed {
-            self.round_record.steps.push(event());
+    /// Returns the record of the current round, which ends now.
+    pub(crate) fn round_record(&self) -> RoundRecord {
+        RoundRecord {
+            start_ns: self.testbed.faults.round_start_ns(),
+            end_ns: self.now_ns(),
+            faults: self.testbed.faults.round_ids().to_vec(),
+            is_incomplete: self.log.is_round_incomplete(),
+            elections: self.steering.round_results().to_vec(),
+            steps: self.log.round_events().to_vec(),
+            generated: Vec::new(),
         }
+    }
+
+    /// Clears all names, heals all faults and waits until every node serves, so that a later
+    /// election cannot hide a node that fails to rejoin. Does not wait if the episode's `outage`
+    /// ends the run.
+    pub(crate) fn finish_episode(&mut self, outage: Option<&Outage>) -> StepResult {
+        let testbed = &mut self.testbed;
+        self.resolver.clear_names();
+        testbed.set_workload(Workload::Resume);
+
+        let is_abandoned = match outage {
+            Some(outage) => testbed.cluster_mut().abandon_at(outage),
+            None => false,
+        };
+        let healed = testbed.heal_faults(&testbed.faults.ids(|_| true));
+        if is_abandoned {
+            return Err(Break::Halt(Halt::Abandoned));
+        }
+        healed?;
+
+        self.recovery.wait(testbed)
+    }
+
+    /// Returns the findings of the waits for a recovery since the last call.
+    pub(crate) fn take_recovery(&mut self) -> Recovery {
+        std::mem::take(&mut self.recovery)
+    }
+
+    /// Returns true if the system's elections have proved impossible to steer.
+    pub(crate) fn is_steering_futile(&self) -> bool {
+        self.steering.is_futile()
+    }
+
+    /// Returns the number of nodes, without spares.
+    pub(crate) fn node_count(&self) -> u16 {
+        self.testbed.model().topology.count()
+    }
+
+    /// Returns the time on the harness's clock.
+    pub(crate) fn now_ns(&self) -> u64 {
+        self.testbed.cluster().now_ns()
     }
 }

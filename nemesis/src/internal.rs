@@ -17,7 +17,7 @@ pub use crate::{
     engine::{
         AimedProgress, Answers, Break, Cluster, Demand, ElectionResult, Engine, EngineSettings,
         FaultRequest, FaultStatus, Halt, Limits, ListedSteps, NumberedStep, Outage, Outcome,
-        Policy, RoundRecord, StepSource, Successes, Tempo,
+        Policy, RoundRecord, StepSource, Successes,
     },
     episode::{
         Budget, Episode, EpisodeListener, EpisodeRecord, Forecast, Packed, Passes, PossibleFaults,
@@ -90,7 +90,7 @@ pub fn fork() -> std::io::Result<nix::unistd::ForkResult> {
 }
 
 /// Starts `command` with all signals unblocked. They stay blocked in every thread of the caller,
-/// which would otherwise discard the SIGCHLD of a program that exits at once.
+/// which would otherwise discard the SIGCHLD of a program that exits immediately.
 ///
 /// # Errors
 ///

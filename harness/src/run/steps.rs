@@ -45,9 +45,12 @@ impl StepRunner<'_> {
         } else {
             Passes::OnceWithin(plan.phases.time.0)
         };
+
         let mut reports = std::thread::scope(|scope| {
             let mut cluster = LiveCluster::new(self, scope, settings.policy.successes);
             let mut engine = Engine::new(&settings, &mut cluster);
+
+            // A plan has listed steps, episodes or a session. The other two calls do nothing.
             engine.run(&mut ListedSteps::new(plan.faults.steps(), 1));
             let cutoff = self.context.time_for_faults;
             play(
@@ -64,15 +67,17 @@ impl StepRunner<'_> {
                 self.fault_states,
                 self.injector.stop,
             );
+
             cluster.release();
             ended();
             cluster.into_reports()
         });
+
         self.injector.retry_failed_heals(&mut reports);
         reports
     }
 
-    /// Returns true if an outage is a violation that is not known.
+    /// Returns true if an outage is a violation, and not one of the known findings.
     fn forbids_outages(&self) -> bool {
         let InjectionContext { plan, known, .. } = self.context;
         let is_known = known.iter().any(|entry| entry.kind == AnomalyKind::Outage);
@@ -83,16 +88,20 @@ impl StepRunner<'_> {
     /// run has no reason to wait for a recovery.
     fn ends_at(&self, outage: &Outage, finished: &[FaultReport]) -> bool {
         let InjectionContext { plan, nodes, .. } = self.context;
-        let may_be_excused =
-            !SteppedBack::candidates(finished, outage.end_ns, plan, &**nodes).is_empty();
+        let stepped_back = SteppedBack::candidates(finished, outage.end_ns, plan, &**nodes);
+        let may_be_excused = !stepped_back.is_empty();
+        let is_decisive = self.forbids_outages() && !may_be_excused;
+
         // An external cluster outlives the run, and a stale final read would look like a loss.
         let needs_recovery =
             plan.external().is_some() || plan.checks.guarantees.needs_convergence();
+
+        // Only a cluster that serves can undo a membership change, so healing cannot end this.
         let is_deadlock = outage.faults.iter().all(|id| {
             let fault = self.fault_states.fault(*id);
             fault.is_some_and(|fault| fault.class() == FaultKind::Membership)
         });
-        let is_decisive = self.forbids_outages() && !may_be_excused;
+
         is_decisive && !needs_recovery && (is_deadlock || plan.phases.stop_on_violation)
     }
 
@@ -111,43 +120,46 @@ impl StepRunner<'_> {
 
     fn limits(&self) -> Limits {
         let plan = &self.context.plan;
-        let election = self.context.times.elect;
         let op_timeout = plan.clients.op_timeout.0;
         let writers = plan.each_worker().filter(|worker| !worker.is_reader());
-        let served = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
-
-        let mut bound = plan.phases.recovery_bound.0.max(election);
-        let network = self.injector.backends.network.as_deref();
-        if !network.is_some_and(Network::bounds_tcp_backoff) {
-            // A connection then stays silent for as long as it was cut.
-            bound *= 2;
-        }
-        // A client first has to give up its last request, and to send others.
-        let requests = ATTEMPTS * plan.workers();
-        bound += op_timeout + Duration::from_secs(requests.into()) / plan.clients.rate;
+        let numbers = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
+        let nodes_with_clients = BTreeSet::from_iter(numbers.map(Node));
 
         Limits {
-            election,
-            request: op_timeout,
-            bound,
+            election_timeout: self.context.times.elect,
+            request_timeout: op_timeout,
+            recovery_bound: self.recovery_bound(),
             demand: plan.faults.availability().unwrap_or_default(),
             is_service_promised: plan.faults.availability().is_some(),
             // A request crosses several links before its client gives up.
             delay_max: DELAY_MAX.min(op_timeout / 20),
-            served: BTreeSet::from_iter(served).into_iter().map(Node).collect(),
+            nodes_with_clients: nodes_with_clients.into_iter().collect(),
         }
+    }
+
+    /// Returns the time within which a client must see that a cluster serves again.
+    fn recovery_bound(&self) -> Duration {
+        let plan = &self.context.plan;
+        let mut bound = plan.phases.recovery_bound.0.max(self.context.times.elect);
+
+        // With an unbounded backoff, a connection stays silent for as long as it was partitioned.
+        let network = self.injector.backends.network.as_deref();
+        if !network.is_some_and(Network::bounds_tcp_backoff) {
+            bound *= 2;
+        }
+
+        // A client first has to give up its last request, and to send others.
+        let requests = ATTEMPTS * plan.workers();
+        let time_to_send = Duration::from_secs(requests.into()) / plan.clients.rate;
+        bound + plan.clients.op_timeout.0 + time_to_send
     }
 }
 
 impl EpisodeListener for StepRunner<'_> {
     fn begin(&self, episode: &Episode) -> Option<String> {
         let cluster = &self.context.cluster;
-        let mut workloads = Vec::from_iter(
-            episode
-                .workloads
-                .iter()
-                .filter_map(|name| name.parse().ok()),
-        );
+        let names = episode.workloads.iter();
+        let mut workloads = Vec::from_iter(names.filter_map(|name| name.parse().ok()));
         // The theme's own workloads may have no object in the episode's shard.
         if cluster.shards.names().len() > 1 {
             workloads.clear();
@@ -169,11 +181,14 @@ impl EpisodeListener for StepRunner<'_> {
             ..
         } = self.context;
         live.announce_episode(&record, plan.faults.episodes().len(), time_left);
+
         let is_certain = |symptom| !Circumstances::during_run(&[]).has_excuse_for(symptom);
         let is_violation = outage(&record, self.forbids_outages()).is_some_and(is_certain);
         if is_violation && plan.phases.stop_on_violation {
-            drop(violation.set(format!("an outage in {}", record.theme)));
+            // This fails if the run already has a violation, which then stays the reason.
+            let _ = violation.set(format!("an outage in {}", record.theme));
         }
+
         episodes.lock().push(record);
     }
 }

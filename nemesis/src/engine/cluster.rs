@@ -1,10 +1,10 @@
 //! The cluster under test, as the engine sees it.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-use super::outcome::{Outage, StepEvent};
+use super::outcome::{Break, Outage, StepEvent, StepResult};
 use crate::{
-    deadline::DeadlineClock,
+    deadline::{Deadline, DeadlineClock},
     fault::FaultSpec,
     network::gates::Gates,
     node::{Edge, Node},
@@ -37,10 +37,10 @@ pub trait Cluster: DeadlineClock {
     /// Records the progress of a step.
     fn report(&mut self, event: StepEvent);
 
-    /// Notes that a fault has just begun or ended. Statuses from before are no longer fresh.
-    fn mark(&mut self) {}
+    /// Records that a fault has just begun or ended. Earlier statuses are no longer fresh.
+    fn note_fault_change(&mut self) {}
 
-    /// Asks for new statuses immediately. Those from before are no longer fresh.
+    /// Requests new statuses immediately. Earlier ones are no longer fresh.
     fn poll_statuses(&mut self) {}
 
     /// Returns true if the status of every node is fresh.
@@ -48,7 +48,7 @@ pub trait Cluster: DeadlineClock {
         true
     }
 
-    /// Tells the clients whether a step waits for their answers.
+    /// Adapts the clients' rate to the current step's need for their responses.
     fn want_answers(&mut self, _answers: Answers) {}
 
     /// Restarts the nodes that exited because of a fault. Returns false if a node has crashed.
@@ -88,7 +88,7 @@ pub trait Cluster: DeadlineClock {
         None
     }
 
-    /// Asks the clients of `nodes` to send `operations`, in place of any that they have not sent.
+    /// Makes the clients of `nodes` send `operations`, instead of any that they have not sent.
     fn aim(&mut self, _operations: Operations, _nodes: &[Node]) {}
 
     /// Returns the state of the operations of the last call of [`Cluster::aim`].
@@ -96,7 +96,7 @@ pub trait Cluster: DeadlineClock {
         AimedProgress::default()
     }
 
-    /// Notes that a round begins.
+    /// Records that a round begins.
     fn begin_round(&mut self) {}
 
     /// Returns the shard to which leaders and successes refer, if the nodes report shards.
@@ -108,6 +108,86 @@ pub trait Cluster: DeadlineClock {
     /// `time_ns`.
     fn unserved_shards(&self, _time_ns: u64) -> Vec<String> {
         Vec::new()
+    }
+}
+
+/// The queries that the engine derives from the methods of the trait.
+impl dyn Cluster + '_ {
+    /// Returns true if the cluster has been able to work for `limit` since `start_ns`.
+    pub(super) fn is_overdue(&self, start_ns: u64, limit: Duration) -> bool {
+        Deadline::new(start_ns, limit).has_passed(self)
+    }
+
+    /// Returns the state of the nodes, including their own status reports.
+    pub(super) fn observe_with_status(&self) -> Observation {
+        self.observe(true)
+    }
+
+    /// Returns the state of the nodes, for callers that need none of their status reports.
+    pub(super) fn observe_without_status(&self) -> Observation {
+        self.observe(false)
+    }
+
+    /// Returns the number of successful operations on all nodes so far.
+    pub(super) fn total_successes(&self) -> u64 {
+        let observed = self.observe_without_status();
+        observed.nodes.iter().map(|node| node.ok).sum()
+    }
+
+    pub(super) fn operations_in_flight(&self) -> u64 {
+        self.observe_without_status().under_way
+    }
+
+    /// Returns true if the fault `id` is confirmed, or has finished and so never will be.
+    pub(super) fn is_settled(&self, id: u32) -> bool {
+        let status = self.fault(id);
+        status.is_confirmed || status.has_finished()
+    }
+
+    /// Returns true if all of the faults `ids` have finished.
+    pub(super) fn have_finished(&self, ids: &[u32]) -> bool {
+        ids.iter().all(|id| self.fault(*id).has_finished())
+    }
+
+    /// Returns the gates of the network. The step is missed if it has none.
+    pub(super) fn require_gates(&self) -> StepResult<&dyn Gates> {
+        self.gates()
+            .ok_or_else(|| Break::Missed("a gate needs the switch".to_owned()))
+    }
+
+    /// Returns true if a gate holds the messages on `edge`.
+    pub(super) fn is_closed(&self, edge: Edge) -> bool {
+        self.gates().is_some_and(|gates| gates.is_closed(edge))
+    }
+
+    /// Returns the number of messages that gates hold on `edges`.
+    pub(super) fn messages_held(&self, edges: &BTreeSet<Edge>) -> usize {
+        self.gates().map_or(0, |gates| gates.waiting(edges))
+    }
+
+    /// Begins to watch for the next message that arrives at a gate on one of `edges`.
+    pub(super) fn next_message_on(&self, edges: BTreeSet<Edge>) -> NextMessage {
+        NextMessage {
+            arrived_before: self.messages_arrived(&edges),
+            edges,
+        }
+    }
+
+    /// Returns the number of messages that have arrived at gates on `edges`, held or not.
+    fn messages_arrived(&self, edges: &BTreeSet<Edge>) -> usize {
+        self.gates().map_or(0, |gates| gates.arrived(edges))
+    }
+}
+
+/// A message that is expected on one of some closed edges.
+pub(super) struct NextMessage {
+    edges: BTreeSet<Edge>,
+    arrived_before: usize,
+}
+
+impl NextMessage {
+    pub(super) fn has_arrived(&self, cluster: &dyn Cluster) -> bool {
+        cluster.messages_arrived(&self.edges) > self.arrived_before
     }
 }
 
@@ -149,6 +229,10 @@ pub struct FaultRequest {
 }
 
 /// The state of an injected fault.
+///
+/// A fault is *queued* until its injection begins, and *confirmed* once there is evidence of its
+/// effect. It has *finished* when it has ended, with or without that evidence. A confirmed or
+/// finished fault is *settled*.
 #[derive(Debug, Clone, Default)]
 pub struct FaultStatus {
     /// Whether its injection has yet to begin.
@@ -170,9 +254,8 @@ impl FaultStatus {
         self.healed.is_some()
     }
 
-    /// Returns true if the fault is confirmed, or will never be.
-    pub(super) fn is_settled(&self) -> bool {
-        self.is_confirmed || self.has_finished()
+    pub(super) fn is_healed(&self) -> bool {
+        self.healed == Some(true)
     }
 
     /// Returns true if the attempt to heal the fault has failed.

@@ -2,25 +2,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use serde::{Deserialize, Serialize};
-
-use super::policy::Limits;
+use super::settings::{Demand, Limits};
 use crate::{
     fault::{ActionSpec, AdminFault, CommandTarget, FaultKind, FaultSpec, PacketEffect},
     node::{Edge, Endpoint, Node},
     topology::{Topology, majority},
 };
-
-/// The partitions under which a target promises service from the nodes that its roles need.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Demand {
-    /// Those that split the nodes into separate sides.
-    #[default]
-    CleanPartitions,
-    /// Also those in which some nodes reach both sides, or packets flow one way.
-    PartialPartitions,
-}
 
 /// An active fault, and the nodes and edges that it affects.
 pub(super) struct ActiveFault<'a> {
@@ -69,8 +56,9 @@ pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
 /// Returns true if the cluster must answer some client under the faults `active`, while the nodes
 /// `down` have no process.
 ///
-/// Only faults that remove nodes or links completely permit a demand. A node that is slow, loses
-/// packets, has a failing disk or has a stalled thread may keep its leadership without serving.
+/// Service is required only under faults that remove nodes or links completely. A node that is
+/// slow, loses packets, has a failing disk or has a stalled thread may keep its leadership without
+/// serving.
 pub(super) fn must_serve(
     topology: &Topology,
     limits: &Limits,
@@ -81,10 +69,12 @@ pub(super) fn must_serve(
     if total_delay(active.iter().map(|active| active.fault)) > limits.delay_max {
         return false;
     }
+
+    // Collect the nodes and links that the faults remove. Any other harm excuses the cluster.
     let mut harmful = Vec::from_iter(active);
     harmful.retain(|active| !is_harmless(active.fault, limits.delay_max));
     let mut cut = BTreeSet::<Edge>::new();
-    let mut served = limits.served.clone();
+    let mut with_clients = limits.nodes_with_clients.clone();
     for ActiveFault {
         fault,
         nodes,
@@ -109,41 +99,52 @@ pub(super) fn must_serve(
 
                 // The nodes of a change at an isolated leader are those of its partition.
                 let is_partition = !edges.is_empty();
-                served.retain(|node| {
+                with_clients.retain(|node| {
                     !named.contains(node) && (is_partition || !nodes.contains(node))
                 });
             }
             _ => return false,
         }
     }
+
     // A client may have to follow a redirect to any node.
-    let cuts_clients = cut
-        .iter()
-        .any(|edge| [edge.from, edge.to].contains(&Endpoint::Clients));
-    let up = Vec::from_iter(Node::first(topology.count()).filter(|node| !down.contains(node)));
-    let is_clean = is_clean(&up, &cut);
-    if cuts_clients || (limits.demand == Demand::CleanPartitions && !is_clean) {
+    let involves_clients = |edge: &Edge| [edge.from, edge.to].contains(&Endpoint::Clients);
+    if cut.iter().any(involves_clients) {
         return false;
     }
-    // A node to which no client writes counts as cut off from the clients.
-    let unserved = up.iter().filter(|node| !served.contains(node));
-    cut.extend(unserved.map(|node| Edge::new(Endpoint::Clients, *node)));
-    if is_clean {
-        return topology.is_available(&down, &cut);
+
+    let up = Vec::from_iter(Node::first(topology.count()).filter(|node| !down.contains(node)));
+    let is_clean = is_clean(&up, &cut);
+    if limits.demand == Demand::CleanPartitions && !is_clean {
+        return false;
     }
-    has_connected_quorum(topology, &up, &down, &cut)
+
+    // A node to which no client writes counts as cut off from the clients.
+    let without_clients = up.iter().filter(|node| !with_clients.contains(node));
+    cut.extend(without_clients.map(|node| Edge::new(Endpoint::Clients, *node)));
+
+    if is_clean {
+        topology.is_available(&down, &cut)
+    } else {
+        has_connected_quorum(topology, &up, &down, &cut)
+    }
 }
 
 /// Returns true if the exits of the nodes `down` leave a majority of the voters at each stage of a
 /// change in which the nodes `changing` join or leave. A node that joins may not vote yet.
 fn keeps_quorum(topology: &Topology, changing: &BTreeSet<Node>, down: &BTreeSet<Node>) -> bool {
     let members = topology.members(Some(topology.admin_group()));
-    let staying = Vec::from_iter(members.iter().copied().filter(|it| !changing.contains(it)));
-    let joining = changing.iter().filter(|it| !members.contains(it)).count();
+    let mut staying = members.clone();
+    staying.retain(|node| !changing.contains(node));
+    let joining = changing
+        .iter()
+        .filter(|node| !members.contains(node))
+        .count();
 
-    let running = |voters: &[Node]| voters.iter().filter(|it| !down.contains(it)).count();
+    let running = |voters: &[Node]| voters.iter().filter(|node| !down.contains(node)).count();
     let has_majority = |voters: &[Node]| running(voters) >= majority(voters.len() + joining);
-    running(&staying) == staying.len() || has_majority(&members) && has_majority(&staying)
+    let are_all_staying_up = running(&staying) == staying.len();
+    are_all_staying_up || (has_majority(&members) && has_majority(&staying))
 }
 
 /// Returns true if enough of the nodes `up` all reach each other. A node that alone reaches a
@@ -156,6 +157,7 @@ fn has_connected_quorum(
 ) -> bool {
     let is_cut =
         |a: Node, b: Node| cut.contains(&Edge::new(a, b)) || cut.contains(&Edge::new(b, a));
+
     // From each node in turn, greedily grow a fully connected side, and treat the rest as down.
     up.iter().any(|first| {
         let mut side = vec![*first];
@@ -208,7 +210,7 @@ mod tests {
         let limits = Limits {
             demand,
             delay_max: Duration::from_millis(50),
-            served: Node::first(served).collect(),
+            nodes_with_clients: Node::first(served).collect(),
             ..Limits::default()
         };
         must_serve(

@@ -1,4 +1,4 @@
-//! The outcomes of steps and rounds. The engine records them, and the harness's checks judge them.
+//! The outcomes of steps and rounds. The engine records them for the harness's checks.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,16 +8,17 @@ use crate::step::Step;
 pub type Outcome = Result<String, Break>;
 
 /// The result of a part of a step.
-pub(super) type Flow<T = ()> = Result<T, Break>;
+pub(super) type StepResult<T = ()> = Result<T, Break>;
 
 /// The reason why a step was not met.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Break {
-    /// Its expectation did not hold, or its election was not won. The next step can follow.
+    /// Its expectation did not hold, or its control fell short, as in an election that was not won.
+    /// The next step can follow.
     Failed(String),
     /// It timed out or could not be performed, as the message explains.
     Missed(String),
-    /// The cluster owed service meanwhile, and gave none.
+    /// The cluster had to serve meanwhile, and did not.
     Outage(Outage),
     /// The run cannot continue.
     Halt(Halt),
@@ -92,9 +93,9 @@ pub enum ElectionResult {
 pub struct Outage {
     /// The time at which the wait began.
     pub start_ns: u64,
-    /// The time at which the bound had passed.
+    /// The time at which the recovery bound had passed.
     pub end_ns: u64,
-    /// The ids of the faults that were held.
+    /// The ids of the faults that were active.
     pub faults: Vec<u32>,
 }
 
@@ -104,12 +105,12 @@ pub struct Outage {
 pub enum Halt {
     /// The run was stopped, or its time was up.
     Stopped,
-    /// The run ended while the cluster owed service and gave none. That had lasted for an election
+    /// The run ended while the cluster had to serve, and did not. That had lasted for an election
     /// timeout, but not yet long enough to be an outage.
     Silent,
     /// A fault could not be healed.
     Unhealed,
-    /// A node crashed, or did not serve again within the bound.
+    /// A node crashed, or did not serve again within the recovery bound.
     Unrecovered,
     /// An outage decided the verdict, so the run did not wait for a recovery.
     Abandoned,

@@ -1,130 +1,190 @@
-//! The wait that follows the system. It gives up after a few elections, unless the cluster owes
-//! service and gives none. Then it holds the faults until the bound, and records an outage.
+//! Waits at the pace of the system, and detects outages.
+//!
+//! A cluster *must serve* if the active faults leave it enough connected nodes to answer writes.
+//! While it must serve and does not, a wait continues until the recovery bound, and then reports
+//! an outage. Otherwise the wait gives up after a few elections.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    Engine,
-    demand::{ActiveFault, is_harmless, must_serve},
-    outcome::{Break, Flow, Halt, Outage},
+    cluster::Cluster,
+    demand::{ActiveFault, is_harmless, must_serve, total_delay},
+    open_faults::OpenFaults,
+    outcome::{Break, Halt, Outage, StepResult},
+    poller::Poller,
+    settings::EngineSettings,
 };
-use crate::node::Node;
+use crate::{node::Node, step::Workload};
 
-impl Engine<'_> {
-    /// Returns the number of successes on all nodes so far.
-    fn answered(&self) -> u64 {
-        let observed = self.observe_without_status();
-        observed.nodes.iter().map(|node| node.ok).sum()
-    }
+/// The end of a wait that had no outage.
+pub(super) enum ServiceWait {
+    /// The condition holds.
+    Done {
+        /// The longest time for which the cluster had to serve, and did not.
+        longest_silence: Duration,
+    },
+    /// The condition did not become true in a typical time.
+    GaveUp,
+}
 
-    /// Notes that a fault has just begun or ended.
-    pub(super) fn mark(&mut self) {
-        self.has_given_up = false;
-        self.cluster.mark();
-        self.answered_at_mark = self.answered();
-    }
+/// The engine's knowledge of the service that clients get under the current faults.
+pub(super) struct ServiceMonitor<'a> {
+    settings: &'a EngineSettings,
+    is_workload_held: bool,
+    /// The number of successful operations at the time when the faults last changed.
+    successes_at_fault_change: u64,
+    /// Whether a wait has ended without service since then.
+    has_given_up: bool,
+}
 
-    /// Waits for a write, if the cluster owes service and has given none under the current faults.
-    pub(super) fn await_owed_service(&mut self) -> Flow {
-        if self.owes_service() {
-            self.await_service(|engine| engine.answered() > engine.answered_at_mark)?;
+impl<'a> ServiceMonitor<'a> {
+    pub(super) fn new(settings: &'a EngineSettings) -> Self {
+        Self {
+            settings,
+            is_workload_held: false,
+            successes_at_fault_change: 0,
+            has_given_up: false,
         }
-        Ok(())
     }
 
-    /// Waits until `is_done`, and returns the longest time for which the cluster owed service and
-    /// gave none. Returns `None` if the wait gives up.
-    pub(super) fn await_service(
+    pub(super) fn note_workload(&mut self, change: Workload) {
+        self.is_workload_held = change == Workload::Hold;
+    }
+
+    /// Records that a fault has just begun or ended.
+    pub(super) fn note_fault_change(&mut self, cluster: &dyn Cluster) {
+        self.has_given_up = false;
+        self.successes_at_fault_change = cluster.total_successes();
+    }
+
+    pub(super) fn successes_at_fault_change(&self) -> u64 {
+        self.successes_at_fault_change
+    }
+
+    /// Returns true if every node should serve: the workload is running, and no fault is harmful.
+    pub(super) fn is_undisturbed(&self, faults: &OpenFaults) -> bool {
+        let delay_max = self.settings.limits.delay_max;
+        !self.is_workload_held
+            && total_delay(faults.iter().map(|open| &open.fault)) <= delay_max
+            && faults
+                .iter()
+                .all(|open| is_harmless(&open.fault, delay_max))
+    }
+
+    /// Returns true if the cluster must answer writes under the current `faults`.
+    pub(super) fn must_serve(&self, cluster: &dyn Cluster, faults: &OpenFaults) -> bool {
+        if self.is_workload_held {
+            return false;
+        }
+        let limits = &self.settings.limits;
+        let down = nodes_without_process(cluster);
+        let active = active_faults(cluster, faults);
+
+        // The quorums are those of the original members. While a proposal is being undone, they
+        // do not show whether the cluster tolerates another fault.
+        let is_undoing = faults.iter().any(|open| open.is_being_undone);
+        let is_harmful = |active: &ActiveFault<'_>| !is_harmless(active.fault, limits.delay_max);
+        if is_undoing && active.iter().any(is_harmful) {
+            return false;
+        }
+
+        let topology = self.settings.topology_of(cluster.shard());
+        must_serve(&topology, limits, &active, down)
+    }
+
+    /// Waits until `is_done`. If the cluster serves or need not serve, gives up after
+    /// `give_up_time`. Fails with an outage if it must serve and does not.
+    pub(super) fn wait(
         &mut self,
-        mut is_done: impl FnMut(&mut Self) -> bool,
-    ) -> Flow<Option<Duration>> {
-        let start_ns = self.now_ns();
-        let answered_before = self.answered();
+        poller: &mut Poller<'_>,
+        faults: &OpenFaults,
+        give_up_time: Duration,
+        mut is_done: impl FnMut(&dyn Cluster) -> bool,
+    ) -> StepResult<ServiceWait> {
+        let election_timeout = self.settings.limits.election_timeout;
+        let start_ns = poller.cluster().now_ns();
+        let successes_before = poller.cluster().total_successes();
         let mut silent_since_ns = start_ns;
         let mut longest_silence = Duration::ZERO;
-        while !is_done(self) {
-            let has_served = self.answered() > answered_before;
-            if has_served || !self.owes_service() {
-                if self.should_give_up(start_ns, has_served) {
+
+        while !is_done(poller.cluster()) {
+            let cluster = poller.cluster();
+            let has_served = cluster.total_successes() > successes_before;
+            if has_served || !self.must_serve(cluster, faults) {
+                let may_serve_soon = !has_served && faults.has_active_timed_fault(cluster);
+                if self.should_give_up(cluster, start_ns, give_up_time, may_serve_soon) {
                     self.has_given_up = !has_served;
-                    return Ok(None);
+                    return Ok(ServiceWait::GaveUp);
                 }
-                silent_since_ns = self.now_ns();
-            } else if self.is_outage(silent_since_ns) {
+                silent_since_ns = cluster.now_ns();
+            } else if self.is_outage(cluster, silent_since_ns) {
                 return Err(Break::Outage(Outage {
                     start_ns: silent_since_ns,
-                    end_ns: self.now_ns(),
-                    faults: self.open_ids(|open| !self.cluster.fault(open.id).has_finished()),
+                    end_ns: cluster.now_ns(),
+                    faults: faults.ids(|open| !cluster.fault(open.id).has_finished()),
                 }));
             }
-            longest_silence = longest_silence.max(self.cluster.elapsed_since(silent_since_ns));
-            let is_silent = self.is_overdue(silent_since_ns, self.limits.election);
-            match self.tick() {
-                Err(_) if is_silent => return Err(Break::Halt(Halt::Silent)),
+            longest_silence = longest_silence.max(cluster.elapsed_since(silent_since_ns));
+
+            // If the run ends during a long silence, that might have become an outage.
+            let is_long_silence = cluster.is_overdue(silent_since_ns, election_timeout);
+            match poller.tick() {
+                Err(_) if is_long_silence => return Err(Break::Halt(Halt::Silent)),
                 result => result?,
             }
         }
-        Ok(Some(longest_silence))
+        Ok(ServiceWait::Done { longest_silence })
     }
 
-    /// Returns true if the cluster has been silent for the bound. A busy machine extends that only
-    /// if it would accuse the target. Otherwise a few outages would use up the time of the run.
-    fn is_outage(&self, silent_since_ns: u64) -> bool {
-        if self.limits.is_service_promised {
-            self.is_overdue(silent_since_ns, self.limits.bound)
-        } else {
-            self.cluster.elapsed_since(silent_since_ns) >= self.limits.bound
-        }
-    }
-
-    /// Returns true if a wait that began at `start_ns`, and to which no service is owed, has lasted
-    /// long enough.
-    fn should_give_up(&self, start_ns: u64, has_served: bool) -> bool {
-        if self.is_overdue(start_ns, self.limits.election) {
+    /// Returns true if a wait that began at `start_ns`, and cannot be an outage, should end.
+    fn should_give_up(
+        &self,
+        cluster: &dyn Cluster,
+        start_ns: u64,
+        give_up_time: Duration,
+        may_serve_soon: bool,
+    ) -> bool {
+        if cluster.is_overdue(start_ns, self.settings.limits.election_timeout) {
             return true;
         }
-        let may_serve_soon = !has_served && self.has_self_ending_fault();
         if may_serve_soon {
             return false;
         }
         // If nothing has changed since the last wait gave up, more time would not help.
-        self.has_given_up || self.cluster.elapsed_since(start_ns) >= self.patience()
+        self.has_given_up || cluster.elapsed_since(start_ns) >= give_up_time
     }
 
-    /// Returns true if an active fault will end by itself, such as a crash whose node is starting.
-    pub(super) fn has_self_ending_fault(&self) -> bool {
-        self.open.iter().filter(|open| open.is_timed).any(|open| {
-            let status = self.cluster.fault(open.id);
-            status.is_confirmed && !status.has_finished()
-        })
+    /// Returns true if the cluster has been silent for the recovery bound.
+    fn is_outage(&self, cluster: &dyn Cluster, silent_since_ns: u64) -> bool {
+        let limits = &self.settings.limits;
+        // A busy machine extends the bound only if an outage is a violation. Otherwise a few
+        // outages would use up the time of the run.
+        if limits.is_service_promised {
+            cluster.is_overdue(silent_since_ns, limits.recovery_bound)
+        } else {
+            cluster.elapsed_since(silent_since_ns) >= limits.recovery_bound
+        }
     }
+}
 
-    /// Returns true if the cluster must answer writes under the current faults.
-    pub(super) fn owes_service(&self) -> bool {
-        if self.is_workload_held {
-            return false;
+fn nodes_without_process(cluster: &dyn Cluster) -> BTreeSet<Node> {
+    let states = (1..).map(Node).zip(cluster.observe_without_status().nodes);
+    let down = states.filter(|(_, state)| !state.runs);
+    down.map(|(node, _)| node).collect()
+}
+
+/// Returns the open faults that are neither healed nor being undone.
+fn active_faults<'f>(cluster: &dyn Cluster, faults: &'f OpenFaults) -> Vec<ActiveFault<'f>> {
+    let mut active = Vec::new();
+    for open in faults.iter() {
+        let status = cluster.fault(open.id);
+        if !status.is_healed() && !open.is_being_undone {
+            active.push(ActiveFault {
+                fault: &open.fault,
+                nodes: status.nodes,
+                edges: status.edges,
+            });
         }
-        let states = (1..).map(Node).zip(self.observe_without_status().nodes);
-        let down = states
-            .filter(|(_, state)| !state.runs)
-            .map(|(node, _)| node);
-        let mut active = Vec::new();
-        for open in &self.open {
-            let status = self.cluster.fault(open.id);
-            if status.healed != Some(true) && !open.is_being_undone {
-                active.push(ActiveFault {
-                    fault: &open.fault,
-                    nodes: status.nodes,
-                    edges: status.edges,
-                });
-            }
-        }
-        // The quorums are those of the original members, so they say nothing about further faults.
-        let is_harmful =
-            |active: &ActiveFault<'_>| !is_harmless(active.fault, self.limits.delay_max);
-        if self.open.iter().any(|open| open.is_being_undone) && active.iter().any(is_harmful) {
-            return false;
-        }
-        must_serve(&self.topology(), self.limits, &active, down.collect())
     }
+    active
 }

@@ -1,4 +1,4 @@
-//! Gives the rounds of episodes to the engine, and records what became of them.
+//! Gives the rounds of episodes to the engine, and records their results.
 
 #[cfg(test)]
 mod tests;
@@ -32,10 +32,11 @@ pub trait EpisodeListener {
 pub enum Passes {
     /// Once, in a run that is cut off after this time.
     OnceWithin(Duration),
-    /// Again and again, until the run ends.
+    /// Repeatedly, until the run ends.
     Endless,
 }
 
+/// The state of a run of episodes.
 struct Player<'p, 'e> {
     engine: &'p mut Engine<'e>,
     pace: Pace,
@@ -65,6 +66,7 @@ pub fn play(
         step_number: 1,
         share_end: None,
     };
+
     let mut episodes = episodes.to_vec();
     for index in (0..episodes.len()).cycle().take(count) {
         let episode = &episodes[index];
@@ -72,22 +74,19 @@ pub fn play(
         if !player.pace.admits(episode, 1, player.engine.now_ns()) {
             continue;
         }
+
         player.step_number = 1 + episodes[..index].iter().flat_map(Episode::steps).count();
         let allowance = forecast.allowance(index).filter(|_| !episode.extends());
         let now = Duration::from_nanos(player.engine.now_ns());
         player.share_end = allowance.map(|time| now + time);
 
         let shard = listener.begin(episode);
-        let record = EpisodeRecord {
-            shard,
-            ..player.play_episode(index + 1, episode)
-        };
+        let mut record = player.play_episode(index + 1, episode);
+        record.shard = shard;
+
         let length = Duration::from_nanos(record.end_ns - record.start_ns);
-        forecast.note(
-            index,
-            ratio(record.rounds.len().max(1), episode.rounds.len().max(1)),
-            length,
-        );
+        let share_played = ratio(record.rounds.len().max(1), episode.rounds.len().max(1));
+        forecast.note(index, share_played, length);
 
         // A later pass repeats the same steps, so that the stored plan describes every pass.
         episodes[index].list_generated_steps(&record.rounds);
@@ -100,6 +99,7 @@ pub fn play(
 }
 
 impl Player<'_, '_> {
+    /// Plays `episode`, and then waits until the cluster has recovered.
     fn play_episode(&mut self, number: usize, episode: &Episode) -> EpisodeRecord {
         let mut record = EpisodeRecord {
             number,
@@ -107,19 +107,24 @@ impl Player<'_, '_> {
             start_ns: self.engine.now_ns(),
             ..EpisodeRecord::default()
         };
+
         match self.play_rounds(episode, &mut record.rounds) {
             Err(Break::Halt(halt)) => record.halt = Some(halt),
             Err(Break::Outage(outage)) => record.outage = Some(outage),
             // After a missed setup, the lack of rounds shows that nothing was tested.
             Ok(()) | Err(Break::Missed(_) | Break::Failed(_)) => {}
         }
-        if record.halt.is_none()
-            && let Err(Break::Halt(halt)) = self.engine.finish_episode(record.outage.as_ref())
-        {
-            record.halt = Some(halt);
+
+        if record.halt.is_none() {
+            let finished = self.engine.finish_episode(record.outage.as_ref());
+            if let Err(Break::Halt(halt)) = finished {
+                record.halt = Some(halt);
+            }
         }
-        record.needed_clock_restart = self.engine.take_needed_clock_restart();
-        record.unserved_shards = self.engine.take_unserved_shards();
+
+        let recovery = self.engine.take_recovery();
+        record.needed_clock_restart = recovery.needed_clock_restart;
+        record.unserved_shards = recovery.unserved_shards;
         record.end_ns = self.engine.now_ns();
         record
     }
@@ -131,6 +136,7 @@ impl Player<'_, '_> {
         records: &mut Vec<RoundRecord>,
     ) -> Result<(), Break> {
         self.play_listed(0, &episode.setup)?;
+
         let mut rounds = (1..).zip(episode.playable_rounds()).peekable();
         while let Some((number, round)) = rounds.next() {
             let start_ns = self.engine.now_ns();
@@ -139,6 +145,7 @@ impl Player<'_, '_> {
             let end_ns = self.engine.now_ns();
             self.pace
                 .note_round(&round, Duration::from_nanos(end_ns - start_ns));
+
             let is_futile = |next: &Round| next.terms.is_some() && self.engine.is_steering_futile();
             let is_last = rounds.peek().is_none_or(|(_, next)| is_futile(next))
                 || !self.pace.admits(episode, number + 1, end_ns)
@@ -148,9 +155,10 @@ impl Player<'_, '_> {
             if is_last && result.is_ok() {
                 result = self.engine.await_service_under_open_faults();
             }
+
             records.push(RoundRecord {
                 generated,
-                ..self.engine.take_round_record()
+                ..self.engine.round_record()
             });
             if is_last || result.is_err() {
                 return result;
@@ -178,10 +186,8 @@ impl Player<'_, '_> {
             return self.play_listed(number, &round.steps);
         };
         let mut source = TermSource::new(terms, self.engine.node_count(), self.step_number);
-        // A generated round can be longer than a whole episode.
-        self.engine.end_round_at(self.share_end);
-        let result = self.engine.play_round(number, &mut source);
-        self.engine.end_round_at(None);
+        // A generated round can be longer than a whole episode, so it may be cut short.
+        let result = self.engine.play_round(number, &mut source, self.share_end);
 
         *generated = source.into_steps();
         self.step_number += generated.len();
@@ -193,7 +199,7 @@ impl Player<'_, '_> {
     fn play_listed(&mut self, number: usize, steps: &[Step]) -> Result<(), Break> {
         let mut source = ListedSteps::new(steps, self.step_number);
         self.step_number += steps.len();
-        self.engine.play_round(number, &mut source)?;
+        self.engine.play_round(number, &mut source, None)?;
         if ends_at_new_leader(steps) {
             return Ok(());
         }

@@ -13,151 +13,189 @@ pub(crate) struct Evaluation {
     pub(crate) state: String,
 }
 
-impl Condition {
-    /// Evaluates the condition like [`Condition::holds`], but separately for each group that it
-    /// concerns, because leaders, terms and log indexes mean nothing across groups.
-    pub(crate) fn evaluate(
-        &self,
+impl Evaluation {
+    fn new(holds: bool, state: impl Into<String>) -> Self {
+        Self {
+            holds,
+            state: state.into(),
+        }
+    }
+
+    /// Evaluates `condition` for `nodes` in the observation `now`. `then` is the observation from
+    /// the start of the step.
+    pub(crate) fn of(
+        condition: &Condition,
         topology: &Topology,
         now: &Observation,
         then: &Observation,
         nodes: &[Node],
-    ) -> Evaluation {
-        let has_index = |node: &Node| now.of(*node).is_some_and(|state| state.applied.is_some());
-        let mut groups = topology.groups();
-        groups.retain(|group| match self {
-            Self::LeaderIs(_) | Self::LeaderIsNot(_) | Self::CaughtUp(_) => {
-                nodes.iter().any(|node| topology.contains(group, *node))
-            }
-            Self::Leader | Self::TermSame => topology.reports_leader(group),
-            Self::NoLeader => *group == topology.group(None),
-            Self::Converged => topology.members(Some(group)).iter().any(has_index),
-            _ => false,
-        });
-        let results = groups.into_iter().map(|group| {
-            let members = topology.replicas(Some(group));
-            let mut group_nodes = nodes.to_vec();
-            group_nodes.retain(|node| topology.contains(group, *node));
-            let group_nodes = if *self == Self::Converged {
-                &members
-            } else {
-                &group_nodes
-            };
-            self.holds(&now.within(&members), &then.within(&members), group_nodes)
-        });
-        // The first group in which the condition fails, or else the first group.
-        let worst = results.min_by_key(|(holds, _)| *holds);
-        let (holds, state) = match worst {
-            Some(worst) if topology.roles.len() > 1 || topology.sharding.is_some() => worst,
-            _ => self.holds(now, then, nodes),
-        };
+    ) -> Self {
+        // Leaders, terms and log indexes mean nothing across groups, so each is evaluated alone.
+        let has_groups = topology.roles.len() > 1 || topology.sharding.is_some();
+        let by_group = has_groups.then(|| evaluate_by_group(condition, topology, now, then, nodes));
+        let mut evaluation = by_group
+            .flatten()
+            .unwrap_or_else(|| evaluate(condition, now, then, nodes));
 
-        let state = match now.leader() {
-            Some(node) if !topology.has_leader && self.is_about_leader() => {
-                format!("the target has no leader, so {node} takes that place")
-            }
-            _ => state,
-        };
-        Evaluation { holds, state }
+        if let Some(node) = now.leader()
+            && !topology.has_leader
+            && condition.is_about_leader()
+        {
+            evaluation.state = format!("the target has no leader, so {node} takes that place");
+        }
+        evaluation
     }
+}
 
-    /// Evaluates the condition for `nodes` in the observation `now`, where `then` is the
-    /// observation from the start of the step. Returns the result and a description of the observed
-    /// state.
-    fn holds(&self, now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, String) {
-        let check_each = |failure: &str, predicate: &dyn Fn(&NodeObservation) -> bool| {
-            let fails = |node: &&Node| !now.of(**node).is_some_and(predicate);
-            match nodes.iter().find(fails) {
-                Some(node) => (false, format!("{node} {failure}")),
-                None => (true, format!("true for {}", spaced(nodes))),
-            }
+/// Returns the evaluation of the first group in which `condition` fails, or else of the first
+/// group. Returns `None` if the condition concerns no particular group.
+fn evaluate_by_group(
+    condition: &Condition,
+    topology: &Topology,
+    now: &Observation,
+    then: &Observation,
+    nodes: &[Node],
+) -> Option<Evaluation> {
+    let has_index = |node: &Node| now.of(*node).is_some_and(|state| state.applied.is_some());
+    let mut groups = topology.groups();
+    groups.retain(|group| match condition {
+        Condition::LeaderIs(_) | Condition::LeaderIsNot(_) | Condition::CaughtUp(_) => {
+            nodes.iter().any(|node| topology.contains(group, *node))
+        }
+        Condition::Leader | Condition::TermSame => topology.reports_leader(group),
+        Condition::NoLeader => *group == topology.group(None),
+        Condition::Converged => topology.members(Some(group)).iter().any(has_index),
+        _ => false,
+    });
+
+    let evaluations = groups.into_iter().map(|group| {
+        let members = topology.replicas(Some(group));
+        let group_nodes = if *condition == Condition::Converged {
+            members.clone()
+        } else {
+            let is_in_group = |node: &Node| topology.contains(group, *node);
+            nodes.iter().copied().filter(is_in_group).collect()
         };
-        let ok_since_start = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
-        let successes = format!("{} operations succeeded", ok_since_start(nodes));
-        let leader = now.leader();
-        let leadership = leader.map_or("there is no leader".to_owned(), |node| {
-            format!("{node} is the leader")
-        });
-        match self {
-            Self::Passed(time) => {
-                let passed = now.now_ms.saturating_sub(then.now_ms);
-                (passed >= millis(*time), format!("{passed} ms"))
+        evaluate(
+            condition,
+            &now.within(&members),
+            &then.within(&members),
+            &group_nodes,
+        )
+    });
+    evaluations.min_by_key(|evaluation| evaluation.holds)
+}
+
+/// Evaluates `condition` as if all observed nodes formed one group.
+fn evaluate(
+    condition: &Condition,
+    now: &Observation,
+    then: &Observation,
+    nodes: &[Node],
+) -> Evaluation {
+    let each_node = |failure: &str, holds: &dyn Fn(Node) -> bool| match nodes
+        .iter()
+        .find(|node| !holds(**node))
+    {
+        Some(node) => Evaluation::new(false, format!("{node} {failure}")),
+        None => Evaluation::new(true, format!("true for {}", spaced(nodes))),
+    };
+    let each_state = |failure: &str, holds: fn(&NodeObservation) -> bool| {
+        each_node(failure, &|node| now.of(node).is_some_and(holds))
+    };
+
+    let ok_since_start = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
+    let successes = ok_since_start(nodes);
+    let about_successes =
+        |holds| Evaluation::new(holds, format!("{successes} operations succeeded"));
+
+    let leader = now.leader();
+    let about_leader = |holds| match leader {
+        Some(node) => Evaluation::new(holds, format!("{node} is the leader")),
+        None => Evaluation::new(holds, "there is no leader"),
+    };
+
+    match condition {
+        Condition::Passed(time) => {
+            let passed = now.now_ms.saturating_sub(then.now_ms);
+            Evaluation::new(passed >= millis(*time), format!("{passed} ms"))
+        }
+        Condition::Leader => about_leader(leader.is_some()),
+        Condition::NoLeader => about_leader(leader.is_none()),
+        Condition::LeaderIs(_) => about_leader(leader.is_some_and(|node| nodes.contains(&node))),
+        Condition::LeaderIsNot(_) => {
+            about_leader(leader.is_some_and(|node| !nodes.contains(&node)))
+        }
+        Condition::Leads(_) => {
+            let evaluation = each_node("is not a leader", &|node| now.leaders.contains(&node));
+            if evaluation.holds && now.leaders.len() <= 1 {
+                about_leader(true)
+            } else {
+                evaluation
             }
-            Self::Leader => (leader.is_some(), leadership),
-            Self::NoLeader => (leader.is_none(), leadership),
-            Self::LeaderIs(_) => (leader.is_some_and(|node| nodes.contains(&node)), leadership),
-            Self::LeaderIsNot(_) => (
-                leader.is_some_and(|node| !nodes.contains(&node)),
-                leadership,
-            ),
-            Self::Leads(_) => match nodes.iter().find(|node| !now.leaders.contains(node)) {
-                Some(node) => (false, format!("{node} is not a leader")),
-                None if now.leaders.len() > 1 => (true, format!("true for {}", spaced(nodes))),
-                None => (true, leadership),
-            },
-            Self::Answers(_) => check_each("does not respond", &|state| state.answers),
-            Self::Silent(_) => check_each("responds", &|state| !state.answers),
-            Self::Down(_) => check_each("is running", &|state| !state.runs),
-            Self::Serves(_) => match nodes.iter().find(|node| ok_since_start(&[**node]) == 0) {
-                Some(node) => (false, format!("{node} has served no client")),
-                None => (true, format!("true for {}", spaced(nodes))),
-            },
-            Self::Ok(min, _) => (ok_since_start(nodes) >= *min, successes),
-            Self::NoOk(_) => (ok_since_start(nodes) == 0, successes),
-            Self::CaughtUp(_) => caught_up(now, then, nodes),
-            Self::Installed(_) => check_each("has not installed a snapshot", &|state| {
-                state.installed.is_some_and(|snapshots| snapshots > 0)
-            }),
-            Self::Converged => converged(now, nodes),
-            Self::TermSame => {
-                let term =
-                    |observed: &Observation| observed.nodes.iter().map(|state| state.term).max();
-                let before = term(then).unwrap_or(0);
-                let after = term(now).unwrap_or(0);
-                (after <= before, format!("term {before}, then {after}"))
-            }
+        }
+        Condition::Answers(_) => each_state("does not respond", |state| state.answers),
+        Condition::Silent(_) => each_state("responds", |state| !state.answers),
+        Condition::Down(_) => each_state("is running", |state| !state.runs),
+        Condition::Serves(_) => {
+            each_node("has served no client", &|node| ok_since_start(&[node]) > 0)
+        }
+        Condition::Ok(min, _) => about_successes(successes >= *min),
+        Condition::NoOk(_) => about_successes(successes == 0),
+        Condition::CaughtUp(_) => caught_up(now, then, nodes),
+        Condition::Installed(_) => each_state("has not installed a snapshot", |state| {
+            state.installed.is_some_and(|snapshots| snapshots > 0)
+        }),
+        Condition::Converged => converged(now, nodes),
+        Condition::TermSame => {
+            let (before, after) = (highest_term(then), highest_term(now));
+            Evaluation::new(after <= before, format!("term {before}, then {after}"))
         }
     }
 }
 
-fn caught_up(now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, String) {
+fn highest_term(observed: &Observation) -> u64 {
+    let terms = observed.nodes.iter().map(|state| state.term);
+    terms.max().unwrap_or(0)
+}
+
+/// Returns the index that a node has applied, if it responds and reports one.
+fn current_index(state: &NodeObservation) -> Option<u64> {
+    state.applied.filter(|_| state.answers)
+}
+
+/// Tests whether `nodes` have reached the highest index that any node had applied `then`.
+fn caught_up(now: &Observation, then: &Observation, nodes: &[Node]) -> Evaluation {
     let highest = then.nodes.iter().filter_map(|state| state.applied).max();
     let Some(target) = highest else {
-        return (false, "no node reports its applied index".to_owned());
+        return Evaluation::new(false, "no node reports its applied index");
     };
-    let behind = |node: &&Node| {
-        let state = now.of(**node).filter(|state| state.answers);
-        state
-            .and_then(|state| state.applied)
-            .is_none_or(|applied| applied < target)
+
+    let is_behind = |node: &&Node| {
+        let applied = now.of(**node).and_then(current_index);
+        applied.is_none_or(|applied| applied < target)
     };
-    match nodes.iter().find(behind) {
-        Some(node) => {
-            let applied = now.of(*node).and_then(|state| state.applied);
-            let applied = applied.map_or("unknown".to_owned(), |index| index.to_string());
-            (
-                false,
-                format!("{node} has applied index {applied}, expected at least {target}"),
-            )
-        }
-        None => (true, format!("{} reached index {target}", spaced(nodes))),
-    }
+    let Some(node) = nodes.iter().find(is_behind) else {
+        return Evaluation::new(true, format!("{} reached index {target}", spaced(nodes)));
+    };
+
+    let applied = now.of(*node).and_then(|state| state.applied);
+    let applied = applied.map_or("unknown".to_owned(), |index| index.to_string());
+    let state = format!("{node} has applied index {applied}, expected at least {target}");
+    Evaluation::new(false, state)
 }
 
 /// Compares the applied indexes of `nodes`, or of all nodes if the list is empty.
-fn converged(now: &Observation, nodes: &[Node]) -> (bool, String) {
-    let applied = |state: &NodeObservation| if state.answers { state.applied } else { None };
+fn converged(now: &Observation, nodes: &[Node]) -> Evaluation {
     let states = (1..).map(Node).zip(&now.nodes);
     let states = states.filter(|(node, _)| nodes.is_empty() || nodes.contains(node));
-    let all: Option<Vec<u64>> = states.map(|(_, state)| applied(state)).collect();
-    let Some(all) = all else {
-        return (
-            false,
-            "some nodes did not report their applied index".to_owned(),
-        );
+    let indexes: Option<Vec<u64>> = states.map(|(_, state)| current_index(state)).collect();
+    let Some(indexes) = indexes else {
+        return Evaluation::new(false, "some nodes did not report their applied index");
     };
-    let same = all.iter().all(|index| Some(index) == all.first());
-    (same, format!("applied indexes {}", spaced(&all)))
+
+    let are_equal = indexes.iter().all(|index| Some(index) == indexes.first());
+    Evaluation::new(are_equal, format!("applied indexes {}", spaced(&indexes)))
 }
 
 #[cfg(test)]
@@ -208,7 +246,11 @@ mod tests {
         ] {
             let nodes: Vec<Node> = nodes.iter().copied().map(Node).collect();
             let condition: Condition = text.parse().unwrap();
-            assert_eq!(condition.holds(&now, &then, &nodes).0, holds, "{text}");
+            assert_eq!(
+                evaluate(&condition, &now, &then, &nodes).holds,
+                holds,
+                "{text}"
+            );
         }
     }
 }

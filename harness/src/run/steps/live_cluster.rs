@@ -21,7 +21,7 @@ use ordeal_nemesis::{FaultClass, Node};
 use std::thread::Scope;
 use std::time::{Duration, Instant};
 
-/// The interval at which conditions are checked if nothing rings the doorbell.
+/// The interval at which conditions are checked if no event wakes the engine earlier.
 const TICK: Duration = Duration::from_millis(10);
 /// Without a history, no writes are reported. A responsive node is then credited with one answered
 /// write per this interval.
@@ -35,12 +35,13 @@ pub(super) struct LiveCluster<'scope, 'env> {
     running: Vec<RunningFault<'scope>>,
     finished: Vec<FaultReport>,
     /// The time at which the faults last changed.
-    marked: Instant,
+    faults_changed_at: Instant,
     /// The time after which a status must have been polled to be fresh.
     fresh_from: Instant,
     successes: Successes,
+    /// The current step's need for the clients' responses.
     answers: Answers,
-    /// Whether the workers report answers.
+    /// Whether the workers report their operations.
     has_history: bool,
 }
 
@@ -63,7 +64,7 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             scope,
             running: Vec::new(),
             finished: Vec::new(),
-            marked: now,
+            faults_changed_at: now,
             fresh_from: now,
             successes,
             answers: Answers::Unneeded,
@@ -71,7 +72,7 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         }
     }
 
-    /// Begins to heal all faults, and returns the workers to their usual traffic.
+    /// Begins to heal all faults, and returns the workers to their default traffic.
     pub(super) fn release(&self) {
         self.running.iter().for_each(RunningFault::heal);
         self.context.control.gate.open();
@@ -107,6 +108,8 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             runs,
             ..NodeObservation::default()
         };
+
+        // Without a history, the status is also the only evidence of service.
         if (with_status || !self.has_history)
             && let Some(status) = self.context.cluster.view(node)
         {
@@ -115,6 +118,7 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             observed.applied = status.applied;
             observed.installed = status.installed;
         }
+
         observed.ok = match self.successes {
             Successes::Operations => {
                 let in_shard = self.context.cluster.shards.successes_at(node);
@@ -141,18 +145,24 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
         let State::Died(exit) = nodes.state(node) else {
             return true;
         };
-        let admin = self.context.backends.admin.as_deref();
-        if cluster.revival.is_waiting(node)
-            || admin.is_some_and(|admin| admin.restart_if_left(node))
+
+        // A restart may be scheduled already, or the node may have exited because it was removed.
+        if cluster.revival.is_waiting(node) {
+            return true;
+        }
+        if let Some(admin) = self.context.backends.admin.as_deref()
+            && admin.restart_if_left(node)
         {
             return true;
         }
+
         let time = cluster.mortality.lock().time_of(&exit);
         let time = time.unwrap_or_else(|| clock.now());
         let exit = NodeDeath::new(time, exit);
         if Circumstances::during_run(&self.finished).excuses(Symptom::Exit(&exit)) {
             return nodes.start(node).is_ok();
         }
+
         // The report of a fault that has only just finished may yet explain the exit.
         let mut unreported = self.running.iter();
         unreported.any(|fault| self.fault(fault.id()).healed.is_some())
@@ -172,12 +182,15 @@ impl DeadlineClock for LiveCluster<'_, '_> {
 impl Cluster for LiveCluster<'_, '_> {
     fn tick(&mut self) -> bool {
         self.collect_finished();
+
+        // Under faults that last very long, the clients slow down, unless a step times them.
         let recovery_bound = self.context.plan.phases.recovery_bound.0;
         let have_faults_lasted =
-            self.marked.elapsed() > recovery_bound.max(self.context.times.elect);
+            self.faults_changed_at.elapsed() > recovery_bound.max(self.context.times.elect);
         if have_faults_lasted && self.answers != Answers::Timed {
             self.context.control.traffic.relax();
         }
+
         self.context.cluster.doorbell.wait(TICK);
         !self.runner.injector.stop.is_requested() && !self.context.is_step_cancelled()
     }
@@ -229,9 +242,9 @@ impl Cluster for LiveCluster<'_, '_> {
         self.context.lines.record(FaultLine::Step(event));
     }
 
-    fn mark(&mut self) {
-        self.marked = Instant::now();
-        self.fresh_from = self.marked;
+    fn note_fault_change(&mut self) {
+        self.faults_changed_at = Instant::now();
+        self.fresh_from = self.faults_changed_at;
         self.context.control.traffic.mark(self.context.clock.now());
     }
 

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 /// The longest wait for a fault to start watching for its event. It may have fired already.
 const ARMING_MAX: Duration = Duration::from_millis(200);
+/// The interval at which that wait checks the fault.
+const ARMING_POLL: Duration = Duration::from_millis(1);
 
 /// A fault that runs on its own thread.
 pub(super) struct RunningFault<'scope> {
@@ -35,6 +37,7 @@ impl<'scope> RunningFault<'scope> {
             fault: request.fault,
         };
         runner.fault_states.add(&planned);
+
         let heal = Stop::new();
         let thread = scope.spawn({
             let planned = planned.clone();
@@ -46,24 +49,32 @@ impl<'scope> RunningFault<'scope> {
                 report
             }
         });
-        // The next step may be what fires the trigger.
-        if matches!(planned.fault.trigger, Some(Trigger::Event(..))) {
-            let traps = &runner.context.cluster.traps;
-            let since = Instant::now();
-            while !traps.is_armed(planned.id) && since.elapsed() < ARMING_MAX {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-        }
-        if planned.fault.holds_event() {
-            let traps = &runner.context.cluster.protocol_traps;
-            while !traps.was_armed(planned.id) && !thread.is_finished() {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-        }
-        RunningFault {
+
+        let fault = RunningFault {
             planned,
             heal,
             thread,
+        };
+        fault.await_armed(runner);
+        fault
+    }
+
+    /// Waits until a fault with an event trigger watches for it, since the next step may fire it.
+    fn await_armed(&self, runner: &StepRunner<'_>) {
+        let ScheduledFault { id, fault, .. } = &self.planned;
+        let cluster = &runner.context.cluster;
+
+        if matches!(fault.trigger, Some(Trigger::Event(..))) {
+            let since = Instant::now();
+            while !cluster.traps.is_armed(*id) && since.elapsed() < ARMING_MAX {
+                std::thread::sleep(ARMING_POLL);
+            }
+        }
+
+        if fault.holds_event() {
+            while !cluster.protocol_traps.was_armed(*id) && !self.is_finished() {
+                std::thread::sleep(ARMING_POLL);
+            }
         }
     }
 
@@ -71,7 +82,7 @@ impl<'scope> RunningFault<'scope> {
         self.planned.id
     }
 
-    /// Asks the thread to heal the fault.
+    /// Makes the thread heal the fault.
     pub(super) fn heal(&self) {
         self.heal.request();
     }
@@ -94,6 +105,7 @@ impl<'scope> RunningFault<'scope> {
             began_ns: None,
             clock_usage: Default::default(),
         });
+
         if let Some((from, to)) = report.window_ns {
             report.planned.for_ms = (to.saturating_sub(from) / 1_000_000).max(1);
         }

@@ -1,77 +1,132 @@
-//! Delivers the messages between a candidate and its voters, until their election is decided.
+//! The second half of an attempt, which delivers the messages between a candidate and its voters
+//! until their election is decided.
 
 use super::ballot::Ballot;
 use crate::{
     engine::{
-        Engine,
-        outcome::{ElectionResult, Flow},
+        cluster::Cluster,
+        outcome::{ElectionResult, StepResult},
+        testbed::Testbed,
     },
     step::Goal,
 };
 
-/// The most exchanges of an attempt: enough for a handshake, a pre-vote, a vote and a recovery.
-const EXCHANGES_MAX: usize = 12;
+/// The most round trips of an attempt: enough for a handshake, a pre-vote, a vote and a recovery.
+const ROUND_TRIPS_MAX: usize = 12;
 
-impl Engine<'_> {
-    /// Delivers the candidate's messages and the answers in turn. Returns `None` if they end
-    /// without a decision.
-    pub(super) fn exchange(&mut self, ballot: &Ballot) -> Flow<Option<ElectionResult>> {
-        let requests = ballot.requests();
-        let answers = ballot.answers();
-        let mut standing = self.standing(ballot)?;
-        // The term that the voters have learned from the candidate, if any.
-        let mut requested_term = None;
-        let mut is_answered = false;
-        for _ in 0..EXCHANGES_MAX {
-            if standing.is_ahead() {
-                requested_term = Some(standing.term);
+/// The message exchange of one attempt.
+pub(super) struct Exchange<'e, 'a> {
+    testbed: &'e mut Testbed<'a>,
+    ballot: &'e Ballot,
+    /// The term in which the candidate has requested votes, once that is known.
+    requested_term: Option<u64>,
+    /// Whether a voter has replied to that request.
+    has_voter_replied: bool,
+}
+
+/// The result of delivering the candidate's messages.
+struct Delivery {
+    /// Whether the voters have entered the term of the candidate's request.
+    is_request_received: bool,
+    /// Whether the voters have the request, as far as the nodes' statuses can show that.
+    is_request_likely_received: bool,
+    /// Whether a voter has a higher term than the candidate.
+    has_stale_term: bool,
+}
+
+impl<'e, 'a> Exchange<'e, 'a> {
+    pub(super) fn new(testbed: &'e mut Testbed<'a>, ballot: &'e Ballot) -> Self {
+        Self {
+            testbed,
+            ballot,
+            requested_term: None,
+            has_voter_replied: false,
+        }
+    }
+
+    /// Delivers the candidate's messages and the voters' replies in turn. Returns `None` if they
+    /// end without a decision.
+    pub(super) fn run(mut self) -> StepResult<Option<ElectionResult>> {
+        let mut state = self.ballot.poll_state(self.testbed)?;
+        for _ in 0..ROUND_TRIPS_MAX {
+            if state.has_newer_term() {
+                self.requested_term = Some(state.term);
             }
-            // Votes that took long to store arrive in the exchange after the first answers.
-            let is_last_chance = is_answered && self.is_behind(ballot);
-            let answers_before = self.arrived(&answers);
-            let has_answer = |engine: &mut Self| engine.arrived(&answers) > answers_before;
-            if self.gates()?.release(&requests, usize::MAX) > 0 {
-                self.for_at_most(self.reply_time(), has_answer)?;
-            }
-            standing = self.standing(ballot)?;
-            let is_heard = requested_term == Some(standing.voter_term);
-            if is_heard && !is_answered {
-                // The voters must first store their votes, which a busy machine delays.
-                is_answered = self.until_deadline(self.reply_time(), has_answer)?;
-            }
-            let has_no_terms = standing.term == 0 && has_answer(self);
-            if ballot.goal == Goal::Requested && (is_heard || has_no_terms) {
+            // A candidate with a shorter log gets one more round trip after the first replies,
+            // because votes that took long to store arrive only then.
+            let is_last_chance =
+                self.has_voter_replied && self.ballot.is_candidate_behind(self.testbed.cluster());
+
+            let delivery = self.deliver_requests()?;
+            if self.ballot.goal == Goal::Requested && delivery.is_request_likely_received {
                 return Ok(Some(ElectionResult::Won));
             }
-            let is_outrun = standing.is_outrun();
-            let has_more = self.return_answers(ballot, is_heard)?;
-            standing = self.standing(ballot)?;
-            if standing.has_won() {
+
+            let has_more_messages = self.deliver_replies(delivery.is_request_received)?;
+            state = self.ballot.poll_state(self.testbed)?;
+            if state.has_won() {
                 return Ok(Some(ElectionResult::Won));
             }
-            if is_outrun {
+
+            if delivery.has_stale_term {
                 // The candidate has learned the higher term, but its vote must not elect a voter.
-                self.gates()?.discard(&requests);
+                let gates = self.testbed.cluster().require_gates()?;
+                gates.discard(&self.ballot.request_edges());
                 return Ok(is_last_chance.then_some(ElectionResult::Refused));
             }
-            let has_given_up = is_answered && Some(standing.term) > requested_term;
-            if !has_more || has_given_up || is_last_chance || standing.has_leading_voter {
+
+            let has_left_term = self.has_voter_replied && Some(state.term) > self.requested_term;
+            if !has_more_messages || has_left_term || is_last_chance || state.has_leading_voter {
                 break;
             }
         }
-        Ok(is_answered.then_some(ElectionResult::Refused))
+        Ok(self.has_voter_replied.then_some(ElectionResult::Refused))
+    }
+
+    /// Delivers the candidate's messages, and waits for a reply, which stays held.
+    fn deliver_requests(&mut self) -> StepResult<Delivery> {
+        let reply_time = self.testbed.timing.reply_time();
+        let cluster = self.testbed.cluster();
+        let reply = cluster.next_message_on(self.ballot.reply_edges());
+        let has_reply = |cluster: &dyn Cluster| reply.has_arrived(cluster);
+
+        let gates = cluster.require_gates()?;
+        let released = gates.release(&self.ballot.request_edges(), usize::MAX);
+        if released > 0 {
+            self.testbed.poller.for_at_most(reply_time, has_reply)?;
+        }
+
+        let state = self.ballot.poll_state(self.testbed)?;
+        let is_request_received = self.requested_term == Some(state.voter_term);
+        if is_request_received && !self.has_voter_replied {
+            // The voters must first store their votes, which a busy machine delays.
+            self.has_voter_replied = self.testbed.poller.until_deadline(reply_time, has_reply)?;
+        }
+
+        // If the nodes report no terms, any reply counts as evidence of the request.
+        let has_reply_without_term = !state.reports_terms() && has_reply(self.testbed.cluster());
+        Ok(Delivery {
+            is_request_received,
+            is_request_likely_received: is_request_received || has_reply_without_term,
+            has_stale_term: state.has_stale_term(),
+        })
     }
 
     /// Delivers the voters' messages, which `may_be_votes`. Returns true if more messages follow.
-    fn return_answers(&mut self, ballot: &Ballot, may_be_votes: bool) -> Flow<bool> {
-        let links = &ballot.requests() | &ballot.answers();
-        let has_more = |engine: &mut Self| engine.waiting(&links) > 0;
-        let released = self.gates()?.release(&ballot.answers(), usize::MAX);
+    fn deliver_replies(&mut self, may_be_votes: bool) -> StepResult<bool> {
+        let reply_time = self.testbed.timing.reply_time();
+        let poller = &mut self.testbed.poller;
+        let edges = &self.ballot.request_edges() | &self.ballot.reply_edges();
+        let has_more = |cluster: &dyn Cluster| cluster.messages_held(&edges) > 0;
+
+        let gates = poller.cluster().require_gates()?;
+        let released = gates.release(&self.ballot.reply_edges(), usize::MAX);
+
         if may_be_votes {
-            self.until_deadline(self.reply_time(), has_more)?;
+            poller.until_deadline(reply_time, has_more)?;
         } else if released > 0 {
-            self.for_at_most(self.reply_time(), has_more)?;
+            poller.for_at_most(reply_time, has_more)?;
         }
-        Ok(has_more(self))
+        Ok(has_more(poller.cluster()))
     }
 }

@@ -226,13 +226,13 @@ fn settings() -> EngineSettings {
     model.admin = crate::backend::AdminCommandKind::ALL.into();
     model.topology.roles[0].reports_leader = true;
     let limits = Limits {
-        request: Duration::from_secs(1),
-        election: Duration::from_secs(3),
-        bound: BOUND,
+        request_timeout: Duration::from_secs(1),
+        election_timeout: Duration::from_secs(3),
+        recovery_bound: BOUND,
         demand: Demand::CleanPartitions,
         is_service_promised: true,
         delay_max: Duration::ZERO,
-        served: Node::first(3).collect(),
+        nodes_with_clients: Node::first(3).collect(),
     };
     EngineSettings {
         model,

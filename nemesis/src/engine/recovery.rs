@@ -1,0 +1,114 @@
+//! Waits until every node serves again after the faults have been healed.
+
+use std::time::Duration;
+
+use super::{
+    cluster::Answers,
+    outcome::{Break, Halt, StepResult},
+    testbed::Testbed,
+};
+use crate::{
+    node::Node,
+    planner::atlas::CATCH_UP_MS,
+    step::{Condition, Evaluation},
+};
+
+/// The findings of an episode's waits for a recovery.
+#[derive(Default)]
+pub(crate) struct Recovery {
+    /// Whether the cluster recovered only after a restart of the nodes whose clock a heal had
+    /// stepped back.
+    pub(crate) needed_clock_restart: bool,
+    /// The shards that did not serve within the recovery bound in the last wait.
+    pub(crate) unserved_shards: Vec<String>,
+}
+
+impl Recovery {
+    /// Waits until the cluster has recovered. Halts the run if it does not.
+    pub(super) fn wait(&mut self, testbed: &mut Testbed<'_>) -> StepResult {
+        let unrecovered = Err(Break::Halt(Halt::Unrecovered));
+        let start_ns = testbed.cluster().now_ns();
+        if self.await_every_node(testbed)? {
+            return Ok(());
+        }
+
+        let has_crash = !testbed.cluster_mut().revive();
+        if has_crash {
+            return unrecovered;
+        }
+
+        // A backward step of its clock delays a node's timers, until the node is restarted.
+        let delayed_nodes = testbed.cluster_mut().stepped_back(start_ns);
+        if delayed_nodes.is_empty() {
+            return unrecovered;
+        }
+        for node in delayed_nodes {
+            restart(testbed, node)?;
+        }
+
+        if !self.await_every_node(testbed)? {
+            return unrecovered;
+        }
+        self.needed_clock_restart = true;
+        Ok(())
+    }
+
+    /// Waits until the cluster has recovered, and no acknowledged write depends on a single disk;
+    /// see [`crate::planner::atlas`].
+    pub(super) fn await_catch_up(&mut self, testbed: &mut Testbed<'_>) -> StepResult {
+        self.wait(testbed)?;
+
+        let election_timeout = testbed.limits().election_timeout;
+        testbed
+            .poller
+            .until_deadline(election_timeout, |cluster| cluster.is_status_fresh())?;
+        let baseline = testbed.cluster().observe_with_status();
+
+        let topology = &testbed.model().topology;
+        let nodes = topology.members(None);
+        let caught_up = Condition::CaughtUp("$all".parse().expect("the name is valid"));
+        let limit = Duration::from_millis(CATCH_UP_MS);
+        testbed.poller.until_deadline(limit, |cluster| {
+            let now = cluster.observe_with_status();
+            Evaluation::of(&caught_up, topology, &now, &baseline, &nodes).holds
+        })?;
+        Ok(())
+    }
+
+    /// Waits until every node that has clients, and every shard, has answered a write. Returns
+    /// false if a node crashes, or if the recovery bound passes first.
+    fn await_every_node(&mut self, testbed: &mut Testbed<'_>) -> StepResult<bool> {
+        let limits = testbed.limits();
+        let before = testbed.cluster().observe_without_status();
+        let start_ns = testbed.cluster().now_ns();
+        let mut has_crash = false;
+
+        testbed.cluster_mut().want_answers(Answers::FromEveryShard);
+        let poller = &mut testbed.poller;
+        let is_in_time = poller.retry_until_deadline(limits.recovery_bound, |cluster| {
+            has_crash = !cluster.revive();
+
+            let now = cluster.observe_without_status();
+            let has_served = |node: &Node| now.ok_at(&[*node]) > before.ok_at(&[*node]);
+            let have_nodes_served = limits.nodes_with_clients.iter().all(has_served);
+            let have_shards_served = cluster.unserved_shards(start_ns).is_empty();
+            has_crash || (have_nodes_served && have_shards_served)
+        })?;
+
+        self.unserved_shards = if is_in_time {
+            Vec::new()
+        } else {
+            testbed.cluster().unserved_shards(start_ns)
+        };
+        testbed.cluster_mut().want_answers(Answers::Unneeded);
+        Ok(is_in_time && !has_crash)
+    }
+}
+
+/// Kills `node`, and starts it again by healing that fault.
+fn restart(testbed: &mut Testbed<'_>, node: Node) -> StepResult {
+    let kill = testbed.model().parse(&format!("kill {node}"));
+    let id = testbed.start_fault(kill.map_err(Break::Missed)?);
+    testbed.await_confirmation(id, testbed.limits().recovery_bound)?;
+    testbed.heal_faults(&[id])
+}
