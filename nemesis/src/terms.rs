@@ -9,13 +9,10 @@
 //! A term has a candidate, a bare majority and a depth: the messages that are delivered before it
 //! is frozen. The others stay held, and arrive in later terms. The generator assumes only leaders,
 //! votes and majorities. It writes ordinary steps, and chooses the rest of a term once it has seen
-//! the result of the election.
+//! the result of the election. A *suspect* is a node whose state may differ from the others'.
 
 mod belief;
-mod choices;
-mod dice;
-mod ending;
-mod proposals;
+mod chooser;
 mod script;
 mod settings;
 mod source;

@@ -21,7 +21,7 @@ impl fmt::Display for Member {
     }
 }
 
-/// What the steps so far have probably done.
+/// The probable effect of the steps so far.
 pub(super) struct Belief {
     pub(super) all: Members,
     /// The winner of the last election, unless it has crashed.
@@ -57,7 +57,7 @@ impl Belief {
         &self.all - &Members::from([member])
     }
 
-    /// Returns the nodes of `group` for which all of its others would vote.
+    /// Returns the nodes of `group` for which all others of `group` would vote.
     pub(super) fn electable(&self, group: &Members) -> Members {
         let latest = group.iter().map(|member| self.log_ends[member]).max();
         let members = group.iter().copied();
@@ -66,12 +66,13 @@ impl Belief {
             .collect()
     }
 
-    /// Notes that `member` now has the latest log.
+    /// Records that `member` now has the latest log.
     pub(super) fn note_append(&mut self, member: Member) {
         let latest = self.log_ends.values().copied().max().unwrap_or(0);
         self.log_ends.insert(member, latest + 1);
     }
 
+    /// Records that `voters` now have the log of `leader`.
     pub(super) fn note_replication(&mut self, leader: Member, voters: &Members) {
         let end = self.log_ends[&leader];
         self.log_ends
@@ -79,13 +80,14 @@ impl Belief {
     }
 
     pub(super) fn note_victory(&mut self, winner: Member, voters: &Members) {
-        self.deposed.extend(self.leader.replace(winner));
+        self.deposed.extend(self.leader);
+        self.leader = Some(winner);
         self.deposed
             .retain(|member| *member != winner && !voters.contains(member));
         self.note_append(winner);
     }
 
-    /// Notes that `voters` did not elect `candidate`, so that they probably have later logs.
+    /// Records that `voters` did not elect `candidate`, so that they probably have later logs.
     pub(super) fn note_defeat(&mut self, candidate: Member, voters: &Members) {
         self.contenders.remove(&candidate);
         let later = self.log_ends[&candidate] + 1;

@@ -1,53 +1,53 @@
-//! Writes the steps of the terms of a generated round.
+//! Writes the steps of a generated round: its opening, its terms and its ending.
 
 use std::collections::VecDeque;
 
 use super::{
     belief::{Belief, Member, Members},
-    choices::{Depth, Term},
-    dice::{Dice, HALF_THE_TIME, SOMETIMES},
+    chooser::{Chooser, Depth, HALF_THE_TIME, SOMETIMES, Term, USUALLY},
     settings::{Move, TermSettings},
 };
-use crate::{step::Step, text::spaced};
+use crate::{step::Step, text::spaced, topology::majority};
 
 /// Returns the notation of all links between two sets of nodes.
-pub(super) fn between(some: &Members, others: &Members) -> String {
+fn between(some: &Members, others: &Members) -> String {
     format!("{0} -> {1}, {1} -> {0}", spaced(some), spaced(others))
 }
 
-/// The steps that have been decided but not taken, and the belief that follows from them.
+/// The steps that have been written but not executed, and their expected effect.
 pub(super) struct Script {
     pub(super) steps: VecDeque<Step>,
     pub(super) belief: Belief,
-    pub(super) dice: Dice,
-    /// Whether leaders get proposals to change the members. That spoils many later terms.
+    pub(super) chooser: Chooser,
+    /// Whether leaders get proposals to change the members. Many later elections then fail.
     pub(super) changes_members: bool,
     /// Whether a majority must elect the last leader by itself.
     pub(super) ends_partitioned: bool,
     /// The only member whose removal is proposed, in a round without [`Move::RemoveSeveral`].
-    pub(super) leaver: Option<Member>,
-    /// The sets of nodes that may take themselves for a majority, after the last proposal.
-    pub(super) factions: Vec<Members>,
+    leaver: Option<Member>,
+    /// The sets of nodes that may consider themselves a majority, after the last proposal.
+    factions: Vec<Members>,
     is_disk_stalled: bool,
 }
 
 impl Script {
     /// Begins a round: names the `size` nodes, and freezes the idle cluster.
     pub(super) fn new(settings: &TermSettings, size: u16) -> Self {
-        let mut dice = Dice::new(settings);
-        let changes_members = dice.allows(Move::Remove) && dice.chance(SOMETIMES);
+        let mut chooser = Chooser::new(settings);
+        let changes_members = chooser.allows(Move::Remove) && chooser.chance(SOMETIMES);
+        let ends_partitioned =
+            !changes_members && chooser.allows(Move::Partition) && chooser.chance(SOMETIMES);
         let mut script = Self {
             steps: VecDeque::new(),
             belief: Belief::new(size),
             changes_members,
-            ends_partitioned: !changes_members
-                && dice.allows(Move::Partition)
-                && dice.chance(SOMETIMES),
-            dice,
+            ends_partitioned,
+            chooser,
             leaver: None,
             factions: Vec::new(),
             is_disk_stalled: false,
         };
+
         script.add("hold the workload");
         script.add(format!("let {} = $leader", Member(0)));
         for position in 1..size {
@@ -93,18 +93,20 @@ impl Script {
             "gate {} -> {leader}",
             spaced(self.belief.others(leader))
         ));
-        // The leader cannot confirm a transfer whose result it does not hear.
+        // The leader cannot confirm the transfer, because it receives no messages.
         self.add(format!("inject transfer {} for 1 election", term.candidate));
         self.add(format!("wait leader is {} or 1 election", term.candidate));
+
         self.belief.contenders.insert(term.candidate);
         self.belief.note_victory(term.candidate, &term.voters);
     }
 
-    /// Writes what the leader of `term` does until it is frozen.
-    pub(super) fn reign(&mut self, term: &Term) {
+    /// Writes the steps from the election of `term` until it is frozen.
+    pub(super) fn leadership(&mut self, term: &Term) {
         let leader = term.candidate;
         self.stall_disks(term);
         self.maybe_propose(term);
+
         if term.depth == Depth::All {
             self.serve(term);
         } else {
@@ -113,13 +115,14 @@ impl Script {
             self.maybe_deliver_late(term);
             self.add(format!("read at {}", spaced(term.group())));
         }
+
         if term.depth >= Depth::Entries {
             self.belief.note_replication(leader, &term.voters);
         }
         if term.depth >= Depth::Acknowledgments {
             self.belief.suspects.extend(term.group());
             // Some leaders accept writes only after their followers have answered.
-            if !term.is_last && self.dice.chance(HALF_THE_TIME) {
+            if !term.is_last && self.chooser.chance(HALF_THE_TIME) {
                 self.leave_backlog(leader);
             }
         }
@@ -127,7 +130,7 @@ impl Script {
 
     /// Usually gives the frozen `leader` writes, which stay pending.
     fn leave_backlog(&mut self, leader: Member) {
-        let count = self.dice.one_of([0, 1, 2, 8, 8]);
+        let count = self.chooser.one_of([0, 1, 2, 8, 8]);
         if count > 0 {
             self.add(format!("write {count} at {leader}"));
             self.belief.note_append(leader);
@@ -136,15 +139,21 @@ impl Script {
     }
 
     /// Delivers the leader's entries and their acknowledgments, as far as the depth allows. It
-    /// may need several exchanges to find out what its followers lack.
+    /// may need several round trips to find the entries that its followers lack.
     fn exchange(&mut self, term: &Term) {
         if term.depth < Depth::Entries {
             return;
         }
         let leader = term.candidate;
         let voters = spaced(&term.voters);
-        for remaining in (0..self.dice.one_of([1, 1, 2, 3])).rev() {
-            let count = if self.dice.chance(SOMETIMES) { "1" } else { "" };
+
+        let round_trips = self.chooser.one_of([1, 1, 2, 3]);
+        for remaining in (0..round_trips).rev() {
+            let count = if self.chooser.chance(SOMETIMES) {
+                "1"
+            } else {
+                ""
+            };
             self.add(format!("release {count} {leader} -> {voters}"));
             if remaining > 0 || term.depth == Depth::Acknowledgments {
                 self.add(format!("release {voters} -> {leader}"));
@@ -158,19 +167,22 @@ impl Script {
         let outsiders = &self.belief.all - &term.group();
         self.add(format!("gate {}", between(&term.group(), &outsiders)));
         self.add(format!("read at {leader}"));
-        // A new leader may refuse writes until its followers have answered.
+
+        // A new leader may reject writes until its followers have answered.
         self.add("wait 0.1 elections");
-        let count = self.dice.one_of([1, 2, 4]);
+        let count = self.chooser.one_of([1, 2, 4]);
         self.add(format!("write {count} at {leader}"));
         self.belief.note_append(leader);
+
         self.maybe_deliver_late(term);
         self.add(format!("read at {}", spaced(&outsiders)));
         if !self.belief.deposed.is_empty() {
             self.add(format!("write 1 at {}", spaced(&self.belief.deposed)));
         }
+
         // Reads may add entries, and a rival's backlog should sometimes remain the longer log.
         if term.is_last {
-            let reader = self.dice.one_of(term.group());
+            let reader = self.chooser.one_of(term.group());
             self.add(format!("read all at {reader}"));
         } else if term.crash.is_some() {
             self.add(format!("read at {}", spaced(term.group())));
@@ -180,15 +192,16 @@ impl Script {
 
     /// Sometimes delivers the old messages between an outsider and a node of `term`.
     fn maybe_deliver_late(&mut self, term: &Term) {
-        if !self.dice.chance(SOMETIMES) {
+        if !self.chooser.chance(SOMETIMES) {
             return;
         }
-        let insider = self.dice.one_of(term.group());
-        let outsider = self.dice.one_of(&self.belief.all - &term.group());
+        let insider = self.chooser.one_of(term.group());
+        let outsider = self.chooser.one_of(&self.belief.all - &term.group());
         self.add(format!("release {outsider} -> {insider}"));
         self.add(format!("release {insider} -> {outsider}"));
     }
 
+    /// Slows the fsyncs of the victims of the crash of `term`, if it should lose unsynced data.
     fn stall_disks(&mut self, term: &Term) {
         if let Some(crash) = term.crash.as_ref().filter(|crash| crash.stalls) {
             self.add(format!(
@@ -200,13 +213,14 @@ impl Script {
     }
 
     pub(super) fn end_disk_stall(&mut self) {
-        if std::mem::take(&mut self.is_disk_stalled) {
+        if self.is_disk_stalled {
             self.add("heal stall");
+            self.is_disk_stalled = false;
         }
     }
 
-    /// Ends the frozen `term`.
-    pub(super) fn aftermath(&mut self, term: &Term) {
+    /// Writes the crash that ends the frozen `term`, and sometimes decides about its held messages.
+    pub(super) fn end_of_term(&mut self, term: &Term) {
         if let Some(crash) = &term.crash {
             self.add(format!(
                 "inject {} {} for 1ms",
@@ -217,9 +231,10 @@ impl Script {
         }
         self.end_disk_stall();
         self.belief.last_voters.clone_from(&term.voters);
-        if term.depth == Depth::VoteRequests && self.dice.chance(HALF_THE_TIME) {
+
+        if term.depth == Depth::VoteRequests && self.chooser.chance(HALF_THE_TIME) {
             self.deliver_late_votes(term);
-        } else if self.dice.chance(SOMETIMES) {
+        } else if self.chooser.chance(SOMETIMES) {
             self.add(format!("drop {} -> $rest", term.candidate));
         }
     }
@@ -231,5 +246,114 @@ impl Script {
         self.add(format!("write 2 at {candidate}"));
         self.belief.note_victory(candidate, &term.voters);
         self.belief.suspects.insert(candidate);
+    }
+
+    /// Sometimes proposes removals to the leader of `term`, in one change or in overlapping ones.
+    fn maybe_propose(&mut self, term: &Term) {
+        let is_first_term = self.belief.last_voters.is_empty();
+        if !self.changes_members || !(is_first_term || self.chooser.chance(HALF_THE_TIME)) {
+            return;
+        }
+
+        let leader = term.candidate;
+        let remaining = self.remaining_members(term);
+        let leavers = &self.belief.all - &remaining;
+        if leavers.len() > 1 && self.chooser.allows(Move::Propose) && self.chooser.chance(USUALLY) {
+            self.propose(leader, &format!("change {}", spaced(&remaining)));
+        } else {
+            for leaver in leavers {
+                self.propose(leader, &format!("remove {leaver}"));
+            }
+        }
+        self.factions = vec![remaining, Members::from([leader])];
+    }
+
+    /// Chooses the members that a proposal during `term` keeps.
+    fn remaining_members(&mut self, term: &Term) -> Members {
+        if self.chooser.allows(Move::RemoveSeveral) {
+            return self.chooser.fewer_members(&self.belief.all, term);
+        }
+        let any = self.chooser.one_of(self.belief.all.iter().copied());
+        let leaver = *self.leaver.get_or_insert(any);
+        self.belief.others(leaver)
+    }
+
+    fn propose(&mut self, leader: Member, command: &str) {
+        self.add(format!("inject propose {leader}: {command}"));
+        self.belief.note_append(leader);
+        self.belief.suspects.insert(leader);
+    }
+
+    /// Ends the round: lets the cluster recover without steering, and reads through each suspect.
+    pub(super) fn ending(&mut self) {
+        if self.changes_members {
+            self.let_both_sides_serve();
+        } else if self.ends_partitioned {
+            self.partition();
+        }
+        if self.ends_unsteered() {
+            // These endings may depose the leader, so it must be elected again for its read.
+            self.belief.leader = None;
+        }
+
+        self.add("gate none");
+        self.add("resume the workload");
+        self.add("wait ok 2");
+        self.add("heal all");
+        self.add("wait serves $all");
+        self.read_through_suspects();
+    }
+
+    /// Gives a faction and the other nodes time to elect leaders. They may disagree about the
+    /// members, but at most one side may serve.
+    fn let_both_sides_serve(&mut self) {
+        if self.factions.is_empty() {
+            return;
+        }
+        let side = self.chooser.one_of(&self.factions).clone();
+        let other_side = &self.belief.all - &side;
+        self.add(format!("gate {}", between(&side, &other_side)));
+        self.add("wait 1.5 elections");
+        self.add("write 2 at $all");
+        self.add("read at $all");
+    }
+
+    /// Leaves only a majority without the leader connected. It must serve, whatever state the terms
+    /// have left.
+    fn partition(&mut self) {
+        let all = &self.belief.all;
+        let followers = all - &Members::from_iter(self.belief.leader);
+        let side = self.chooser.some_of(&followers, majority(all.len()));
+        let others = spaced(all - &side);
+        let side = spaced(side);
+        if self.chooser.chance(HALF_THE_TIME) {
+            self.add(format!("inject halves {side} | {others}"));
+        } else {
+            self.add(format!("inject one-way {side} -> {others}"));
+        }
+    }
+
+    /// Makes each suspect the leader in turn, and reads all of the round's writes from it.
+    fn read_through_suspects(&mut self) {
+        let suspects = &self.belief.suspects - &Members::from_iter(self.belief.leader);
+        if self.belief.suspects.is_empty() {
+            return;
+        }
+
+        self.add("hold the workload");
+        if let Some(leader) = self.belief.leader {
+            self.add(format!("read all at {leader}"));
+        }
+        for suspect in suspects {
+            if self.chooser.allows(Move::Transfer) {
+                self.add(format!("admin transfer {suspect}"));
+            } else {
+                self.add(format!("elect {suspect} with $followers"));
+            }
+            self.add(format!("read all at {suspect}"));
+        }
+
+        self.add("resume the workload");
+        self.add("heal all");
     }
 }

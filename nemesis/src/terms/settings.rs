@@ -29,7 +29,7 @@ pub(crate) enum Move {
     PowerLoss,
     SlowFsync,
     Partition,
-    /// Proposals that remove several members at once.
+    /// Proposals that remove several members in one change.
     Propose,
     /// Proposals to remove one member.
     Remove,
@@ -95,7 +95,7 @@ impl TermSettings {
         })
     }
 
-    /// Returns steps that stand for the round when a plan is checked.
+    /// Returns steps that represent the round when a plan is checked.
     pub(crate) fn example_steps(&self) -> Vec<Step> {
         let optional = self.moves.iter().copied().map(Move::example);
         let lines = optional.chain([Self::ESSENTIAL, "heal all"]);

@@ -2,8 +2,7 @@
 
 use super::{
     belief::Member,
-    choices::{Depth, Term},
-    dice::{HALF_THE_TIME, SOMETIMES},
+    chooser::{Depth, HALF_THE_TIME, SOMETIMES, Term},
     script::Script,
     settings::{Move, TermSettings},
 };
@@ -12,15 +11,15 @@ use crate::{
     step::Step,
 };
 
-/// The number of lost elections that a round makes up for with another candidate.
+/// The number of lost elections that a round repeats with another candidate.
 const REPLACEMENTS: usize = 2;
 
-/// The part of a round whose steps are being taken.
+/// The part of a round whose steps are being executed.
 enum Part {
     Opening,
     Election(Term),
     /// The rest of a term after its election.
-    Reign,
+    Leadership,
     Ending,
 }
 
@@ -32,6 +31,7 @@ pub struct TermSource {
     previous: Option<Term>,
     terms_left: usize,
     replacements_left: usize,
+    /// The steps that the engine has taken so far.
     taken: Vec<Step>,
     first_number: usize,
 }
@@ -46,8 +46,10 @@ impl TermSource {
         } else {
             [2, 3, 3, 4, 4]
         };
+        let terms_left = script.chooser.one_of(steered_terms);
+
         Self {
-            terms_left: script.dice.one_of(steered_terms),
+            terms_left,
             script,
             part: Part::Opening,
             previous: None,
@@ -69,66 +71,86 @@ impl TermSource {
 
     /// Writes the next part. `is_met` is the outcome of the last step of the current one.
     fn advance(&mut self, is_met: bool) {
+        let finished = std::mem::replace(&mut self.part, Part::Leadership);
+        match finished {
+            Part::Opening => self.begin_first_term(),
+            Part::Election(term) if is_met => self.continue_term(term),
+            Part::Election(term) => self.give_up_term(&term),
+            Part::Leadership | Part::Ending => self.begin_next_term(),
+        }
+    }
+
+    /// Begins with the current leader's term, or else with a steered election.
+    fn begin_first_term(&mut self) {
         let script = &mut self.script;
-        match (
-            std::mem::replace(&mut self.part, Part::Reign),
-            script.belief.leader,
-        ) {
-            // Only a leader that has committed an entry should accept a change of the members.
-            (Part::Opening, Some(leader))
-                if script.changes_members || script.dice.chance(HALF_THE_TIME) =>
-            {
-                self.open_with(leader);
-            }
-            (Part::Election(term), _) if is_met && term.depth == Depth::VoteRequests => {
-                self.end_term(term);
-            }
-            (Part::Election(term), _) if is_met => {
-                script.belief.note_victory(term.candidate, &term.voters);
-                script.reign(&term);
-                self.end_term(term);
-            }
-            (Part::Election(term), _) => {
-                script.end_disk_stall();
-                script.belief.note_defeat(term.candidate, &term.voters);
-                match self.replacements_left.checked_sub(1) {
-                    // After a proposal, it is unknown which other node could win.
-                    Some(left) if !script.changes_members => self.replacements_left = left,
-                    _ => self.terms_left = 0,
-                }
-            }
-            _ if self.terms_left == 0 => {
-                script.ending();
-                self.part = Part::Ending;
-            }
-            _ => {
-                let is_last = self.terms_left == 1 && !script.ends_unsteered();
-                let term = script
-                    .dice
-                    .rival_term(&script.belief, self.previous.as_ref(), is_last);
-                script.election(&term);
-                self.part = Part::Election(term);
-            }
+        // Only a leader that has committed an entry should accept a change of the members.
+        if let Some(leader) = script.belief.leader
+            && (script.changes_members || script.chooser.chance(HALF_THE_TIME))
+        {
+            self.open_with(leader);
+        } else {
+            self.begin_next_term();
+        }
+    }
+
+    /// Writes the next election or, if no terms are left, the ending.
+    fn begin_next_term(&mut self) {
+        let script = &mut self.script;
+        if self.terms_left == 0 {
+            script.ending();
+            self.part = Part::Ending;
+            return;
+        }
+
+        let is_last = self.terms_left == 1 && !script.ends_unsteered();
+        let term = script
+            .chooser
+            .rival_term(&script.belief, self.previous.as_ref(), is_last);
+        script.election(&term);
+        self.part = Part::Election(term);
+    }
+
+    /// Writes the rest of `term`, whose election has reached its goal.
+    fn continue_term(&mut self, term: Term) {
+        if term.depth != Depth::VoteRequests {
+            let script = &mut self.script;
+            script.belief.note_victory(term.candidate, &term.voters);
+            script.leadership(&term);
+        }
+        self.end_term(term);
+    }
+
+    /// Decides whether another candidate replaces that of `term`, whose election has failed.
+    fn give_up_term(&mut self, term: &Term) {
+        let script = &mut self.script;
+        script.end_disk_stall();
+        script.belief.note_defeat(term.candidate, &term.voters);
+
+        // After a proposal, it is unknown which other node could win.
+        if self.replacements_left > 0 && !script.changes_members {
+            self.replacements_left -= 1;
+        } else {
+            self.terms_left = 0;
         }
     }
 
     /// Writes a first term without a steered election: that of `leader`, or of its successor.
     fn open_with(&mut self, leader: Member) {
         let script = &mut self.script;
-        let may_hand_over = !script.changes_members && script.dice.allows(Move::Transfer);
-        let term = if may_hand_over && script.dice.chance(SOMETIMES) {
-            let term = script.dice.successor_term(&script.belief, leader);
+        let may_hand_over = !script.changes_members && script.chooser.allows(Move::Transfer);
+        let term = if may_hand_over && script.chooser.chance(SOMETIMES) {
+            let term = script.chooser.successor_term(&script.belief, leader);
             script.handover(leader, &term);
             term
         } else {
-            script.dice.sitting_term(&script.belief, leader)
+            script.chooser.current_term(&script.belief, leader)
         };
-        script.reign(&term);
+        script.leadership(&term);
         self.end_term(term);
     }
 
     fn end_term(&mut self, term: Term) {
-        self.script.aftermath(&term);
+        self.script.end_of_term(&term);
         self.terms_left -= 1;
         self.previous = Some(term);
     }
@@ -139,9 +161,11 @@ impl StepSource for TermSource {
         if let Some(Err(Break::Missed(_) | Break::Outage(_) | Break::Halt(_))) = last {
             return None;
         }
+
         while self.script.steps.is_empty() && !matches!(self.part, Part::Ending) {
             self.advance(last.is_none_or(Result::is_ok));
         }
+
         let step = self.script.steps.pop_front()?;
         let number = self.first_number + self.taken.len();
         self.taken.push(step.clone());

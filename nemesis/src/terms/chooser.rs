@@ -1,16 +1,26 @@
-//! Chooses the next term.
+//! Makes the random choices of a generated round, above all that of its next term.
 //!
-//! Consensus rests on the nodes that two majorities share. The choices therefore favor a single
-//! shared node, which has just made a promise and then crashed.
+//! Consensus depends on the nodes that two majorities share. The choices therefore favor a single
+//! shared node, which has just voted or stored an entry, and then crashed.
+
+use rand::{
+    RngExt, SeedableRng,
+    rngs::ChaCha8Rng,
+    seq::{IndexedRandom, SliceRandom},
+};
 
 use super::{
     belief::{Belief, Member, Members},
-    dice::{Dice, HALF_THE_TIME, SOMETIMES, USUALLY},
-    settings::Move,
+    settings::{Move, TermSettings},
 };
 use crate::topology::majority;
 
-/// The last messages of a term that are delivered.
+/// The probabilities of the choices.
+pub(super) const USUALLY: f64 = 0.8;
+pub(super) const HALF_THE_TIME: f64 = 0.5;
+pub(super) const SOMETIMES: f64 = 0.3;
+
+/// The last messages of a term that are delivered before it is frozen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Depth {
     VoteRequests,
@@ -21,7 +31,7 @@ pub(super) enum Depth {
     All,
 }
 
-/// The intention for one term.
+/// The plan for one term.
 #[derive(Debug, Clone)]
 pub(super) struct Term {
     pub(super) candidate: Member,
@@ -35,23 +45,60 @@ pub(super) struct Term {
 }
 
 impl Term {
+    /// Returns the candidate and its voters.
     pub(super) fn group(&self) -> Members {
         &self.voters | &Members::from([self.candidate])
     }
 }
 
+/// A crash that ends a term.
 #[derive(Debug, Clone)]
 pub(super) struct Crash {
     pub(super) victims: Members,
     /// The keyword of the fault.
     pub(super) fault: &'static str,
-    /// Whether their disks stall first, so that the crash takes what they have not synced.
+    /// Whether their disks stall first, so that the crash loses their unsynced data.
     pub(super) stalls: bool,
 }
 
-impl Dice {
-    /// Returns the rest of the term of the sitting `leader`.
-    pub(super) fn sitting_term(&mut self, belief: &Belief, leader: Member) -> Term {
+/// A random number generator, and the moves from which it may choose.
+pub(super) struct Chooser {
+    rng: ChaCha8Rng,
+    moves: Vec<Move>,
+}
+
+impl Chooser {
+    pub(super) fn new(settings: &TermSettings) -> Self {
+        Self {
+            rng: ChaCha8Rng::seed_from_u64(settings.seed.into()),
+            moves: settings.moves.clone(),
+        }
+    }
+
+    /// Returns true if the target supports the move `wanted`.
+    pub(super) fn allows(&self, wanted: Move) -> bool {
+        self.moves.contains(&wanted)
+    }
+
+    /// Returns true with this `probability`.
+    pub(super) fn chance(&mut self, probability: f64) -> bool {
+        self.rng.random_bool(probability)
+    }
+
+    pub(super) fn one_of<T: Copy>(&mut self, options: impl IntoIterator<Item = T>) -> T {
+        *Vec::from_iter(options)
+            .choose(&mut self.rng)
+            .expect("there is an option")
+    }
+
+    pub(super) fn some_of(&mut self, members: &Members, count: usize) -> Members {
+        let mut members = Vec::from_iter(members.iter().copied());
+        members.shuffle(&mut self.rng);
+        members.into_iter().take(count).collect()
+    }
+
+    /// Returns the rest of the term of the current `leader`.
+    pub(super) fn current_term(&mut self, belief: &Belief, leader: Member) -> Term {
         let voters = self.some_of(&belief.others(leader), majority(belief.all.len()) - 1);
         let depth = self.one_of([
             Depth::Votes,
@@ -62,7 +109,8 @@ impl Dice {
         self.with_crash(leader, voters, depth, SOMETIMES)
     }
 
-    /// Returns a term that `leader` hands to a successor, and of which it hears nothing.
+    /// Returns the term of a successor to which `leader` transfers its leadership. `leader`
+    /// receives no message of that term.
     pub(super) fn successor_term(&mut self, belief: &Belief, leader: Member) -> Term {
         let mut voters = self.some_of(&belief.others(leader), majority(belief.all.len()));
         let successor = self.one_of(voters.iter().copied());
@@ -78,12 +126,14 @@ impl Dice {
         is_last: bool,
     ) -> Term {
         use Depth::{Acknowledgments, All, Entries, VoteRequests, Votes};
+
         let mut voters = self.majority_after(belief, previous);
         // A leader that is ahead of all others would vote for none of them.
         let leader = Members::from_iter(belief.leader);
         if belief.electable(&voters) == leader {
             voters = self.some_of(&(&belief.all - &leader), voters.len());
         }
+
         let candidate = self.candidate(belief, &voters);
         voters.remove(&candidate);
         if is_last {
@@ -95,7 +145,8 @@ impl Dice {
                 is_last: true,
             };
         }
-        // Unfinished work does visible harm only if it conflicts with acknowledged work.
+
+        // Uncommitted entries do visible harm only if they conflict with acknowledged ones.
         let follows_frozen_term = previous.is_some_and(|term| term.depth < All);
         let depth = if follows_frozen_term && self.chance(HALF_THE_TIME) {
             All
@@ -110,7 +161,8 @@ impl Dice {
                 All,
             ])
         };
-        // Until entries arrive, the voters alone have made a new promise.
+
+        // Until entries arrive, the votes are the only new state that a crash can lose.
         let voters_share = if depth < Entries { USUALLY } else { SOMETIMES };
         self.with_crash(candidate, voters, depth, voters_share)
     }
@@ -122,12 +174,16 @@ impl Dice {
         let Some(previous) = previous.filter(|_| self.chance(USUALLY)) else {
             return self.some_of(&belief.all, size);
         };
+
         let mut group = &belief.all - &previous.group();
-        // A node that may have lost unsynced data is the weakest link.
+        // A node that may have lost unsynced data is the most likely to contradict that term.
         if let Some(crash) = previous.crash.as_ref().filter(|crash| crash.stalls) {
             group.extend(self.some_of(&crash.victims, 1));
         }
-        &group | &self.some_of(&(&previous.voters - &group), size - group.len())
+
+        let missing = size - group.len();
+        let shared = self.some_of(&(&previous.voters - &group), missing);
+        &group | &shared
     }
 
     /// Returns a node of `group` that should win, or one that has tried before, whatever its log.
@@ -137,6 +193,7 @@ impl Dice {
         if !returning.is_empty() && self.chance(USUALLY) {
             return self.one_of(returning);
         }
+
         // Only a node that has missed the last election can contest its result.
         let electable = belief.electable(&rivals);
         let unaware = &electable - &belief.last_voters;
@@ -147,8 +204,8 @@ impl Dice {
         })
     }
 
-    /// Returns some of `all` members. Their border follows that of `term`, so that the old and the
-    /// new majorities can end up apart.
+    /// Returns the members that remain of `all` after a change. The set is derived from the
+    /// majority of `term`, so that an old and a new majority can be disjoint.
     pub(super) fn fewer_members(&mut self, all: &Members, term: &Term) -> Members {
         let leader = Members::from([term.candidate]);
         if self.chance(SOMETIMES) {
@@ -178,6 +235,7 @@ impl Dice {
             crash: None,
             is_last: false,
         };
+
         let likelihood = if depth == Depth::All {
             SOMETIMES
         } else {
@@ -195,14 +253,16 @@ impl Dice {
         let victims = if self.chance(voters_share) {
             term.voters.clone()
         } else {
-            // An orderly stop can take many seconds, and matters to a node with pending requests.
+            // A graceful stop can take many seconds, and matters only with pending requests.
             faults.push((Move::Stop, "stop"));
             Members::from([term.candidate])
         };
+
         faults.retain(|(needed, _)| self.allows(*needed));
         if faults.is_empty() {
             return None;
         }
+
         let (kind, fault) = self.one_of(faults);
         let stalls =
             kind == Move::PowerLoss && self.allows(Move::SlowFsync) && self.chance(USUALLY);
