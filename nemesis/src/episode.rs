@@ -10,15 +10,17 @@
 
 mod check;
 mod choice;
-mod deck;
 mod forecast;
+mod leaderless;
 mod opening;
 mod pace;
 mod packer;
 mod player;
+mod pool;
 mod record;
 mod rotation;
 mod round;
+mod subject;
 mod theme;
 mod theme_check;
 mod writer;
@@ -31,6 +33,6 @@ pub use self::{
     record::EpisodeRecord,
     rotation::seeds_of_cycle,
     round::{Episode, Round, Traffic},
+    subject::Subject,
     theme::Theme,
-    writer::Subject,
 };

@@ -11,39 +11,42 @@ mod control;
 mod draft;
 mod error;
 mod evaluation;
-mod example;
 mod fixed_nodes;
 mod line;
 mod names;
 mod observation;
-mod repetition;
 mod template;
 mod time;
 mod vocabulary;
+mod written;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use self::time::{ELECTIONS, EXAMPLE_ELECTION, is_election_unit};
 pub use self::{
     condition::{Condition, ConditionError},
     control::{Control, Goal, Operations},
     draft::StepDraft,
     error::StepError,
-    line::WrittenStep,
     observation::{FaultState, NodeObservation, Observation},
     template::{Template, TemplateError},
     time::StepTime,
     vocabulary::Vocabulary,
+    written::WrittenStep,
 };
 pub(crate) use self::{
     control::gate_of,
     evaluation::Evaluation,
-    fixed_nodes::{FIXED_NAMES, fixed_nodes},
+    fixed_nodes::{FIXED_NAMES, fixed_nodes, with_fixed_nodes},
     names::{BoundNames, require_command},
     template::{Bindings, Unbound, is_name},
 };
-use crate::text::stored_as_text;
+use crate::{
+    fault::{ClusterModel, FaultSpec},
+    text::stored_as_text,
+};
 
 /// The name by which `heal` refers to the faults of an episode's earlier rounds.
 pub(crate) const EARLIER: &str = "earlier";
@@ -153,6 +156,27 @@ impl Step {
         }
     }
 
+    /// Returns the step's fault, if it has one, with an invented node for each placeholder. It
+    /// fails only for errors in the notation, and not for faults that the cluster cannot have.
+    pub(crate) fn example_fault(&self, model: &ClusterModel) -> Result<Option<FaultSpec>, String> {
+        let fault = match self {
+            Self::Control(control) => control.faults().into_iter().next(),
+            _ => self.fault().cloned(),
+        };
+        let Some(fault) = fault else {
+            return Ok(None);
+        };
+
+        let text = fault.timed(EXAMPLE_ELECTION).with_invented_nodes();
+        match model.parse_notation(&text) {
+            Ok(fault) => Ok(Some(fault)),
+            Err(why) if text.split([' ', ',']).any(is_election_unit) => {
+                Err(format!("{why}; {ELECTIONS}"))
+            }
+            Err(why) => Err(why),
+        }
+    }
+
     /// Checks the count of a step that is about to run. Stored runs may have any count.
     pub(crate) fn check_count(&self) -> Result<(), String> {
         match self.condition() {
@@ -211,3 +235,39 @@ fn write_clause(
 }
 
 stored_as_text!(Step);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::tests::sharded;
+
+    fn example(line: &str) -> Result<Option<FaultSpec>, String> {
+        line.parse::<Step>()
+            .unwrap()
+            .example_fault(&ClusterModel::new(sharded()))
+    }
+
+    #[test]
+    fn roles_and_named_nodes_can_accompany_placeholders() {
+        for fault in [
+            "kill router",
+            "halves $old | n1 n2 n3",
+            "pause $leader of a",
+        ] {
+            assert!(example(&format!("inject {fault}")).unwrap().is_some());
+        }
+    }
+
+    #[test]
+    fn invalid_faults_are_rejected() {
+        for (line, hint) in [
+            ("inject kill x@$B", "x@$B"),
+            ("inject paws $leader of a", "paws"),
+            ("inject kill leader of z", "`z`"),
+            ("inject packets all: delay 0.25 elections", ELECTIONS),
+        ] {
+            let error = example(line).unwrap_err();
+            assert!(error.contains(hint), "{error}");
+        }
+    }
+}

@@ -39,7 +39,7 @@ struct ExclusiveFault {
     /// Its name, unless a later fault has taken that.
     name: Option<String>,
     round: usize,
-    /// Whether it ends by itself, before the next round.
+    /// Whether it heals automatically, before the next round.
     is_timed: bool,
 }
 
@@ -70,6 +70,7 @@ impl<'a> Checker<'a> {
             }
             TermSettings::check_topology(&model.topology)?;
         }
+
         let rounds = episode.rounds.iter().map(Round::possible_steps);
         for steps in [episode.setup.clone()].into_iter().chain(rounds) {
             for step in &steps {
@@ -98,7 +99,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Forgets the steps since `checkpoint`, which is from the current round.
+    /// Discards the steps since `checkpoint`, which is from the current round.
     pub(super) fn restore(&mut self, checkpoint: Checkpoint<'a>) {
         self.names = checkpoint.names;
         self.exclusive = checkpoint.exclusive;
@@ -107,20 +108,27 @@ impl<'a> Checker<'a> {
             .retain(|_, index| *index < checkpoint.fault_count);
     }
 
-    /// Checks `step`, and takes note of its effect.
+    /// Checks `step`, and records its effect.
     pub(super) fn check_step(&mut self, step: &Step) -> Result<(), String> {
         match step {
             Step::Let { name, nodes } => self.names.bind(name, nodes),
-            Step::Inject { fault, name, lasts } => self.inject(
-                self.names.fault(fault)?,
-                fault,
-                name.as_deref(),
-                lasts.is_some(),
-            ),
-            Step::Admin(text) => self.inject(self.names.command(text)?, text, None, false),
+            Step::Inject {
+                fault: text,
+                name,
+                lasts,
+            } => {
+                let fault = self.names.fault(text)?;
+                self.inject(fault, text, name.as_deref(), lasts.is_some())
+            }
+            Step::Admin(text) => {
+                let command = self.names.command(text)?;
+                self.inject(command, text, None, false)
+            }
             Step::Control(control) => {
-                let mut faults = self.names.control(control)?.into_iter();
-                faults.try_for_each(|(text, fault)| self.inject(fault, &text, None, false))
+                for (text, fault) in self.names.control(control)? {
+                    self.inject(fault, &text, None, false)?;
+                }
+                Ok(())
             }
             Step::Await(name) => self.check_injected(name),
             Step::Heal(heal) => self.heal(heal),
@@ -157,6 +165,7 @@ impl<'a> Checker<'a> {
         Err(format!("no earlier step injects a fault named `{name}`"))
     }
 
+    /// Records `fault`, which is written as `text`. Fails if it conflicts with an active one.
     fn inject(
         &mut self,
         fault: FaultSpec,
@@ -167,6 +176,8 @@ impl<'a> Checker<'a> {
         if name == Some(EARLIER) {
             return Err(format!("the name `{EARLIER}` is reserved; choose another"));
         }
+
+        // Only proposals may overlap each other.
         let class = fault.class();
         let is_proposal = fault.is_proposal();
         let conflicts = |earlier: &ExclusiveFault| {
@@ -178,6 +189,8 @@ impl<'a> Checker<'a> {
                  other; heal it first"
             ));
         }
+
+        // A name refers to its latest fault, so an earlier one can no longer be healed by it.
         if let Some(name) = name {
             self.first_named
                 .entry(name.to_owned())
@@ -195,9 +208,9 @@ impl<'a> Checker<'a> {
                 is_timed,
             });
         }
-        let has_placeholder = text.names().next().is_some();
+
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
-        let has_fixed_nodes = is_listed && !has_placeholder;
+        let has_fixed_nodes = is_listed && !text.has_placeholder();
         self.faults.push(Injected {
             fault,
             has_fixed_nodes,
@@ -222,13 +235,14 @@ fn check_episodes<'a>(
 
 /// Lists the faults of `checkers` as a plan. Its times are placeholders that only keep the order.
 fn as_plan(checkers: &[Checker<'_>]) -> FaultPlan {
-    let faults = checkers.iter().flat_map(|checker| &checker.faults);
-    let faults = (1..).zip(faults).map(|(id, injected)| ScheduledFault {
-        id,
-        at_ms: id.into(),
-        for_ms: 1,
-        fault: injected.fault.clone(),
-    });
+    let faults = (1..)
+        .zip(all_faults(checkers))
+        .map(|(id, injected)| ScheduledFault {
+            id,
+            at_ms: id.into(),
+            for_ms: 1,
+            fault: injected.fault.clone(),
+        });
     FaultPlan {
         faults: faults.collect(),
     }
@@ -269,44 +283,53 @@ pub fn possible_faults(
 /// are the rules of the [`atlas`], except that the engine replaces its margins of time by waiting
 /// until all nodes have caught up.
 fn unsurvivable(checkers: &[Checker<'_>], model: &ClusterModel) -> Option<String> {
-    let has_damage = |checker: &&Checker<'_>| {
+    fault_after_damage(checkers)
+        .or_else(|| all_faults(checkers).find_map(uncontrolled_data_loss))
+        .or_else(|| {
+            let (destroyed, size) = as_plan(checkers).excess_damage(&model.topology)?;
+            Some(format!(
+                "the episodes can destroy {destroyed} of {size} disks"
+            ))
+        })
+}
+
+fn all_faults<'c>(checkers: &'c [Checker<'_>]) -> impl Iterator<Item = &'c Injected> {
+    checkers.iter().flat_map(|checker| &checker.faults)
+}
+
+/// Describes the first fault that is unsafe in or after an episode that damages a disk.
+fn fault_after_damage(checkers: &[Checker<'_>]) -> Option<String> {
+    let is_damage = |fault: &FaultSpec| fault.class() == FaultKind::Damage;
+    let has_damage = |checker: &Checker<'_>| {
         let mut faults = checker.faults.iter();
-        faults.any(|injected| injected.fault.class() == FaultKind::Damage)
+        faults.any(|injected| is_damage(&injected.fault))
     };
-    let from_damage = checkers.iter().skip_while(|checker| !has_damage(checker));
-    let mut later = from_damage
-        .flat_map(|checker| &checker.faults)
-        .map(|injected| &injected.fault);
-    if let Some(fault) =
-        later.find(|fault| fault.class() != FaultKind::Damage && !atlas::is_damage_safe(fault))
-    {
+    let first_with_damage = checkers.iter().position(has_damage)?;
+
+    let mut later = all_faults(&checkers[first_with_damage..]).map(|injected| &injected.fault);
+    let fault = later.find(|fault| !is_damage(fault) && !atlas::is_damage_safe(fault))?;
+    Some(format!(
+        "`{fault}` is in or after an episode that damages a disk; move the damage to episodes of \
+         its own at the end of a run without --time"
+    ))
+}
+
+/// Describes `injected` if the data that it can lose is not limited to known disks.
+fn uncontrolled_data_loss(injected: &Injected) -> Option<String> {
+    let fault = &injected.fault;
+    let kind = fault.disk_fault_kind();
+    if kind.is_some_and(|kind| kind.is_silent_loss() || kind == DiskFaultKind::ReadFlip) {
         return Some(format!(
-            "`{fault}` is in or after an episode that damages a disk; move the damage to episodes \
-             of its own at the end of a run without --time"
+            "`{fault}` can lose data that no other node has; remove it"
         ));
     }
-    for Injected {
-        fault,
-        has_fixed_nodes,
-    } in checkers.iter().flat_map(|checker| &checker.faults)
-    {
-        let kind = fault.disk_fault_kind();
-        if kind.is_some_and(|kind| kind.is_silent_loss() || kind == DiskFaultKind::ReadFlip) {
-            return Some(format!(
-                "`{fault}` can lose data that no other node has; remove it"
-            ));
-        }
-        let destroys =
-            fault.class() == FaultKind::Damage || kind == Some(DiskFaultKind::FsyncError);
-        if destroys && !has_fixed_nodes {
-            return Some(format!(
-                "`{fault}` can destroy a disk, and its nodes may differ each time; name them, or \
-                 use `$expendable` in a theme"
-            ));
-        }
+
+    let destroys = fault.class() == FaultKind::Damage || kind == Some(DiskFaultKind::FsyncError);
+    if destroys && !injected.has_fixed_nodes {
+        return Some(format!(
+            "`{fault}` can destroy a disk, and its nodes may differ each time; name them, or use \
+             `$expendable` in a theme"
+        ));
     }
-    let (destroyed, size) = as_plan(checkers).excess_damage(&model.topology)?;
-    Some(format!(
-        "the episodes can destroy {destroyed} of {size} disks"
-    ))
+    None
 }

@@ -14,6 +14,7 @@ enum Part<'a> {
     Number(RangeInclusive<u32>),
 }
 
+/// Splits `line` into its fixed text and its choices.
 fn parts(line: &str) -> Result<Vec<Part<'_>>, String> {
     let invalid = |why: &str| format!("invalid step `{line}`: {why}");
     let mut parts = Vec::new();
@@ -53,7 +54,7 @@ pub(super) fn choose(line: &str, rng: &mut ChaCha8Rng) -> Result<String, String>
 /// example, `wait ok {0..8}` gives `wait ok 1` and `wait ok 8`.
 ///
 /// Zero is left out unless it is the only option. A theme may offer it to a step that rejects it,
-/// because the writer then draws again.
+/// because the writer then chooses again.
 pub(super) fn variants(line: &str) -> Result<Vec<String>, String> {
     let mut variants = vec![String::new()];
     for part in parts(line)? {
@@ -71,12 +72,14 @@ pub(super) fn variants(line: &str) -> Result<Vec<String>, String> {
                 vec![low.max(1).min(high).to_string(), high.to_string()]
             }
         };
+
         if variants.len() * options.len() > VARIANTS_MAX {
             return Err(format!(
                 "invalid step `{line}`: a line may have {VARIANTS_MAX} combinations of choices; \
                  split it with `any`"
             ));
         }
+
         let mut longer = Vec::new();
         for start in &variants {
             longer.extend(options.iter().map(|option| format!("{start}{option}")));

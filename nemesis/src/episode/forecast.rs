@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The time of all other episodes, as a multiple of that after which one begins no further round.
-/// With its last round and its recovery, an episode then stays within a quarter of the run.
+/// The ratio of the time of all other episodes to the time after which an episode begins no further
+/// round. With its last round and its recovery, it then stays within a quarter of the run.
 const OTHERS_PER_EPISODE: f64 = 3.5;
 /// The share of the run that counts as already played at the estimated pace, so that the first
 /// episodes do not decide the forecast alone.
@@ -33,7 +33,7 @@ impl Forecast {
         }
     }
 
-    /// Notes that the episode at `index` took `length` for this `share` of its planned rounds.
+    /// Records that the episode at `index` took `length` for this `share` of its planned rounds.
     pub(super) fn note(&mut self, index: usize, share: f64, length: Duration) {
         let estimate = self.estimates.get(index).copied().unwrap_or_default();
         self.estimated += estimate.mul_f64(share);

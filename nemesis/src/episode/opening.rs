@@ -5,18 +5,14 @@
 
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
-use super::{
-    round::Episode,
-    theme::Theme,
-    writer::{Subject, Writer},
-};
+use super::{round::Episode, subject::Subject, theme::Theme, writer::Writer};
 use crate::step::Step;
 
 /// The number of seeds after which the turns skip a theme. Random seeds are never multiples of 3,
 /// so with a fixed cycle of 12 or 15 themes, a third of them would never come first.
 const SEEDS_PER_SKIP: u64 = 1000;
 
-/// Moves the episode whose turn it is at `seed` to the front. Seed 1 keeps the usual order.
+/// Moves the episode whose turn it is at `seed` to the front. Seed 1 keeps the default order.
 pub(super) fn begin_with_theme_of_seed(
     episodes: &mut [Episode],
     themes: &[Theme],
@@ -28,7 +24,9 @@ pub(super) fn begin_with_theme_of_seed(
         .iter()
         .filter(|theme| !theme.must_come_last() && !theme.extends);
     let candidates = Vec::from_iter(movable.filter_map(|theme| {
-        let position = episodes.iter().position(|it| it.theme == theme.name)?;
+        let position = episodes
+            .iter()
+            .position(|episode| episode.theme == theme.name)?;
         Some((theme, position))
     }));
     if candidates.is_empty() {
@@ -52,7 +50,7 @@ fn turn(seed: u64, count: usize) -> usize {
 /// Returns the steps that measure an election, or none if no theme could have measured one.
 fn measured_election(subject: &Subject<'_>) -> Vec<Step> {
     let topology = &subject.model.topology;
-    // If no node reports that it leads, the clients' silence shows an election.
+    // If no node reports its leadership, a gap in the responses indicates an election.
     let has_reports = topology.roles.iter().any(|role| role.reports_leader);
     let shows_elections = |group: &&str| {
         topology.reports_leader(group) || (!has_reports && topology.serves_clients(group))

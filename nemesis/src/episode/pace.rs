@@ -55,7 +55,7 @@ impl Pace {
         self.longest_round = self.longest_round.max(length);
     }
 
-    /// Notes that the `later` episodes follow the current one.
+    /// Reserves time for the required episodes among the `later` ones.
     pub(super) fn reserve_for(&mut self, later: &[Episode]) {
         let required = later.iter().filter(|episode| episode.required);
         let rounds = required.map(|episode| episode.rounds.len().min(ROUNDS_MIN));
@@ -65,10 +65,13 @@ impl Pace {
     /// Returns true if the round `number` of `episode`, counted from 1, should begin at `now_ns`.
     pub(super) fn admits(&self, episode: &Episode, number: usize, now_ns: u64) -> bool {
         let elapsed = Duration::from_nanos(now_ns - self.start_ns);
+
+        // Generated rounds are added until they have had as much time as all others.
         let is_extension = number > episode.rounds.len();
         if is_extension && (self.generated >= elapsed / 2 || elapsed >= self.extensions_end) {
             return false;
         }
+
         let Some(limit) = self.limit else {
             return true;
         };
@@ -76,7 +79,9 @@ impl Pace {
         if is_required || self.rounds == 0 || self.reserved_rounds == 0 {
             return true;
         }
-        // The mean includes the recoveries between episodes.
+
+        // An optional round must leave time for the reserved ones. Their mean length includes the
+        // recoveries between episodes.
         let reserved = (elapsed / self.rounds * self.reserved_rounds).mul_f64(MARGIN);
         elapsed + self.longest_round + reserved <= limit
     }

@@ -5,20 +5,19 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
-    deck::{Variety, variety},
     opening::begin_with_theme_of_seed,
+    pool::{Variety, variety},
     round::Episode,
+    subject::Subject,
     theme::{STEPS_MAX, Theme},
-    writer::{Subject, Writer},
+    writer::{Writer, WrittenEpisode},
 };
-use crate::{
-    fault::FaultSpec,
-    step::{Condition, Control, Step, WaitLimit},
-};
+use crate::step::{Condition, Control, Step, WaitLimit};
 
 /// The estimate above which a theme of a default run gets fewer rounds.
 const THEME_ESTIMATE_MAX: Duration = Duration::from_secs(20);
-/// The same for a theme for protocol events, and for all the themes that the user named.
+/// The estimate above which a theme for protocol events gets fewer rounds. It is also the limit for
+/// all themes together if the user named them.
 const ESTIMATE_MAX: Duration = Duration::from_secs(300);
 /// The estimate to which themes that the user named are repeated.
 const NAMED_ESTIMATE: Duration = Duration::from_secs(60);
@@ -26,7 +25,7 @@ const NAMED_ESTIMATE: Duration = Duration::from_secs(60);
 const PLANNED_MAX: Duration = Duration::from_secs(1200);
 /// The cluster size for which themes state their rounds. A round costs CPU time for each pair of
 /// nodes, so a larger cluster gets fewer.
-const USUAL_NODES: usize = 3;
+const DEFAULT_NODES: usize = 3;
 /// The fewest rounds to which a required theme is reduced. One could fail to count by chance.
 pub(super) const ROUNDS_MIN: usize = 2;
 /// The mean number of terms in a generated round.
@@ -79,7 +78,7 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
     packed
 }
 
-/// Gives each episode the next shard, so that a theme meets another one with each seed.
+/// Gives each episode the next shard, so that a theme acts on another one with each seed.
 fn take_turns_of_shards(episodes: &mut [Episode], seed: u64) {
     let [first, ..] = seed.to_le_bytes();
     for (episode, turn) in episodes.iter_mut().zip(u16::from(first)..) {
@@ -102,6 +101,15 @@ struct Position {
     pass: u64,
     /// The index of its theme.
     index: u64,
+}
+
+/// The sort key of an episode within its pass. The fields are in order of precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    must_come_last: bool,
+    /// An extension depends on the time that the earlier episodes took, so it follows them.
+    extends: bool,
+    theme_index: u64,
 }
 
 impl Packer<'_> {
@@ -142,7 +150,7 @@ impl Packer<'_> {
             self.estimate(own.map_or(&[], std::slice::from_ref))
         };
         let nodes = self.subject.model.topology.count();
-        let share_max = ratio(USUAL_NODES, nodes.into()).powi(2);
+        let share_max = ratio(DEFAULT_NODES, nodes.into()).powi(2);
 
         self.write_pass(0, |theme| {
             if theme.for_events {
@@ -160,12 +168,14 @@ impl Packer<'_> {
         let mut steps = steps_in_rounds(episodes);
         let mut length = self.estimate(episodes);
         let mut pass = 0;
+
         while (1..STEPS_MAX).contains(&steps) && length < wanted {
             pass += 1;
             let more = self.write_pass(pass, |_| ALL_ROUNDS).episodes;
             if more.is_empty() {
                 break;
             }
+
             steps += steps_in_rounds(&more);
             length += self.estimate(&more);
             episodes.extend(more.into_iter().map(|episode| Episode {
@@ -177,56 +187,86 @@ impl Packer<'_> {
 
     /// Generates one episode of each theme, with its `share` of its rounds.
     fn write_pass(&self, pass: u64, share: impl Fn(&Theme) -> f64) -> Packed {
-        // Random faults are drawn last, so that they can add the varieties that the others lack.
+        // Random faults are chosen last, so that they can add the varieties that the others lack.
         let mut themes = Vec::from_iter((0_u64..).zip(self.themes));
         themes.sort_by_key(|(_, theme)| theme.has_line("inject random"));
+
         let mut seen = Vec::new();
         let mut written = BTreeMap::new();
         let mut omitted = BTreeMap::new();
         for (index, theme) in themes {
-            match self.write(theme, Position { pass, index }, share(theme), &seen) {
-                Ok((mut episode, faults)) => {
-                    episode.required |= self.budget.is_named;
-                    // A fault at a protocol event may never happen, and a stall is no pause.
-                    let certain = faults.iter().filter(|fault| !fault.holds_event());
-                    for variety in certain.map(variety) {
-                        if !seen.contains(&variety) {
-                            seen.push(variety);
-                        }
-                    }
-                    // An extension depends on the time that the earlier episodes took.
-                    written.insert((theme.must_come_last(), theme.extends, index), episode);
-                }
+            let result = self.write(theme, Position { pass, index }, share(theme), &seen);
+            let WrittenEpisode {
+                mut episode,
+                faults,
+            } = match result {
+                Ok(written) => written,
                 Err(reason) => {
                     omitted.insert(theme.name.clone(), reason);
+                    continue;
+                }
+            };
+            episode.required |= self.budget.is_named;
+
+            // A fault at a protocol event may never happen, and a stall does not count as a pause.
+            let certain = faults.iter().filter(|fault| !fault.holds_event());
+            for variety in certain.map(variety) {
+                if !seen.contains(&variety) {
+                    seen.push(variety);
                 }
             }
+
+            let rank = Rank {
+                must_come_last: theme.must_come_last(),
+                extends: theme.extends,
+                theme_index: index,
+            };
+            written.insert(rank, episode);
         }
+
         Packed {
             episodes: written.into_values().collect(),
             omitted,
         }
     }
 
-    /// Writes an episode of `theme` for the first group that it applies to. The groups take turns.
+    /// Writes an episode of `theme` for the first group that it applies to.
     fn write(
         &self,
         theme: &Theme,
         position: Position,
         share: f64,
         seen: &[Variety],
-    ) -> Result<(Episode, Vec<FaultSpec>), String> {
+    ) -> Result<WrittenEpisode, String> {
         let themes_repeat = self.budget.time.is_some() || self.budget.is_named;
         if theme.must_come_last() && themes_repeat && self.themes.len() > 1 {
             return Err("it must come last, so it cannot repeat among other themes".to_owned());
         }
+
         // Seed 1 begins with turn 0. Each later seed or pass is one turn further.
         let turn = self.seed.wrapping_sub(1).wrapping_add(position.pass);
+        let mut result = Err("no fault can affect any group of nodes".to_owned());
+        for group in self.groups_for(theme, turn.wrapping_add(position.index)) {
+            let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+            rng.set_stream(position.pass << 32 | position.index);
+            // Only a run without a set time must have every variety of fault.
+            let seen = self.budget.time.is_none().then(|| seen.to_vec());
+
+            let writer = Writer::new(self.subject, group, turn, rng, seen);
+            result = writer.episode(theme, reduced_rounds(theme, share));
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    /// Returns the groups in the order in which `theme` tries them. It rotates with `turn`.
+    fn groups_for(&self, theme: &Theme, turn: u64) -> Vec<&str> {
         let mut groups = self.subject.groups.clone();
-        let first_group = turn.wrapping_add(position.index) % groups.len().max(1) as u64;
-        groups.rotate_left(
-            usize::try_from(first_group).expect("the remainder is less than a length"),
-        );
+        let first = turn % groups.len().max(1) as u64;
+        groups.rotate_left(usize::try_from(first).expect("the remainder is less than a length"));
+
         // A group that reports no leader may have no elections, so it is the last choice.
         let topology = &self.subject.model.topology;
         if theme.needs_election() {
@@ -237,18 +277,7 @@ impl Packer<'_> {
             let data_groups = topology.data_groups_with_failover();
             groups.sort_by_key(|group| !data_groups.contains(group));
         }
-        let mut result = Err("no fault can affect any group of nodes".to_owned());
-        for group in groups {
-            let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
-            rng.set_stream(position.pass << 32 | position.index);
-            let seen = self.budget.time.is_none().then(|| seen.to_vec());
-            let writer = Writer::new(self.subject, group, turn, rng, seen);
-            result = writer.episode(theme, reduced_rounds(theme, share));
-            if result.is_ok() {
-                break;
-            }
-        }
-        result
+        groups
     }
 }
 
@@ -288,6 +317,7 @@ pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> 
     // Convert the timeouts to the times that an election and a restart are assumed to take.
     let election = election / 3;
     let restart = restart / 20;
+
     let cost = |step: &Step| match step {
         Step::Wait { until, limit } => match limit {
             WaitLimit::System if matches!(until, Condition::LeaderIsNot(_)) => election,
@@ -306,10 +336,12 @@ pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> 
         Step::Await(_) | Step::Heal(_) => restart / 2,
         Step::Let { .. } | Step::Inject { .. } | Step::Workload(_) => Duration::ZERO,
     };
+
     let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
     let lengths = rounds.map(|round| match round.terms {
         Some(_) => ELECTIONS_PER_GENERATED_ROUND * election,
         None => round.steps.iter().map(cost).sum(),
     });
-    lengths.chain(episodes.iter().map(|_| restart)).sum()
+    let recoveries = episodes.iter().map(|_| restart);
+    lengths.chain(recoveries).sum()
 }

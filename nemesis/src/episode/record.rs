@@ -1,4 +1,4 @@
-//! What happened in each episode. A run stores these records with its evidence.
+//! The record of each episode, which a run stores with its evidence.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ pub struct EpisodeRecord {
     /// stepped back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needed_clock_restart: bool,
-    /// The shards that did not serve again within the bound.
+    /// The shards that did not serve again within the recovery bound.
     #[serde(
         default,
         rename = "unserved_groups",

@@ -19,6 +19,7 @@ pub fn seeds_of_cycle(seed: u64) -> impl Iterator<Item = u64> {
 
 /// The episodes of a theme in the current cycle. The last is the one that is being written.
 pub(super) struct Turns {
+    /// The turn with which the cycle began.
     first: u64,
     /// For each episode, the number of settings that it shares with each one up to itself.
     shared: Vec<Vec<usize>>,
@@ -36,6 +37,7 @@ impl Turns {
                 .into_iter()
                 .flatten()
         };
+
         let mut shared = Vec::new();
         for index in 0..=earlier {
             let in_common = |other| {
@@ -56,6 +58,8 @@ impl Turns {
     pub(super) fn choose_setting(&mut self, count: usize) -> usize {
         let mut rotation = Rotation::unplayed(self, count);
         let order = Vec::from_iter(0..count);
+
+        // Repeat the choice of each episode in the cycle. The last is that of the current one.
         let mut values = Vec::new();
         let mut value = 0;
         for row in &mut self.shared {
@@ -75,8 +79,16 @@ pub(super) struct Rotation {
     plays: Vec<Vec<usize>>,
     /// The number of choices so far, including those of earlier cycles.
     uses: u64,
-    /// The choice's place in its theme.
-    place: u64,
+    /// The hash of the choice's path in its theme.
+    path: u64,
+}
+
+/// The extent to which an alternative has been played. The fields are in order of precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Usage {
+    plays: usize,
+    /// The number of settings that those plays share with the current episode, in total.
+    shared_settings: usize,
 }
 
 impl Rotation {
@@ -84,16 +96,16 @@ impl Rotation {
         Self {
             plays: vec![vec![0; turns.shared.len()]; count],
             uses: 0,
-            place: 0,
+            path: 0,
         }
     }
 
     /// Returns the state after each earlier episode has chosen `rounds` times among the `count`
-    /// alternatives at `place`.
-    pub(super) fn resume(turns: &Turns, place: u64, count: usize, rounds: u64) -> Self {
+    /// alternatives at `path`.
+    pub(super) fn resume(turns: &Turns, path: u64, count: usize, rounds: u64) -> Self {
         let mut rotation = Self {
             uses: turns.first.wrapping_mul(rounds),
-            place,
+            path,
             ..Self::unplayed(turns, count)
         };
         for shared in &turns.shared[..turns.shared.len() - 1] {
@@ -109,27 +121,28 @@ impl Rotation {
         self.play_shuffled(&turns.shared[turns.shared.len() - 1])
     }
 
-    /// Plays an alternative, and breaks ties at random so that choices do not move in step.
+    /// Plays an alternative, and breaks ties at random so that choices are not correlated.
     fn play_shuffled(&mut self, shared: &[usize]) -> usize {
         let count = self.plays.len();
         let mut rng = ChaCha8Rng::seed_from_u64(self.uses / count as u64);
-        rng.set_stream(self.place);
+        rng.set_stream(self.path);
         self.uses = self.uses.wrapping_add(1);
+
         let mut order = Vec::from_iter(0..count);
         order.shuffle(&mut rng);
         self.play(shared, &order)
     }
 
-    /// Plays the least played alternative. Among equals, takes the one that has met the episode's
-    /// settings least, and then the first in `order`. `shared` is the episode's row of [`Turns`].
+    /// Plays the least played alternative. Among equals, takes the one that was played least with
+    /// the episode's settings, and then the first in `order`. `shared` is its row of [`Turns`].
     fn play(&mut self, shared: &[usize], order: &[usize]) -> usize {
         let least = order.iter().copied().min_by_key(|alternative| {
             let plays = &self.plays[*alternative];
-            let meetings = plays
-                .iter()
-                .zip(shared)
-                .map(|(plays, shared)| plays * shared);
-            (plays.iter().sum::<usize>(), meetings.sum::<usize>())
+            let weighted = plays.iter().zip(shared);
+            Usage {
+                plays: plays.iter().sum(),
+                shared_settings: weighted.map(|(plays, shared)| plays * shared).sum(),
+            }
         });
         let least = least.expect("a choice has an alternative");
         self.plays[least][shared.len() - 1] += 1;

@@ -9,7 +9,7 @@ use crate::{
     terms::TermSettings,
 };
 
-/// The most rounds that extend an episode. This bounds the stored plan if they all end at once.
+/// The most rounds that extend an episode. This bounds the stored plan if they are all very short.
 const ADDED_ROUNDS_MAX: usize = 200;
 
 /// Several rounds of one theme, and the requests that clients send meanwhile.

@@ -7,10 +7,11 @@ use serde::{
     de::{self, Error as _},
 };
 
-use super::round::Traffic;
+use super::{round::Traffic, theme_check::check_lines};
 use crate::fault::model::ClusterModel;
 use crate::step::{WrittenStep, is_name};
 
+/// The valid values of a theme's `rounds`.
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
 /// The beginnings of the steps that inject a fault.
 const DISTURBING: [&str; 5] = ["inject ", "admin ", "gate ", "campaign ", "elect "];
@@ -41,7 +42,7 @@ pub struct Theme {
     pub(super) setup: Vec<Item>,
     #[serde(default)]
     pub(super) steps: Vec<Item>,
-    /// The generator that writes the steps during the run, in place of `steps`.
+    /// The generator that writes the steps during the run, instead of `steps`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) generator: Option<Generator>,
     /// Whether the generator adds rounds until it has had as much time as the other themes.
@@ -194,7 +195,7 @@ impl Theme {
     }
 
     /// Returns true if the theme damages files. A node may notice that only at a later start, and
-    /// is then right to stop.
+    /// may then legitimately exit.
     pub(super) fn must_come_last(&self) -> bool {
         self.has_line("inject damage")
     }
@@ -236,7 +237,17 @@ impl Theme {
         &self.workloads
     }
 
-    pub(super) fn check_keys(&self) -> Result<(), String> {
+    /// Checks the keys, and every alternative of every step, for a target with this `model`.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the first error. A fault that the target does not support is not an error.
+    pub fn check(&self, model: &ClusterModel) -> Result<(), String> {
+        self.check_keys()?;
+        check_lines(self.lines(), model)
+    }
+
+    fn check_keys(&self) -> Result<(), String> {
         if !is_name(&self.name) {
             return Err("the name must consist of lowercase letters, digits and `-`".to_owned());
         }
@@ -246,6 +257,7 @@ impl Theme {
             let rounds = self.rounds;
             return Err(format!("`rounds` must be {least} to {most}, got {rounds}"));
         }
+
         let in_rounds = total_size(&self.steps).saturating_mul(self.rounds);
         let steps = total_size(&self.setup).saturating_add(in_rounds);
         if steps > STEPS_MAX {
@@ -253,6 +265,7 @@ impl Theme {
                 "an episode may have {STEPS_MAX} steps, got {steps}; reduce `rounds` or `repeat`"
             ));
         }
+
         let disturbs = |line: &str| DISTURBING.iter().any(|start| line.starts_with(start));
         let mut lines = self.steps.iter().flat_map(Item::lines);
         match self.generator {

@@ -1,12 +1,14 @@
-//! Finds the mistakes in a theme. The writer skips each alternative that it cannot use, so it would
-//! take a mistake for something that the target does not support.
+//! Finds the errors in the steps of a theme. The writer skips each alternative that it cannot use,
+//! so it would treat an error as something that the target does not support.
+//!
+//! A node number that the cluster lacks is not an error, because the size of the cluster varies
+//! between runs.
 
 use std::collections::BTreeSet;
 
 use super::{
     choice::{is_empty_wait, variants},
-    deck::Deck,
-    theme::Theme,
+    pool::Pool,
 };
 use crate::{
     fault::ClusterModel,
@@ -19,29 +21,25 @@ struct Defined<'a> {
     faults: BTreeSet<&'a str>,
 }
 
-impl Theme {
-    /// Checks the keys, and every alternative of every step, for a target with this `model`.
-    ///
-    /// # Errors
-    ///
-    /// Fails with the first mistake. A fault that the target does not support is no mistake.
-    pub fn check(&self, model: &ClusterModel) -> Result<(), String> {
-        self.check_keys()?;
-        let mut steps = Vec::new();
-        for line in self.lines() {
-            for variant in variants(line)? {
-                if !is_empty_wait(&variant) {
-                    steps.push(variant.parse()?);
-                }
+/// Checks every alternative of each of a theme's `lines`, for a target with this `model`.
+pub(super) fn check_lines<'a>(
+    lines: impl Iterator<Item = &'a str>,
+    model: &ClusterModel,
+) -> Result<(), String> {
+    let mut steps = Vec::new();
+    for line in lines {
+        for variant in variants(line)? {
+            if !is_empty_wait(&variant) {
+                steps.push(variant.parse()?);
             }
         }
-        let defined = Defined::by(&steps, model);
-        for step in &steps {
-            check_step(step, &defined, model)
-                .map_err(|why| format!("invalid step `{step}`: {why}"))?;
-        }
-        Ok(())
     }
+
+    let defined = Defined::by(&steps, model);
+    for step in &steps {
+        check_step(step, &defined, model).map_err(|why| format!("invalid step `{step}`: {why}"))?;
+    }
+    Ok(())
 }
 
 impl<'a> Defined<'a> {
@@ -62,6 +60,7 @@ impl<'a> Defined<'a> {
 
 fn check_step(step: &Step, defined: &Defined<'_>, model: &ClusterModel) -> Result<(), String> {
     step.check_count()?;
+
     let templates = match step {
         Step::Heal(Heal::Named(name)) if name == EARLIER => Vec::new(),
         Step::Await(name) | Step::Heal(Heal::Named(name))
@@ -82,7 +81,9 @@ fn check_step(step: &Step, defined: &Defined<'_>, model: &ClusterModel) -> Resul
             model.check_scope(scope)?;
         }
     }
-    if matches!(step, Step::Inject { fault, .. } if Deck::split(&fault.to_string()).is_some()) {
+
+    // A fault from a pool has no notation to check.
+    if matches!(step, Step::Inject { fault, .. } if Pool::split(&fault.to_string()).is_some()) {
         return Ok(());
     }
     match step.example_fault(model)? {

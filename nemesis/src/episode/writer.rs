@@ -1,40 +1,37 @@
 //! Writes one episode of a theme for one group of nodes: makes the theme's choices, and leaves out
 //! the alternatives that the target does not support.
 //!
-//! A step such as `inject random network` draws its fault from a *deck*: a list of faults, the
-//! *cards*, that is refilled when it is empty. An item's *place* is a hash of its path within the
-//! theme.
-
-mod generated;
-mod leaderless;
-mod requirements;
+//! A step such as `inject random network` takes its fault from a [`Pool`], which is refilled when
+//! it is empty. An item's *path hash* identifies its position within the theme.
 
 use std::collections::BTreeMap;
 
-use rand::rngs::ChaCha8Rng;
+use rand::{Rng, rngs::ChaCha8Rng};
 
-use self::leaderless::without_leader_reports;
 use super::{
     check::Checker,
     choice::{choose, is_empty_wait},
-    deck::{Deck, Variety, variety},
+    leaderless::{self, without_leader_reports},
+    pool::{Pool, Variety, variety},
     rotation::{Rotation, Turns},
     round::{Episode, Round},
+    subject::Subject,
     theme::{Item, Requirement, Theme},
 };
 use crate::{
-    fault::{ClusterModel, FaultSpec},
+    fault::FaultSpec,
     step::{Condition, Step, WaitLimit, fixed_nodes},
+    terms::{Move, TermSettings},
     text::spaced,
 };
 
-/// How often the choices within a line are drawn before the line counts as unsupported.
-const DRAWS_MAX: usize = 8;
-/// The places of the two roots of a theme.
-const SETUP_PLACE: u64 = 1;
-const STEPS_PLACE: u64 = 2;
-/// The most rounds that an episode gets in order to play its cards, besides one per custom fault.
-const ROUNDS_FOR_CARDS: usize = 30;
+/// How often the choices within a line are made before the line counts as unsupported.
+const ATTEMPTS_MAX: usize = 8;
+/// The path hashes of the two roots of a theme.
+const SETUP_PATH: u64 = 1;
+const STEPS_PATH: u64 = 2;
+/// The most rounds that an episode gets for the faults in its pools, besides one per custom fault.
+const ROUNDS_FOR_POOLS: usize = 30;
 /// The placeholders that select among the nodes of a group. A fault can omit their `$`.
 const CHOSEN: [&str; 7] = [
     "leader",
@@ -57,24 +54,18 @@ const ONE_FAILOVER: [&str; 5] = [
     "wait serves $all",
 ];
 
-/// The system for which episodes are generated.
-pub struct Subject<'a> {
-    /// Its roles and declared faults.
-    pub model: &'a ClusterModel,
-    /// The groups on which a fault can have an effect.
-    pub groups: Vec<&'a str>,
-    /// The workloads among which an episode may choose.
-    pub workloads: Vec<&'a str>,
-    /// The value of each setting, for each of [`seeds_of_cycle`](super::rotation::seeds_of_cycle).
-    pub settings: Vec<Vec<String>>,
-    /// Whether anything replaces a leader that fails.
-    pub has_failover: bool,
-    /// Whether its nodes detect damaged files.
-    pub detects_corruption: bool,
-    /// Whether a node may exit when it is removed from the members.
-    pub may_exit_when_removed: bool,
-    /// Returns the reason why a fault is impossible in a group, if it is.
-    pub obstacle: &'a dyn Fn(&FaultSpec, &str) -> Option<String>,
+/// A generated episode.
+pub(super) struct WrittenEpisode {
+    pub(super) episode: Episode,
+    /// The faults of its listed steps, with example nodes.
+    pub(super) faults: Vec<FaultSpec>,
+}
+
+/// The identity of one `any` item.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AnyKey {
+    path: u64,
+    alternatives: usize,
 }
 
 /// The state of the generation of one episode.
@@ -85,13 +76,15 @@ pub(super) struct Writer<'a> {
     turn: u64,
     rng: ChaCha8Rng,
     checker: Checker<'a>,
+    /// The steps of the setup or round that is being written.
     steps: Vec<Step>,
     turns: Turns,
-    /// The state of each `any`, by its place in the theme and its number of alternatives.
-    rotations: BTreeMap<(u64, usize), Rotation>,
+    /// The state of each `any`.
+    rotations: BTreeMap<AnyKey, Rotation>,
+    /// The planned number of rounds.
     rounds: u64,
-    /// The remaining faults of each deck, with the next one last.
-    decks: BTreeMap<Deck, Vec<FaultSpec>>,
+    /// The remaining faults of each pool, with the next one last.
+    pools: BTreeMap<Pool, Vec<FaultSpec>>,
     /// The varieties of faults that the plan has so far, if it must have all.
     seen: Option<Vec<Variety>>,
 }
@@ -114,43 +107,61 @@ impl<'a> Writer<'a> {
             turns: Turns::new(turn, &subject.settings),
             rotations: BTreeMap::new(),
             rounds: 0,
-            decks: BTreeMap::new(),
+            pools: BTreeMap::new(),
             seen,
         }
     }
 
-    /// Returns an episode with at least `rounds` rounds and its faults, or the reason why the theme
-    /// does not apply.
+    /// Returns an episode with at least `rounds` rounds, or the reason why the theme does not
+    /// apply.
     pub(super) fn episode(
         mut self,
         theme: &Theme,
         rounds: usize,
-    ) -> Result<(Episode, Vec<FaultSpec>), String> {
+    ) -> Result<WrittenEpisode, String> {
         for requirement in &theme.requires {
-            self.require(*requirement)?;
+            self.subject.require(*requirement, self.group)?;
         }
+
         self.rounds = rounds as u64;
         let workloads = self.choose_workloads(theme);
-        self.write_items(&theme.setup, SETUP_PLACE)?;
-        let mut episode = Episode {
+        self.write_items(&theme.setup, SETUP_PATH)?;
+        let setup = std::mem::take(&mut self.steps);
+
+        let is_generated = theme.generator.is_some();
+        let rounds = if is_generated {
+            self.generated_rounds(rounds, theme.extends)?
+        } else {
+            self.listed_rounds(&theme.steps, rounds)?
+        };
+        let episode = Episode {
             theme: theme.name.clone(),
-            required: self.must_count(theme),
+            required: self.subject.must_count(theme, self.group),
             workloads,
             traffic: theme.traffic,
             shard: None,
-            setup: std::mem::take(&mut self.steps),
-            rounds: Vec::new(),
+            setup,
+            rounds,
         };
-        if theme.generator.is_some() {
-            episode.rounds = self.generated_rounds(rounds, theme.extends)?;
-            // No fault is certain to occur.
-            return Ok((episode, Vec::new()));
-        }
-        let mut is_last = false;
-        while !is_last {
+
+        // In generated rounds, no fault is certain to occur.
+        let faults = if is_generated {
+            Vec::new()
+        } else {
+            let injected = self.checker.faults.into_iter();
+            injected.map(|injected| injected.fault).collect()
+        };
+        Ok(WrittenEpisode { episode, faults })
+    }
+
+    /// Writes `count` rounds of `items`, and more while the pools have faults that must occur.
+    fn listed_rounds(&mut self, items: &[Item], count: usize) -> Result<Vec<Round>, String> {
+        let mut rounds = Vec::new();
+        loop {
             self.checker.next_round();
-            self.write_items(&theme.steps, STEPS_PLACE)?;
-            is_last = episode.rounds.len() + 1 >= rounds && !self.has_cards_to_play();
+            self.write_items(items, STEPS_PATH)?;
+            let is_last = rounds.len() + 1 >= count && !self.has_pending_faults();
+
             // Every round must wait for the system, and the last one for an answered write.
             let checks_service = |step: &Step| match step {
                 Step::Wait {
@@ -162,20 +173,48 @@ impl<'a> Writer<'a> {
             if !self.steps.iter().any(checks_service) {
                 self.write_line("wait ok 1")?;
             }
+
             let steps = std::mem::take(&mut self.steps);
-            episode.rounds.push(Round::of(steps));
+            rounds.push(Round::of(steps));
+            if is_last {
+                return Ok(rounds);
+            }
         }
-        let faults = self
-            .checker
-            .faults
-            .into_iter()
-            .map(|injected| injected.fault);
-        Ok((episode, faults.collect()))
+    }
+
+    /// Plans `count` rounds whose steps are generated during the run, from the moves that the
+    /// target supports.
+    fn generated_rounds(&mut self, count: usize, extends: bool) -> Result<Vec<Round>, String> {
+        TermSettings::check_topology(&self.subject.model.topology)?;
+        self.write_line(TermSettings::ESSENTIAL)?;
+
+        let mut moves = Vec::new();
+        for optional in Move::ALL {
+            let is_supported = self.write_line(optional.example()).is_ok();
+            if is_supported {
+                moves.push(optional);
+            }
+        }
+        // A removed member may exit before the others learn that its removal is committed. They are
+        // a majority without one node, but could wait forever for a second one.
+        if self.subject.may_exit_when_removed {
+            moves.retain(|optional| *optional != Move::RemoveSeveral);
+        }
+
+        let mut rounds = Vec::new();
+        for number in 1..=count {
+            rounds.push(Round::generated(TermSettings {
+                seed: self.rng.next_u32(),
+                moves: moves.clone(),
+                extends: extends && number == count,
+            }));
+        }
+        Ok(rounds)
     }
 
     /// Returns the steps by which a run measures an election, or the reason why the group has none.
     pub(super) fn measured_election(mut self) -> Result<Vec<Step>, String> {
-        self.require(Requirement::Failover)?;
+        self.subject.require(Requirement::Failover, self.group)?;
         for line in ONE_FAILOVER {
             self.write_line(line)?;
         }
@@ -194,30 +233,32 @@ impl<'a> Writer<'a> {
         names
     }
 
-    /// Writes `items` in order. `place` identifies their position in the theme.
-    fn write_items(&mut self, items: &[Item], place: u64) -> Result<(), String> {
-        let mut items = (1..).zip(items);
-        items.try_for_each(|(index, item)| self.write_item(item, child_place(place, index)))
+    /// Writes `items` in order. `path` is the path hash of their parent.
+    fn write_items(&mut self, items: &[Item], path: u64) -> Result<(), String> {
+        for (index, item) in (1..).zip(items) {
+            self.write_item(item, child_path(path, index))?;
+        }
+        Ok(())
     }
 
-    fn write_item(&mut self, item: &Item, place: u64) -> Result<(), String> {
+    fn write_item(&mut self, item: &Item, path: u64) -> Result<(), String> {
         match item {
             Item::Line(line) => self.write_line(line),
-            Item::All(items) => self.write_items(items, place),
+            Item::All(items) => self.write_items(items, path),
             Item::Repeat { repeat, steps } => {
-                (0..repeat.get()).try_for_each(|_| self.write_items(steps, place))
+                (0..repeat.get()).try_for_each(|_| self.write_items(steps, path))
             }
             Item::Times { times, repeat } => {
                 let mut lines = (0..times.get()).flat_map(|_| repeat);
                 lines.try_for_each(|line| self.write_line(line))
             }
             Item::First { first } => self.first_success(first.len(), |writer, index| {
-                writer.write_item(&first[index], child_place(place, index as u64))
+                writer.write_item(&first[index], child_path(path, index as u64))
             }),
-            // Two blocks of turns contain every alternative, wherever they begin.
+            // Twice as many attempts as alternatives reach each one, wherever the rotation is.
             Item::Any { any } => self.first_success(2 * any.len(), |writer, _| {
-                let index = writer.next_alternative(place, any.len());
-                writer.write_item(&any[index], child_place(place, index as u64))
+                let index = writer.next_alternative(path, any.len());
+                writer.write_item(&any[index], child_path(path, index as u64))
             }),
         }
     }
@@ -236,6 +277,7 @@ impl<'a> Writer<'a> {
             let Err(reason) = write(self, attempt) else {
                 return Ok(());
             };
+
             first_reason.get_or_insert(reason);
             self.checker.restore(checkpoint);
             self.steps.truncate(length);
@@ -243,17 +285,22 @@ impl<'a> Writer<'a> {
         Err(first_reason.unwrap_or_else(|| "a choice has no alternatives".to_owned()))
     }
 
-    /// Returns the least played of the `count` alternatives at `place`.
-    fn next_alternative(&mut self, place: u64, count: usize) -> usize {
-        let resume = || Rotation::resume(&self.turns, place, count, self.rounds);
-        let rotation = self.rotations.entry((place, count)).or_insert_with(resume);
+    /// Returns the least played of the `count` alternatives at `path`.
+    fn next_alternative(&mut self, path: u64, count: usize) -> usize {
+        let resume = || Rotation::resume(&self.turns, path, count, self.rounds);
+        let key = AnyKey {
+            path,
+            alternatives: count,
+        };
+        let rotation = self.rotations.entry(key).or_insert_with(resume);
         rotation.choose(&self.turns)
     }
 
+    /// Writes `line`, and repeats its random choices if the target does not support the result.
     fn write_line(&mut self, line: &str) -> Result<(), String> {
         let mut result = Ok(());
-        let draws = if line.contains('{') { DRAWS_MAX } else { 1 };
-        for _ in 0..draws {
+        let attempts = if line.contains('{') { ATTEMPTS_MAX } else { 1 };
+        for _ in 0..attempts {
             let text = choose(line, &mut self.rng)?;
             let checkpoint = self.checker.checkpoint();
             result = self.push(&text);
@@ -265,14 +312,15 @@ impl<'a> Writer<'a> {
         result
     }
 
-    /// Adds the step `text`, unless the target cannot have it.
+    /// Adds the step `text`. Fails with the reason if the target does not support it.
     fn push(&mut self, text: &str) -> Result<(), String> {
-        let text = match text.strip_prefix("inject ").and_then(Deck::split) {
-            Some((deck, rest)) => format!("inject {}{rest}", self.draw(deck)?),
+        let text = match text.strip_prefix("inject ").and_then(Pool::split) {
+            Some((pool, rest)) => format!("inject {}{rest}", self.next_fault(pool)?),
             None if is_empty_wait(text) => return Ok(()),
             None if self.subject.model.topology.has_leader => self.adapt_to_group(text)?,
             None => self.adapt_to_group(&leaderless::among_equals(text))?,
         };
+
         let mut step = text.parse()?;
         let topology = &self.subject.model.topology;
         if !topology.has_leader {
@@ -280,6 +328,7 @@ impl<'a> Writer<'a> {
         } else if !topology.reports_leader(self.group) {
             step = without_leader_reports(step, topology.serves_clients(self.group))?;
         }
+
         let earlier_faults = self.checker.faults.len();
         self.checker
             .check_step(&step)
@@ -305,6 +354,7 @@ impl<'a> Writer<'a> {
     fn adapt_to_group(&self, text: &str) -> Result<String, String> {
         let topology = &self.subject.model.topology;
         let is_fault = text.starts_with("inject ") || text.starts_with("admin ");
+
         let mut words = text.split_whitespace().peekable();
         let mut adapted = Vec::new();
         while let Some(word) = words.next() {
@@ -316,6 +366,7 @@ impl<'a> Writer<'a> {
                 None => is_fault && (CHOSEN.contains(&bare) || SELECTORS.contains(&bare)),
             };
             let needs_scope = topology.roles.len() > 1 && words.peek() != Some(&"of");
+
             if let Some(name) = placeholder
                 && let Some(nodes) = fixed_nodes(name, topology, self.group)?
             {
@@ -329,13 +380,13 @@ impl<'a> Writer<'a> {
         Ok(spaced(adapted))
     }
 
-    /// Returns the next fault of a deck. Varieties that the plan lacks come first.
-    fn draw(&mut self, deck: Deck) -> Result<FaultSpec, String> {
+    /// Returns the next fault of a pool. Varieties that the plan lacks come first.
+    fn next_fault(&mut self, pool: Pool) -> Result<FaultSpec, String> {
         let model = self.subject.model;
-        let mut cards = self.decks.remove(&deck).unwrap_or_default();
-        if cards.is_empty() {
-            cards = deck.cards(model, self.group, self.turn, &mut self.rng);
-            cards.retain(|fault| {
+        let mut faults = self.pools.remove(&pool).unwrap_or_default();
+        if faults.is_empty() {
+            faults = pool.faults(model, self.group, self.turn, &mut self.rng);
+            faults.retain(|fault| {
                 let group = model
                     .topology
                     .group(fault.scope.as_deref().or(Some(self.group)));
@@ -343,34 +394,80 @@ impl<'a> Writer<'a> {
                     && model.parse(&fault.to_string()).is_ok()
             });
         }
-        if deck.is_random() {
-            cards.sort_by_key(|fault| self.is_unseen(fault));
+
+        if pool.is_random() {
+            faults.sort_by_key(|fault| self.is_unseen(fault));
         }
-        let next = cards.pop();
-        self.decks.insert(deck, cards);
-        next.ok_or_else(|| format!("the target supports no {} fault", deck.name()))
+        let next = faults.pop();
+        self.pools.insert(pool, faults);
+        next.ok_or_else(|| format!("the target supports no {} fault", pool.name()))
     }
 
+    /// Returns true if the plan must have every variety, and lacks that of `fault`.
     fn is_unseen(&self, fault: &FaultSpec) -> bool {
         self.seen
             .as_ref()
             .is_some_and(|seen| !seen.contains(&variety(fault)))
     }
 
-    /// Returns true if a declared fault, or a variety that the plan lacks, has not had its turn.
-    fn has_cards_to_play(&self) -> bool {
-        let has_cards = self.decks.iter().any(|(deck, cards)| {
-            cards
+    /// Returns true if a declared fault, or a variety that the plan lacks, has not been used yet.
+    fn has_pending_faults(&self) -> bool {
+        let has_faults = self.pools.iter().any(|(pool, faults)| {
+            faults
                 .iter()
-                .any(|fault| !deck.is_random() || self.is_unseen(fault))
+                .any(|fault| !pool.is_random() || self.is_unseen(fault))
         });
-        // A theme may draw a card and then discard the alternative, so a deck may never run out.
-        let rounds_max = ROUNDS_FOR_CARDS + self.subject.model.custom.len();
-        has_cards && self.checker.round < rounds_max
+        // A theme may take a fault and then discard the alternative, so a pool may never run out.
+        let rounds_max = ROUNDS_FOR_POOLS + self.subject.model.custom.len();
+        has_faults && self.checker.round < rounds_max
     }
 }
 
-/// Returns the place of the item `index` within the item at `place`.
-fn child_place(place: u64, index: u64) -> u64 {
-    place.wrapping_mul(1021).wrapping_add(index)
+/// Returns the path hash of the item `index` within the item at `path`.
+fn child_path(path: u64, index: u64) -> u64 {
+    path.wrapping_mul(1021).wrapping_add(index)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+    use crate::{fault::ClusterModel, topology::Topology};
+
+    /// Returns the first step of an episode with these `steps`, for a cluster of `count` nodes.
+    fn first_step(steps: &str, count: u16) -> Result<String, String> {
+        let theme = format!("name = 'x'\nsummary = 'y'\nrounds = 1\nsteps = [{steps}]");
+        let theme: Theme = toml::from_str(&theme).unwrap();
+        let model = ClusterModel::new(Topology::uniform(count));
+        theme.check(&model).unwrap();
+
+        let subject = Subject {
+            model: &model,
+            groups: model.topology.groups(),
+            workloads: Vec::new(),
+            settings: Vec::new(),
+            has_failover: true,
+            detects_corruption: false,
+            may_exit_when_removed: false,
+            obstacle: &|_, _| None,
+        };
+        let rng = ChaCha8Rng::seed_from_u64(1);
+        let writer = Writer::new(&subject, subject.groups[0], 0, rng, None);
+        let written = writer.episode(&theme, 1)?;
+        Ok(written.episode.rounds[0].steps[0].to_string())
+    }
+
+    #[test]
+    fn alternative_is_used_only_if_its_nodes_exist() {
+        let steps = "{ first = ['inject kill n5', 'inject kill n2'] }";
+        assert_eq!(first_step(steps, 5).unwrap(), "inject kill n5");
+        assert_eq!(first_step(steps, 3).unwrap(), "inject kill n2");
+    }
+
+    #[test]
+    fn missing_node_without_an_alternative_is_reported() {
+        let reason = first_step("{ any = ['inject kill n5'] }", 3).unwrap_err();
+        assert!(reason.contains("n5 does not exist"), "{reason}");
+    }
 }

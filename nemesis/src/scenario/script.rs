@@ -11,7 +11,7 @@ use crate::{
     schedule::FaultPlan,
     step::{
         BoundNames, Condition, Control, Heal, Step, StepDraft, StepError, StepTime, WaitLimit,
-        Workload,
+        Workload, with_fixed_nodes,
     },
     topology::Topology,
 };
@@ -83,8 +83,8 @@ impl StepList {
             if let Step::Let { name, .. } = step {
                 defined.insert(name.clone());
             }
-            let fixed = step.fix_nodes(topology, |name| defined.contains(name));
-            fixed.map_err(|why| ScriptError {
+            let fixed = with_fixed_nodes(step, topology, |name| defined.contains(name));
+            *step = fixed.map_err(|why| ScriptError {
                 step: number,
                 key: "step",
                 why,

@@ -167,8 +167,12 @@ impl FromStr for Condition {
             "no leader" => Self::NoLeader,
             "converged" => Self::Converged,
             "term same" => Self::TermSame,
-            _ => parse_quantity(text).map_or_else(|| parse_with_nodes(text), Ok)?,
+            _ => match parse_quantity(text) {
+                Some(condition) => condition,
+                None => parse_with_nodes(text)?,
+            },
         };
+
         match condition.nodes().and_then(Template::node_list_error) {
             None => Ok(condition),
             Some(why) => Err(ConditionError::Nodes {
@@ -184,6 +188,7 @@ fn parse_quantity(text: &str) -> Option<Condition> {
     if let Some(time) = parse_duration(text) {
         return Some(Condition::Passed(time));
     }
+
     let (head, nodes) = text.split_once(" at ").unwrap_or((text, ALL));
     let nodes = nodes.parse().ok()?;
     match head.split_whitespace().collect::<Vec<_>>().as_slice() {

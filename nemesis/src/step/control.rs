@@ -27,7 +27,7 @@ pub enum Control {
         /// The links.
         links: Template,
     },
-    /// Loses the messages that these links hold.
+    /// Discards the messages that these links hold.
     Drop(Template),
     /// Steers an election.
     Election {
@@ -35,10 +35,10 @@ pub enum Control {
         goal: Goal,
         /// The node that should win.
         candidate: Template,
-        /// The nodes that hear from it, or `None` for the rest of its group.
+        /// The nodes that receive its requests, or `None` for the rest of its group.
         voters: Option<Template>,
     },
-    /// Has clients send operations to some nodes.
+    /// Makes clients send operations to some nodes.
     Aim {
         /// The operations for each node.
         operations: Operations,
@@ -61,7 +61,7 @@ pub enum Goal {
 pub enum Operations {
     /// This many writes.
     Writes(usize),
-    /// This many writes, each of which its client abandons almost at once.
+    /// This many writes, each of which its client abandons almost immediately.
     Flood(usize),
     /// A read of the last acknowledged write.
     Read,
@@ -115,6 +115,7 @@ impl FromStr for Control {
         let words = Vec::from_iter(line.split_whitespace());
         let is_number = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
         let aim = |operations, nodes| node_list(nodes).map(|nodes| Self::Aim { operations, nodes });
+
         match words.as_slice() {
             ["gate", "none"] => Ok(Self::Gate(None)),
             ["gate", rest @ ..] => Ok(Self::Gate(Some(links(rest)?))),
@@ -159,6 +160,7 @@ fn count(word: &str) -> Result<usize, StepError> {
     count.ok_or_else(|| expected(&format!("a count from 1 to {COUNT_MAX}, got `{word}`")))
 }
 
+/// Parses a list of links, such as `n1 -> n2 n3, $old`.
 fn links(words: &[&str]) -> Result<Template, StepError> {
     let text = spaced(words).replace("->", " -> ").replace(',', ", ");
     let words = Vec::from_iter(text.split_whitespace());
@@ -187,6 +189,7 @@ fn node_list(words: &[&str]) -> Result<Template, StepError> {
     }
 }
 
+/// Parses the `words` after `campaign` or `elect`.
 fn election(goal: Goal, words: &[&str]) -> Result<Control, StepError> {
     let mut parts = words.splitn(2, |word| *word == "with");
     Ok(Control::Election {
@@ -216,9 +219,10 @@ impl fmt::Display for Control {
                     Goal::Requested => write!(f, "campaign {candidate}")?,
                     Goal::Won => write!(f, "elect {candidate}")?,
                 }
-                voters
-                    .iter()
-                    .try_for_each(|voters| write!(f, " with {voters}"))
+                match voters {
+                    Some(voters) => write!(f, " with {voters}"),
+                    None => Ok(()),
+                }
             }
             Self::Aim { operations, nodes } => match operations {
                 Operations::Writes(count) => write!(f, "write {count} at {nodes}"),

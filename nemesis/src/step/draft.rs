@@ -7,9 +7,9 @@ use super::{
     condition::Condition,
     control::Control,
     error::StepError,
-    line::WrittenStep,
     template::{Template, is_name, is_role},
     time::StepTime,
+    written::{WrittenStep, expand_repetitions},
 };
 
 /// An unvalidated step as it appears in a plan file. Deserializing into this type lets the caller
@@ -52,6 +52,12 @@ pub struct StepDraft {
 }
 
 impl StepDraft {
+    /// Returns the steps that the draft represents, which must be at most `limit`.
+    pub(crate) fn into_steps(self, limit: usize) -> Result<Vec<Step>, StepError> {
+        expand_repetitions(self, limit)
+    }
+
+    /// Returns the key of the draft's action. Fails unless it has exactly one.
     fn kind(&self) -> Result<&'static str, StepError> {
         let kinds = [
             ("let", self.bind.is_some()),
@@ -64,6 +70,7 @@ impl StepDraft {
             ("workload", self.workload.is_some()),
             ("control", self.control.is_some()),
         ];
+
         let given = kinds
             .into_iter()
             .filter_map(|(key, is_given)| is_given.then_some(key));
@@ -77,6 +84,7 @@ impl StepDraft {
 
     /// Rejects keys that the action `step` does not use.
     fn reject_unused_keys(&self, step: &'static str) -> Result<(), StepError> {
+        // Each row has a key, whether the draft has it, and the actions that use it.
         let keys = [
             ("is", self.is.is_some(), &["let"][..]),
             ("as", self.name.is_some(), &["inject"]),
@@ -103,6 +111,7 @@ impl TryFrom<StepDraft> for Step {
         draft.reject_unused_keys(kind)?;
         let within = time("within", draft.within)?;
         let lasts = time("for", draft.lasts)?;
+
         if let Some(name) = draft.bind {
             return bind(name, draft.is);
         }
@@ -139,6 +148,7 @@ impl TryFrom<StepDraft> for Step {
     }
 }
 
+/// Validates a `let` step.
 fn bind(name: String, is: Option<Template>) -> Result<Step, StepError> {
     let name = validate_name("let", name)?;
     if is_role(&name) {
@@ -149,6 +159,7 @@ fn bind(name: String, is: Option<Template>) -> Result<Step, StepError> {
             why,
         });
     }
+
     let nodes = is.ok_or(StepError::Missing {
         key: "is",
         step: "let",
@@ -160,6 +171,7 @@ fn bind(name: String, is: Option<Template>) -> Result<Step, StepError> {
     Ok(Step::Let { name, nodes })
 }
 
+/// Validates a `wait` step, which waits for a condition or for a time.
 fn wait(until: &str, within: Option<StepTime>, or: Option<StepTime>) -> Result<Step, StepError> {
     let limit = match (within, or) {
         (None, None) => WaitLimit::System,
@@ -170,6 +182,7 @@ fn wait(until: &str, within: Option<StepTime>, or: Option<StepTime>) -> Result<S
             return Err(StepError::Condition(why.to_owned()));
         }
     };
+
     let is_time = until.starts_with(|first: char| first.is_ascii_digit());
     if !is_time {
         return Ok(Step::Wait {
@@ -177,6 +190,8 @@ fn wait(until: &str, within: Option<StepTime>, or: Option<StepTime>) -> Result<S
             limit,
         });
     }
+
+    // A wait for a time needs no limit.
     let key = match limit {
         WaitLimit::System => return StepTime::parse("wait", until).map(Step::Sleep),
         WaitLimit::Within(_) => "within",
@@ -188,6 +203,7 @@ fn wait(until: &str, within: Option<StepTime>, or: Option<StepTime>) -> Result<S
     })
 }
 
+/// Validates an `expect` step, whose condition must be able both to hold and to fail.
 fn expect(
     that: Condition,
     within: Option<StepTime>,

@@ -25,32 +25,31 @@ pub(crate) fn fixed_nodes(
     Ok(Some(spaced(nodes)))
 }
 
-impl Step {
-    /// Replaces the placeholders for fixed nodes, unless `is_defined` gives them another meaning.
-    pub(crate) fn fix_nodes(
-        &mut self,
-        topology: &Topology,
-        is_defined: impl Fn(&str) -> bool,
-    ) -> Result<(), String> {
-        let line = self.to_string();
-        let mut words = Vec::new();
-        for word in line.split(' ') {
-            let placeholder = word.trim_end_matches([':', ',']);
-            let nodes = match placeholder.strip_prefix('$') {
-                Some(name) if !is_defined(name) => {
-                    fixed_nodes(name, topology, topology.group(None))?
-                }
-                _ => None,
-            };
-            words.push(match nodes {
-                Some(nodes) => nodes + &word[placeholder.len()..],
-                None => word.to_owned(),
-            });
-        }
-        let fixed = spaced(words);
-        if fixed != line {
-            *self = fixed.parse()?;
-        }
-        Ok(())
+/// Returns `step` with the placeholders for fixed nodes replaced, except for the names to which
+/// `is_defined` gives another meaning.
+pub(crate) fn with_fixed_nodes(
+    step: &Step,
+    topology: &Topology,
+    is_defined: impl Fn(&str) -> bool,
+) -> Result<Step, String> {
+    let line = step.to_string();
+    let mut words = Vec::new();
+    for word in line.split(' ') {
+        let placeholder = word.trim_end_matches([':', ',']);
+        let punctuation = &word[placeholder.len()..];
+        let nodes = match placeholder.strip_prefix('$') {
+            Some(name) if !is_defined(name) => fixed_nodes(name, topology, topology.group(None))?,
+            _ => None,
+        };
+        words.push(match nodes {
+            Some(nodes) => nodes + punctuation,
+            None => word.to_owned(),
+        });
     }
+
+    let fixed = spaced(words);
+    if fixed == line {
+        return Ok(step.clone());
+    }
+    fixed.parse()
 }

@@ -1,8 +1,6 @@
 //! Parses a step that is written on one line, as its `Display` form prints it.
 
-use std::{fmt, str::FromStr};
-
-use serde::{Deserialize, Serialize, de};
+use std::str::FromStr;
 
 use super::{
     Step, Workload,
@@ -28,91 +26,98 @@ impl FromStr for Step {
     type Err = String;
 
     fn from_str(line: &str) -> Result<Self, String> {
-        let step = StepDraft::from_line(line).and_then(Self::try_from);
+        let step = parse_line(line).and_then(Self::try_from);
         step.map_err(|why| format!("invalid step `{line}`: {why}"))
     }
 }
 
-impl StepDraft {
-    /// Parses a step such as `inject kill $old for 2s as crash`.
-    fn from_line(line: &str) -> Result<Self, StepError> {
-        let mut words = line.split_whitespace();
-        let action = words.next().unwrap_or_default();
-        let mut draft = Self::default();
-        let rest = spaced(draft.take_clauses(words.collect())?);
-        match action {
-            "let" => {
-                let Some((name, nodes)) = rest.split_once('=') else {
-                    return Err(expected("a form like `let $old = $leader`"));
-                };
-                draft.bind = Some(name.trim().trim_start_matches('$').to_owned());
-                draft.is = Some(nodes.parse()?);
-            }
-            "inject" => draft.inject = Some(rest.parse()?),
-            "admin" => draft.admin = Some(rest.parse()?),
-            "await" => draft.awaited = Some(rest),
-            "heal" if rest.is_empty() => return Err(expected("`heal all` or `heal NAME`")),
-            "heal" => draft.heal = Some(rest),
-            "wait" => draft.wait = Some(rest.trim_start_matches("until ").to_owned()),
-            "expect" => draft.expect = Some(rest.parse()?),
-            "hold" | "resume" if rest != "the workload" => {
-                return Err(expected(&format!("`{action} the workload`")));
-            }
-            "hold" => draft.workload = Some(Workload::Hold),
-            "resume" => draft.workload = Some(Workload::Resume),
-            _ if VERBS.contains(&action) => {
-                draft.control = Some(format!("{action} {rest}").parse()?);
-            }
-            _ => {
-                let advice = advice_for(action);
-                return Err(StepError::Condition(format!(
-                    "unknown action `{action}`; {advice}"
-                )));
-            }
-        }
-        Ok(draft)
-    }
+/// Parses a step such as `inject kill $old for 2s as crash`.
+pub(super) fn parse_line(line: &str) -> Result<StepDraft, StepError> {
+    let mut words = line.split_whitespace();
+    let action = words.next().unwrap_or_default();
+    let mut draft = StepDraft::default();
+    let rest = take_clauses(&mut draft, words.collect())?;
+    let rest = spaced(rest);
 
-    /// Moves the clauses at the end of `words` into the draft, and returns the other words.
-    fn take_clauses<'a>(&mut self, mut words: Vec<&'a str>) -> Result<Vec<&'a str>, StepError> {
-        let has_log_text = words.windows(2).any(|pair| pair == ["on", "log"]);
-        // A keyword needs a value, and the last word may be a name that looks like a keyword.
-        while let Some((_, candidates)) = words.split_last()
-            && let Some(start) = candidates.iter().rposition(|word| KEYWORDS.contains(word))
-        {
-            let keyword = words[start];
-            let value = &words[start + 1..];
-            if has_log_text && !self.is_clause_after_log_text(keyword, value) {
-                break;
-            }
-            let clause = match keyword {
-                "as" => &mut self.name,
-                "for" => &mut self.lasts,
-                "within" => &mut self.within,
-                _ => &mut self.or,
+    match action {
+        "let" => {
+            let Some((name, nodes)) = rest.split_once('=') else {
+                return Err(expected("a form like `let $old = $leader`"));
             };
-            if clause.replace(spaced(value)).is_some() {
-                return Err(expected(&format!("only one `{keyword}`")));
-            }
-            words.truncate(start);
+            draft.bind = Some(name.trim().trim_start_matches('$').to_owned());
+            draft.is = Some(nodes.parse()?);
         }
-        Ok(words)
+        "inject" => draft.inject = Some(rest.parse()?),
+        "admin" => draft.admin = Some(rest.parse()?),
+        "await" => draft.awaited = Some(rest),
+        "heal" if rest.is_empty() => return Err(expected("`heal all` or `heal NAME`")),
+        "heal" => draft.heal = Some(rest),
+        "wait" => draft.wait = Some(rest.trim_start_matches("until ").to_owned()),
+        "expect" => draft.expect = Some(rest.parse()?),
+        "hold" | "resume" if rest != "the workload" => {
+            return Err(expected(&format!("`{action} the workload`")));
+        }
+        "hold" => draft.workload = Some(Workload::Hold),
+        "resume" => draft.workload = Some(Workload::Resume),
+        _ if VERBS.contains(&action) => {
+            draft.control = Some(format!("{action} {rest}").parse()?);
+        }
+        _ => {
+            let advice = advice_for(action);
+            return Err(StepError::Condition(format!(
+                "unknown action `{action}`; {advice}"
+            )));
+        }
     }
+    Ok(draft)
+}
 
-    /// Returns true if these words are not part of the text after `on log`, which may contain
-    /// keywords. Only `for TIME` and then `as NAME` can follow that text.
-    fn is_clause_after_log_text(&self, keyword: &str, value: &[&str]) -> bool {
-        let is_time = match value {
-            [_] => true,
-            [_, unit] => is_election_unit(unit) || matches!(*unit, "ms" | "s" | "m"),
-            _ => false,
-        };
-        match keyword {
-            _ if self.lasts.is_some() => false,
-            "as" => self.name.is_none() && value.len() == 1,
-            "for" => is_time && StepTime::parse("for", &spaced(value)).is_ok(),
-            _ => false,
+/// Moves the clauses at the end of `words` into `draft`, and returns the other words.
+fn take_clauses<'a>(
+    draft: &mut StepDraft,
+    mut words: Vec<&'a str>,
+) -> Result<Vec<&'a str>, StepError> {
+    let has_log_text = words.windows(2).any(|pair| pair == ["on", "log"]);
+
+    // A keyword needs a value, and the last word may be a name that looks like a keyword.
+    while let Some((_, candidates)) = words.split_last()
+        && let Some(start) = candidates.iter().rposition(|word| KEYWORDS.contains(word))
+    {
+        let keyword = words[start];
+        let value = &words[start + 1..];
+        if has_log_text && !is_clause_after_log_text(draft, keyword, value) {
+            break;
         }
+
+        let clause = match keyword {
+            "as" => &mut draft.name,
+            "for" => &mut draft.lasts,
+            "within" => &mut draft.within,
+            _ => &mut draft.or,
+        };
+        if clause.is_some() {
+            return Err(expected(&format!("only one `{keyword}`")));
+        }
+        *clause = Some(spaced(value));
+        words.truncate(start);
+    }
+    Ok(words)
+}
+
+/// Returns true if `keyword` and `value` are a clause, and not part of the text after `on log`,
+/// which may contain keywords. Only `for TIME` and then `as NAME` can follow that text. `draft` has
+/// the clauses that come later in the line.
+fn is_clause_after_log_text(draft: &StepDraft, keyword: &str, value: &[&str]) -> bool {
+    let is_time = match value {
+        [_] => true,
+        [_, unit] => is_election_unit(unit) || matches!(*unit, "ms" | "s" | "m"),
+        _ => false,
+    };
+    match keyword {
+        _ if draft.lasts.is_some() => false,
+        "as" => draft.name.is_none() && value.len() == 1,
+        "for" => is_time && StepTime::parse("for", &spaced(value)).is_ok(),
+        _ => false,
     }
 }
 
@@ -129,42 +134,6 @@ fn advice_for(word: &str) -> String {
 
 fn expected(form: &str) -> StepError {
     StepError::Condition(format!("expected {form}"))
-}
-
-/// A step that is written as a table or as a line.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(transparent)]
-pub struct WrittenStep(pub(super) StepDraft);
-
-impl WrittenStep {
-    /// Returns the step, unless it is invalid or a repetition.
-    pub(crate) fn single(self) -> Result<Step, StepError> {
-        self.0.try_into()
-    }
-}
-
-impl<'de> Deserialize<'de> for WrittenStep {
-    fn deserialize<D: de::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(TableOrLine).map(Self)
-    }
-}
-
-struct TableOrLine;
-
-impl<'de> de::Visitor<'de> for TableOrLine {
-    type Value = StepDraft;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a step, as a table or a line")
-    }
-
-    fn visit_str<E: de::Error>(self, line: &str) -> Result<StepDraft, E> {
-        StepDraft::from_line(line).map_err(E::custom)
-    }
-
-    fn visit_map<M: de::MapAccess<'de>>(self, map: M) -> Result<StepDraft, M::Error> {
-        StepDraft::deserialize(de::value::MapAccessDeserializer::new(map))
-    }
 }
 
 #[cfg(test)]

@@ -20,6 +20,9 @@ use crate::{
     text::joined,
 };
 
+/// The number of assignments of example nodes with which a fault is tried.
+const ASSIGNMENTS_MAX: u64 = 64;
+
 /// The node and fault names that the steps so far have defined.
 #[derive(Clone)]
 pub(crate) struct BoundNames<'a> {
@@ -65,13 +68,14 @@ impl<'a> BoundNames<'a> {
     /// Records the name that a step gives its fault with `as`. It must be unique.
     pub(crate) fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
         let Some(name) = name else { return Ok(()) };
-        if self.faults.insert(name.to_owned()) {
-            Ok(())
-        } else {
-            Err(format!("the fault name `{name}` is already in use"))
+        if self.faults.contains(name) {
+            return Err(format!("the fault name `{name}` is already in use"));
         }
+        self.faults.insert(name.to_owned());
+        Ok(())
     }
 
+    /// Checks that an earlier step has given a fault this `name`.
     pub(crate) fn check_injected(&self, name: &str) -> Result<(), String> {
         if self.faults.contains(name) {
             return Ok(());
@@ -105,6 +109,7 @@ impl<'a> BoundNames<'a> {
         if fault.is_in_first_start() {
             return Err("steps begin after the first start; use a [[fault]] table".to_owned());
         }
+
         let spares = match &fault.action {
             ActionSpec::Member(fault) => fault.joining(),
             _ => BTreeSet::new(),
@@ -115,6 +120,7 @@ impl<'a> BoundNames<'a> {
         Ok(fault)
     }
 
+    /// Checks the admin command in `template`, and returns it with example nodes.
     pub(crate) fn command(&self, template: &Template) -> Result<FaultSpec, String> {
         let fault = self.fault(template)?;
         require_command(&fault)?;
@@ -126,18 +132,20 @@ impl<'a> BoundNames<'a> {
         for template in control.templates() {
             self.check_names_and_nodes(template)?;
         }
+
         if let Control::Election {
             candidate, voters, ..
         } = control
         {
             self.check_candidate(candidate)?;
             // Each use of a name such as `$one` may select another node.
-            if voters.as_ref() == Some(candidate) && candidate.names().count() == 0 {
+            if voters.as_ref() == Some(candidate) && !candidate.has_placeholder() {
                 return Err(format!(
                     "{candidate} is its own only voter; name other nodes after `with`"
                 ));
             }
         }
+
         let faults = control.faults().into_iter();
         faults
             .map(|text| self.fault(&text).map(|fault| (text, fault)))
@@ -145,15 +153,11 @@ impl<'a> BoundNames<'a> {
     }
 
     fn check_candidate(&self, candidate: &Template) -> Result<(), String> {
-        if !self
-            .model
-            .topology
-            .roles
-            .iter()
-            .any(|role| role.reports_leader)
-        {
+        let roles = &self.model.topology.roles;
+        if !roles.iter().any(|role| role.reports_leader) {
             return Err("steering an election needs a target that reports its leader".to_owned());
         }
+
         // The number of nodes that remain after `except` is known only at run time.
         let is_list = !candidate.to_string().contains(" except ");
         let is_group = |name| matches!(name, "all" | "majority" | "followers");
@@ -192,14 +196,14 @@ impl<'a> BoundNames<'a> {
         let topology = &self.model.topology;
         let count = self.model.topology.count();
         let used: Vec<Node> = template.literals().collect();
-        let leader = Node::first(count).find(|node| !used.contains(node));
-        // Try several assignments, because a role and a name may resolve to the same node by
-        // chance.
+        let unused = Node::first(count).find(|node| !used.contains(node));
+        let example_leaders = unused.into_iter().chain(Node::first(count)).cycle();
+
+        // Try several assignments, because two placeholders may get the same node by chance.
         let mut fallback = Err(String::new());
-        for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
-        {
+        for (seed, leader) in (0..ASSIGNMENTS_MAX).zip(example_leaders) {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            // Names that `except` keeps apart are distinct in their own example nodes.
+            // One attempt keeps the nodes that `bind` chose, because they respect `except`.
             let bound = if seed == 1 {
                 self.nodes.clone()
             } else {
@@ -213,6 +217,7 @@ impl<'a> BoundNames<'a> {
                 rng: &mut rng,
                 except: Vec::new(),
             };
+
             let text = template.fill(&mut bindings).map_err(unbound_message)?;
             match self.model.parse(&text) {
                 Ok(fault) if fault.check_nodes(1, topology).is_ok() => return Ok(fault),
@@ -227,6 +232,7 @@ impl<'a> BoundNames<'a> {
     /// Returns the `let` bindings with each node replaced by a random one of the same role.
     fn shuffled(&self, rng: &mut ChaCha8Rng) -> Names {
         let topology = &self.model.topology;
+        // For each role, its nodes in a random order, which repeats if there are too few.
         let mut unused = BTreeMap::new();
         let mut replace = |node: &Node| {
             let role = topology.role_of(*node).name.as_str();
@@ -237,6 +243,7 @@ impl<'a> BoundNames<'a> {
             });
             nodes.next()
         };
+
         let bound = self.nodes.iter().map(|(name, nodes)| {
             let mut nodes: Vec<Node> = nodes.iter().filter_map(&mut replace).collect();
             nodes.sort();

@@ -11,11 +11,12 @@
 //! | `$one except $old`, … | in a list of nodes: as above, but without the nodes after `except` |
 //! | `$leader of NAME`, `$one of NAME`, … | as above, within a role or group |
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 use rand::{rngs::ChaCha8Rng, seq::SliceRandom};
 use serde::{Deserialize, Serialize};
 
+use super::time::with_fixed_times;
 use crate::{
     node::Node,
     text::{spaced, stored_as_text},
@@ -85,6 +86,10 @@ impl Template {
         })
     }
 
+    pub(crate) fn has_placeholder(&self) -> bool {
+        self.names().next().is_some()
+    }
+
     /// Returns the placeholder names that must be bound by `let`.
     pub(crate) fn bound_names(&self) -> impl Iterator<Item = &str> {
         self.names().filter(|name| !is_role(split_scope(name).0))
@@ -99,9 +104,16 @@ impl Template {
         self.0.split_whitespace()
     }
 
+    /// Returns this fault with each time such as `0.3 elections` replaced by its milliseconds.
+    pub(crate) fn timed(&self, election: Duration) -> Self {
+        let timed = with_fixed_times(&self.to_string(), election);
+        timed.parse().expect("its names are unchanged")
+    }
+
     /// Returns the text with each placeholder replaced by its nodes.
     pub(crate) fn fill(&self, bindings: &mut Bindings<'_>) -> Result<String, Unbound> {
-        let mut named: Vec<Node> = self.words().filter_map(literal).collect();
+        // Each name is resolved once, so that a random one has the same nodes wherever it occurs.
+        let mut named: Vec<Node> = self.literals().collect();
         let mut chosen: BTreeMap<&str, Vec<Node>> = BTreeMap::new();
         for name in self.names().filter(|name| *name != "rest") {
             if !chosen.contains_key(name) {
@@ -110,12 +122,14 @@ impl Template {
                 chosen.insert(name, nodes);
             }
         }
+
         let rest = Node::first(bindings.topology.count()).filter(|node| !named.contains(node));
         let rest: Vec<Node> = rest.collect();
         if rest.is_empty() && self.names().any(|name| name == "rest") {
             return Err(Unbound::NoNodes("`$rest` matches no node".to_owned()));
         }
         chosen.insert("rest", rest);
+
         let words = self.words().map(|word| {
             let Some(name) = word.strip_prefix('$') else {
                 return word.to_owned();
@@ -145,15 +159,18 @@ impl Template {
     /// distinct nodes.
     pub(crate) fn nodes(&self, bindings: &mut Bindings<'_>) -> Result<Vec<Node>, Unbound> {
         if let Some((wanted, except)) = self.0.split_once(" except ") {
+            // Random placeholders choose among the nodes that remain.
             bindings.except = Self(except.to_owned()).nodes(bindings)?;
             let mut nodes = Self(wanted.to_owned()).nodes(bindings)?;
             let except = std::mem::take(&mut bindings.except);
+
             nodes.retain(|node| !except.contains(node));
             if nodes.is_empty() {
                 return Err(Unbound::NoNodes(format!("`{self}` matches no node")));
             }
             return Ok(nodes);
         }
+
         let filled = self.fill(bindings)?;
         let mut nodes = Vec::new();
         for word in filled.split_whitespace() {
@@ -187,6 +204,7 @@ impl Template {
 }
 
 impl Bindings<'_> {
+    /// Returns the nodes of the placeholder `name`, which may have a scope.
     fn nodes(&mut self, name: &str) -> Result<Vec<Node>, Unbound> {
         let topology = self.topology;
         let (name, scope) = split_scope(name);
@@ -195,6 +213,7 @@ impl Bindings<'_> {
         let mut leaders = self.leaders.iter().copied();
         let leader = leaders.find(|node| topology.contains(group, *node));
         let count = all.len();
+
         let found = match name {
             "leader" => vec![leader.ok_or(Unbound::NoLeader)?],
             "follower" | "followers" => {
@@ -204,18 +223,19 @@ impl Bindings<'_> {
                 if name == "followers" {
                     others
                 } else {
-                    self.draw(others, 1)
+                    self.sample(others, 1)
                 }
             }
-            "one" => self.draw(all, 1),
-            "minority" => self.draw(all, minority(count)),
-            "majority" => self.draw(all, majority(count)),
+            "one" => self.sample(all, 1),
+            "minority" => self.sample(all, minority(count)),
+            "majority" => self.sample(all, majority(count)),
             "all" => all,
             name => match self.bound.get(name) {
                 Some(nodes) => nodes.clone(),
                 None => topology.members(Some(name)),
             },
         };
+
         if found.is_empty() {
             let whole = topology.sharding_of(scope).map_or("cluster", |_| "group");
             let why = format!("`${name}` matches no node in a {count}-node {whole}");
@@ -224,7 +244,8 @@ impl Bindings<'_> {
         Ok(found)
     }
 
-    fn draw(&mut self, mut nodes: Vec<Node>, size: usize) -> Vec<Node> {
+    /// Returns a random `size` of `nodes`, without those in `except`, in ascending order.
+    fn sample(&mut self, mut nodes: Vec<Node>, size: usize) -> Vec<Node> {
         nodes.retain(|node| !self.except.contains(node));
         nodes.shuffle(self.rng);
         nodes.truncate(size);
@@ -257,15 +278,19 @@ impl FromStr for Template {
     type Err = TemplateError;
 
     fn from_str(text: &str) -> Result<Self, TemplateError> {
+        // Join each placeholder and its scope into one word.
         let mut words = text.split_whitespace().peekable();
         let mut joined = Vec::new();
         while let Some(word) = words.next() {
             let is_builtin = word.strip_prefix('$').is_some_and(is_role);
-            joined.push(match words.next_if(|next| is_builtin && *next == "of") {
-                Some(_) => format!("{word}{SCOPE}{}", words.next().unwrap_or_default()),
-                None => word.to_owned(),
-            });
+            if is_builtin && words.peek() == Some(&"of") {
+                let scope = words.nth(1).unwrap_or_default();
+                joined.push(format!("{word}{SCOPE}{scope}"));
+            } else {
+                joined.push(word.to_owned());
+            }
         }
+
         let template = Self(joined.join(" "));
         let invalid = template
             .names()

@@ -2,14 +2,14 @@
 
 use std::{fmt, time::Duration};
 
-use super::{error::StepError, template::Template};
+use super::error::StepError;
 use crate::text::{duration_in, spaced};
 
 /// The longest duration that a step may specify.
 const MAX: Duration = Duration::from_secs(3600);
 /// The election time with which faults are checked before a run.
 pub(super) const EXAMPLE_ELECTION: Duration = Duration::from_secs(1);
-/// The rule for a time in elections.
+/// The rule for a time in elections, as error messages state it.
 pub(super) const ELECTIONS: &str =
     "a number of elections is from 0.1 to 255.9, with at most one decimal";
 
@@ -87,27 +87,27 @@ fn elections(number: &str) -> Option<StepTime> {
     (decimals.len() == 1 && tenths > 0).then_some(StepTime::Elections(tenths))
 }
 
-impl Template {
-    /// Returns this fault with each time such as `0.3 elections` replaced by its milliseconds.
-    pub(crate) fn timed(&self, election: Duration) -> Self {
-        let text = self.to_string();
-        let (fault, log_trigger) = text.split_at(text.find(" on log ").unwrap_or(text.len()));
-        let mut words = Vec::<String>::new();
-        for word in fault.split(' ') {
-            let unit = word.trim_end_matches(',');
-            let punctuation = &word[unit.len()..];
-            if is_election_unit(unit)
-                && let Some(number) = words.last_mut()
-                && let Some(time) = elections(number)
-            {
-                *number = format!("{}ms{punctuation}", time.length(election).as_millis());
-            } else {
-                words.push(word.to_owned());
-            }
+/// Returns the `notation` of a fault, with each time such as `0.3 elections` replaced by its
+/// milliseconds on a system whose elections take `election`.
+pub(super) fn with_fixed_times(notation: &str, election: Duration) -> String {
+    // The text of a log trigger must stay as it is.
+    let trigger_start = notation.find(" on log ").unwrap_or(notation.len());
+    let (fault, log_trigger) = notation.split_at(trigger_start);
+
+    let mut words = Vec::<String>::new();
+    for word in fault.split(' ') {
+        let unit = word.trim_end_matches(',');
+        let punctuation = &word[unit.len()..];
+        if is_election_unit(unit)
+            && let Some(number) = words.last_mut()
+            && let Some(time) = elections(number)
+        {
+            *number = format!("{}ms{punctuation}", time.length(election).as_millis());
+        } else {
+            words.push(word.to_owned());
         }
-        let timed = spaced(words) + log_trigger;
-        timed.parse().expect("its names are unchanged")
     }
+    spaced(words) + log_trigger
 }
 
 #[cfg(test)]

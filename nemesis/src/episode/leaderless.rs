@@ -11,12 +11,12 @@ const ONE_ELECTION: StepTime = StepTime::Elections(10);
 pub(super) fn without_leader_reports(step: Step, serves_clients: bool) -> Result<Step, String> {
     use Condition::{Leader, LeaderIs, LeaderIsNot};
     match step {
-        // Writes may not depend on this group, and would then end its faults at once.
+        // Writes may not depend on this group, and would then end its faults immediately.
         Step::Wait {
             until: Leader | LeaderIs(_) | LeaderIsNot(_),
             ..
         } if !serves_clients => Ok(Step::Sleep(ONE_ELECTION)),
-        // An acknowledged write is the sign of a new leader.
+        // An acknowledged write indicates a new leader.
         Step::Wait {
             until: Leader | LeaderIs(_) | LeaderIsNot(_),
             limit,

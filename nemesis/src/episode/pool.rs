@@ -16,9 +16,9 @@ use crate::{
     topology::minority,
 };
 
-/// A list of faults from which a step draws.
+/// A list of faults from which a step takes the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Deck {
+pub(super) enum Pool {
     Network,
     Node,
     /// The target's own operations of one kind.
@@ -27,8 +27,8 @@ pub(super) enum Deck {
     Declared,
 }
 
-impl Deck {
-    /// All decks. One whose name begins with that of another comes first.
+impl Pool {
+    /// All pools. One whose name begins with that of another comes first.
     const ALL: [Self; 5] = [
         Self::Network,
         Self::Node,
@@ -37,7 +37,7 @@ impl Deck {
         Self::Declared,
     ];
 
-    /// Returns the words that stand for the deck in a step.
+    /// Returns the words that name the pool in a step.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Network => "random network",
@@ -48,10 +48,10 @@ impl Deck {
         }
     }
 
-    /// Returns the deck with which the text of a fault begins, and the rest of the text.
+    /// Returns the pool with which the text of a fault begins, and the rest of the text.
     pub(super) fn split(text: &str) -> Option<(Self, &str)> {
-        let mut decks = Self::ALL.into_iter();
-        let found = decks.find_map(|deck| Some((deck, text.strip_prefix(deck.name())?)));
+        let mut pools = Self::ALL.into_iter();
+        let found = pools.find_map(|pool| Some((pool, text.strip_prefix(pool.name())?)));
         found.filter(|(_, rest)| rest.is_empty() || rest.starts_with(' '))
     }
 
@@ -59,8 +59,8 @@ impl Deck {
         matches!(self, Self::Network | Self::Node)
     }
 
-    /// Returns the deck's faults for `group`, with the first one last.
-    pub(super) fn cards(
+    /// Returns the pool's faults for `group`, with the first one last.
+    pub(super) fn faults(
         self,
         model: &ClusterModel,
         group: &str,
@@ -72,16 +72,25 @@ impl Deck {
         }
 
         let bursts = declared_bursts(model, turn).into_iter().rev();
-        let mut cards = Vec::from_iter(bursts.flat_map(|burst| burst.faults).map(|it| it.fault));
+        let mut faults = Vec::from_iter(
+            bursts
+                .flat_map(|burst| burst.faults)
+                .map(|timed| timed.fault),
+        );
         if let Self::Data(kind) = self {
-            cards.retain(|fault| model.data_operation(fault) == Some(kind));
+            faults.retain(|fault| model.data_operation(fault) == Some(kind));
         }
-        cards
+        faults
     }
 }
 
-/// What tells faults apart for coverage: the class, and the shape of a partition.
-pub(super) type Variety = (FaultKind, Option<mem::Discriminant<Shape>>);
+/// The properties by which coverage distinguishes faults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Variety {
+    kind: FaultKind,
+    /// The shape, if the fault is a partition.
+    shape: Option<mem::Discriminant<Shape>>,
+}
 
 pub(super) fn variety(fault: &FaultSpec) -> Variety {
     let shape = match &fault.action {
@@ -91,7 +100,10 @@ pub(super) fn variety(fault: &FaultSpec) -> Variety {
         ActionSpec::Partition(shape) => Some(mem::discriminant(shape)),
         _ => None,
     };
-    (fault.class(), shape)
+    Variety {
+        kind: fault.class(),
+        shape,
+    }
 }
 
 /// Returns one fault on `group` from each generator of `swarm` that acts on the network, or from
@@ -103,25 +115,9 @@ fn random(
     is_network: bool,
     rng: &mut ChaCha8Rng,
 ) -> Vec<FaultSpec> {
-    let count = model.topology.size(group);
-    // The first node of a group is the one that themes call `$expendable`.
-    let expendable = if model.topology.replicas(Some(group)).len() > 2 {
-        BTreeSet::from([Node(1)])
-    } else {
-        BTreeSet::new()
-    };
-    let view = ClusterView {
-        count,
-        nodes: Node::first(count).collect(),
-        budget: minority(count.into()).max(1),
-        all_available: true,
-        unsyncable: expendable.clone(),
-        expendable,
-        has_original_members: false,
-        clocks_are_correct: true,
-        all_caught_up: false,
-        has_damaged_node: false,
-    };
+    let view = healthy_view(model, group);
+    let count = view.count;
+
     let mut generators = Nemesis::Swarm.generators();
     generators.retain(|generator| {
         matches!(generator.class, FaultKind::Partition | FaultKind::Packet) == is_network
@@ -129,6 +125,7 @@ fn random(
             && generator.is_possible(&view)
     });
     generators.shuffle(rng);
+
     let mut draw = Draw {
         view: &view,
         strength: Strength::Preset,
@@ -142,4 +139,28 @@ fn random(
     faults
         .filter(|fault| has_leader || !fault.needs_leader())
         .collect()
+}
+
+/// Returns `group` as the fault generators see it if no fault is active.
+fn healthy_view(model: &ClusterModel, group: &str) -> ClusterView {
+    let count = model.topology.size(group);
+    // The first node of a group is the one that themes call `$expendable`.
+    let expendable = if model.topology.replicas(Some(group)).len() > 2 {
+        BTreeSet::from([Node(1)])
+    } else {
+        BTreeSet::new()
+    };
+
+    ClusterView {
+        count,
+        nodes: Node::first(count).collect(),
+        budget: minority(count.into()).max(1),
+        all_available: true,
+        unsyncable: expendable.clone(),
+        expendable,
+        has_original_members: false,
+        clocks_are_correct: true,
+        all_caught_up: false,
+        has_damaged_node: false,
+    }
 }
