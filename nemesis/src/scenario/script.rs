@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::timeline::Timeline;
 use crate::{
     engine::ACTION_TIMEOUT,
-    fault::{ActionSpec, ClusterModel, DiskFaultKind, FaultSpec, Targets},
+    fault::{ActionSpec, ClusterModel, DiskFaultKind, FaultSpec, ScheduledFault, Targets},
     schedule::FaultPlan,
     step::{
         BoundNames, Condition, Control, Heal, Step, StepDraft, StepError, StepTime, WaitLimit,
@@ -83,6 +83,7 @@ impl StepList {
             if let Step::Let { name, .. } = step {
                 defined.insert(name.clone());
             }
+
             let fixed = with_fixed_nodes(step, topology, |name| defined.contains(name));
             *step = fixed.map_err(|why| ScriptError {
                 step: number,
@@ -101,6 +102,7 @@ impl StepList {
     /// Returns the error of the first invalid step.
     pub fn check_in(&self, model: &ClusterModel) -> Result<FaultPlan, ScriptError> {
         let mut possible = self.timeline(model)?.schedule();
+        // The real times are unknown, so these only keep the order.
         for planned in &mut possible.faults {
             planned.at_ms = u64::from(planned.id);
             planned.for_ms = 1;
@@ -119,6 +121,7 @@ impl StepList {
                 why,
             });
         }
+
         let mut names = BoundNames::new(model);
         let mut timeline = Timeline::default();
         for (number, step) in (1..).zip(&self.steps) {
@@ -162,7 +165,7 @@ impl StepList {
                 }
                 Step::Heal(Heal::All) | Step::Sleep(_) | Step::Workload(_) => {}
             }
-            timeline.pass(step);
+            timeline.pass(number, step);
         }
         Ok(timeline)
     }
@@ -221,43 +224,53 @@ impl StepList {
     }
 
     /// Returns the step number and the maximum number of destroyed disks for each step that may
-    /// destroy any. A node that steps list by its number counts once. Other targets count each
-    /// time, because their nodes are not known in advance. Only the disks of `group` count.
+    /// destroy any. A node counts once if the steps list it by its number, or refer to it by a name
+    /// from the same `let`. Other targets count each time, because their nodes are not known in
+    /// advance. Only the disks of `group` count.
     pub fn destroys_in(&self, model: &ClusterModel, group: &str) -> Vec<(usize, usize)> {
         let timeline = self.timeline(model).unwrap_or_default();
-        let faults = timeline.schedule().of_group(&model.topology, group).faults;
+        let planned = timeline.schedule().of_group(&model.topology, group).faults;
         let count = model.topology.size(group);
-        let max_targets = |fault: &FaultSpec| {
-            fault
-                .targets()
-                .map_or(0, |targets| targets.max_nodes(count))
-        };
-        let power_losses_from = |index: usize| -> usize {
-            let later = faults[index..].iter().map(|planned| &planned.fault);
-            let losses = later.filter(|fault| matches!(fault.action, ActionSpec::PowerLoss(_)));
-            losses.map(max_targets).sum()
-        };
-        let mut counted = BTreeSet::new();
-        let destroyed = faults.iter().enumerate().map(|(index, planned)| {
-            let scripted = &timeline.faults[planned.id as usize - 1];
-            let listed = match planned.fault.targets() {
+        let has_power_loss = max_power_losses(&planned, count) > 0;
+
+        let mut counted_nodes = BTreeSet::new();
+        let mut counted_bindings = BTreeSet::new();
+        let mut disks_by_step = Vec::new();
+        for (index, ScheduledFault { id, fault, .. }) in planned.iter().enumerate() {
+            let scripted = &timeline.faults[*id as usize - 1];
+            if scripted
+                .bound_by
+                .is_some_and(|step| counted_bindings.contains(&step))
+            {
+                continue;
+            }
+            let listed = match fault.targets() {
                 Some(Targets::Nodes(nodes)) if !scripted.has_placeholder() => nodes.clone(),
                 _ => BTreeSet::new(),
             };
-            let targeted = max_targets(&planned.fault) - listed.intersection(&counted).count();
-            let disks = match (&planned.fault.action, planned.fault.disk_fault_kind()) {
-                (ActionSpec::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => targeted,
-                (_, Some(kind)) if kind.is_silent_loss() && power_losses_from(0) > 0 => targeted,
+            let new_targets =
+                max_targets(fault, count) - listed.intersection(&counted_nodes).count();
+
+            let disks = match (&fault.action, fault.disk_fault_kind()) {
+                (ActionSpec::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => new_targets,
+                (_, Some(kind)) if kind.is_silent_loss() && has_power_loss => new_targets,
                 // The data of a failed fsync is lost only if a power loss follows.
-                (_, Some(DiskFaultKind::FsyncError)) => targeted.min(power_losses_from(index)),
+                (_, Some(DiskFaultKind::FsyncError)) => {
+                    new_targets.min(max_power_losses(&planned[index..], count))
+                }
                 _ => 0,
             };
-            if disks == targeted {
-                counted.extend(listed);
+
+            // If only some of the targets lose their disks, it is unknown which ones.
+            if disks == new_targets {
+                counted_nodes.extend(listed);
+                counted_bindings.extend(scripted.bound_by);
             }
-            (scripted.number, disks)
-        });
-        destroyed.filter(|(_, disks)| *disks > 0).collect()
+            if disks > 0 {
+                disks_by_step.push((scripted.number, disks));
+            }
+        }
+        disks_by_step
     }
 
     /// Returns the maximum total time of the steps that wait, if elections take `election`.
@@ -287,6 +300,19 @@ impl StepList {
         });
         times.sum()
     }
+}
+
+/// Returns the most nodes that `fault` can affect in a group of `count`.
+fn max_targets(fault: &FaultSpec, count: u16) -> usize {
+    let targets = fault.targets();
+    targets.map_or(0, |targets| targets.max_nodes(count))
+}
+
+/// Returns the most times that a node of a group of `count` loses power during `planned`.
+fn max_power_losses(planned: &[ScheduledFault], count: u16) -> usize {
+    let faults = planned.iter().map(|planned| &planned.fault);
+    let losses = faults.filter(|fault| matches!(fault.action, ActionSpec::PowerLoss(_)));
+    losses.map(|loss| max_targets(loss, count)).sum()
 }
 
 #[cfg(test)]
@@ -358,6 +384,20 @@ mod tests {
         assert_eq!(twice("n1", "n1"), [(1, 1)]);
         assert_eq!(twice("n1", "n1 n2"), [(1, 1), (4, 1)]);
         assert_eq!(twice("$leader", "$leader"), [(1, 1), (4, 1)]);
+    }
+
+    #[test]
+    fn disks_of_one_binding_are_destroyed_only_once() {
+        let destroys = |steps: &str| {
+            let failure = "inject disk $x: fsync-error; inject power-loss $x; heal all";
+            Script::of(&steps.replace("FAIL", failure)).destroys(5)
+        };
+        assert_eq!(destroys("let $x = $leader; FAIL; FAIL; FAIL"), [(2, 1)]);
+        assert_eq!(destroys("let $x = $minority; FAIL; FAIL"), [(2, 2)]);
+
+        // A second `let` may choose another node.
+        let rebound = "let $x = $leader; FAIL; let $x = $leader; FAIL";
+        assert_eq!(destroys(rebound), [(2, 1), (6, 1)]);
     }
 
     #[test]

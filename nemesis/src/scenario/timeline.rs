@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    fault::{FaultKind, FaultSpec, ScheduledFault},
+    fault::{FaultKind, FaultSpec, ScheduledFault, Targets},
     node::Node,
     schedule::FaultPlan,
     step::{Heal, Step, StepTime, Template},
@@ -23,8 +23,16 @@ use crate::{
 pub(super) struct Timeline<'a> {
     pub(super) faults: Vec<ScriptedFault<'a>>,
     now_ms: u64,
-    /// The nodes bound by each `let`, or `None` if they are known only at run time.
-    bound: BTreeMap<&'a str, Option<BTreeSet<Node>>>,
+    /// The latest `let` of each name.
+    bindings: BTreeMap<&'a str, Binding>,
+}
+
+/// The nodes that one `let` step binds.
+struct Binding {
+    /// The number of that step.
+    step: usize,
+    /// The nodes, or `None` if they are known only at run time.
+    nodes: Option<BTreeSet<Node>>,
 }
 
 /// The fault that one step injects.
@@ -34,6 +42,8 @@ pub(super) struct ScriptedFault<'a> {
     /// The fault, with placeholder nodes for those that are known only at run time.
     pub(super) fault: FaultSpec,
     text: Template,
+    /// The number of the `let` step that chose all of its nodes, if one did.
+    pub(super) bound_by: Option<usize>,
     /// The name given with `as`, if any.
     name: Option<&'a str>,
     /// Whether the fault ends automatically, because it has a `for` duration or needs no healing.
@@ -46,10 +56,16 @@ pub(super) struct ScriptedFault<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Applies the bindings, heals and minimum duration of `step` to the timeline.
-    pub(super) fn pass(&mut self, step: &'a Step) {
+    /// Applies the bindings, heals and minimum duration of `step`, which has this `number`.
+    pub(super) fn pass(&mut self, number: usize, step: &'a Step) {
         match step {
-            Step::Let { name, nodes } => drop(self.bound.insert(name, self.static_nodes(nodes))),
+            Step::Let { name, nodes } => {
+                let binding = Binding {
+                    step: number,
+                    nodes: self.static_nodes(nodes),
+                };
+                self.bindings.insert(name, binding);
+            }
             Step::Heal(heal) => {
                 let is_healed = |scripted: &&mut ScriptedFault<'_>| match heal {
                     Heal::All => true,
@@ -68,8 +84,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Adds `fault`, which step `number` writes as `text`. Fails
-    /// with a message if it conflicts with an earlier fault that may still be active.
+    /// Adds `fault`, which step `number` writes as `text`. Fails with a message if it conflicts
+    /// with an earlier fault that may still be active.
     pub(super) fn inject(
         &mut self,
         number: usize,
@@ -78,38 +94,23 @@ impl<'a> Timeline<'a> {
         fault: FaultSpec,
         topology: &Topology,
     ) -> Result<(), String> {
-        let count = topology.count();
-        let (name, duration_ms) = match step {
-            // Only a `heal` step is certain to end a fault that waits for events.
-            Step::Inject { name, .. } if fault.may_overrun() => (name.as_deref(), None),
-            Step::Inject { name, lasts, .. } => {
-                (name.as_deref(), lasts.and_then(StepTime::fixed).map(millis))
-            }
-            Step::Control(_) => (None, None),
-            // A membership change lasts until it is healed. Other admin commands finish
-            // immediately.
-            _ => (None, (fault.class() != FaultKind::Membership).then_some(0)),
+        let name = match step {
+            Step::Inject { name, .. } => name.as_deref(),
+            _ => None,
         };
-        let clocks = match (fault.class(), text.names().next()) {
-            (FaultKind::Clock, None) => {
-                FaultSpec::from(fault.footprint(topology)).possible_targets(count)
-            }
-            (FaultKind::Clock, Some(_)) => {
-                let static_nodes = self.static_nodes(text);
-                static_nodes.unwrap_or_else(|| Node::first(count).collect())
-            }
-            _ => BTreeSet::new(),
-        };
+        let duration_ms = certain_duration_ms(step, &fault);
         let next = ScriptedFault {
             number,
-            fault,
             text: text.clone(),
+            bound_by: self.binding_step(text, &fault),
             name,
             is_timed: duration_ms.is_some(),
             at_ms: self.now_ms,
             heal_ms: duration_ms.map_or(u64::MAX, |ms| self.now_ms + ms),
-            clocks,
+            clocks: self.skewed_clocks(text, &fault, topology),
+            fault,
         };
+
         let mut active = self
             .faults
             .iter()
@@ -117,6 +118,7 @@ impl<'a> Timeline<'a> {
         if let Some(why) = active.find_map(|earlier| next.conflict(earlier)) {
             return Err(why);
         }
+
         self.faults.push(next);
         Ok(())
     }
@@ -136,20 +138,66 @@ impl<'a> Timeline<'a> {
         }
     }
 
+    /// Returns the number of the `let` step that chose the nodes of `fault`, if its `text` refers
+    /// to them by a single name.
+    fn binding_step(&self, text: &Template, fault: &FaultSpec) -> Option<usize> {
+        let [name] = Vec::from_iter(text.names())[..] else {
+            return None;
+        };
+        let lists_nodes = matches!(fault.targets(), Some(Targets::Nodes(_)));
+        if !lists_nodes || text.literals().next().is_some() {
+            return None;
+        }
+        Some(self.bindings.get(name)?.step)
+    }
+
+    /// Returns the nodes whose clocks `fault`, which is written as `text`, may skew.
+    fn skewed_clocks(
+        &self,
+        text: &Template,
+        fault: &FaultSpec,
+        topology: &Topology,
+    ) -> BTreeSet<Node> {
+        if fault.class() != FaultKind::Clock {
+            return BTreeSet::new();
+        }
+
+        let count = topology.count();
+        if text.has_placeholder() {
+            let static_nodes = self.static_nodes(text);
+            static_nodes.unwrap_or_else(|| Node::first(count).collect())
+        } else {
+            FaultSpec::from(fault.footprint(topology)).possible_targets(count)
+        }
+    }
+
     /// Returns the nodes that `template` refers to, or `None` if they are known only at run time.
     fn static_nodes(&self, template: &Template) -> Option<BTreeSet<Node>> {
         let mut nodes: BTreeSet<Node> = template.literals().collect();
         for name in template.names() {
-            nodes.extend(self.bound.get(name)?.as_ref()?);
+            nodes.extend(self.bindings.get(name)?.nodes.as_ref()?);
         }
         Some(nodes)
+    }
+}
+
+/// Returns the time after which the `fault` of `step` is certain to have ended without a `heal`.
+fn certain_duration_ms(step: &Step, fault: &FaultSpec) -> Option<u64> {
+    match step {
+        // Only a `heal` step is certain to end a fault that waits for events.
+        Step::Inject { .. } if fault.may_overrun() => None,
+        Step::Inject { lasts, .. } => lasts.and_then(StepTime::fixed).map(millis),
+        Step::Control(_) => None,
+        // A membership change lasts until it is healed. Other admin commands finish immediately.
+        _ if fault.class() == FaultKind::Membership => None,
+        _ => Some(0),
     }
 }
 
 impl ScriptedFault<'_> {
     /// Returns true if the step has a `$name`, so that the fault's nodes are only examples.
     pub(super) fn has_placeholder(&self) -> bool {
-        self.text.names().next().is_some()
+        self.text.has_placeholder()
     }
 
     /// Returns a message with the cause and the fix if this fault cannot overlap `earlier`.
@@ -166,6 +214,7 @@ impl ScriptedFault<'_> {
                 format!("both may skew the clock of {node}")
             }
         };
+
         let heal = earlier.name.unwrap_or("all");
         let wait = if earlier.is_timed {
             ", or wait for its duration (waiting for a condition may take no time)"
